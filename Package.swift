@@ -145,8 +145,8 @@ let package = Package(
             name: "henge",
             dependencies: [
                 "Accounts", "AdminServer", "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "HengeCommands",
-                "Membership", "NodeRuntime", "PeerProtocol", "Raft", "Reactor", "Replication", "Sealing", "Settings",
-                "SystemdSupport", "TLS", logging,
+                "Membership", "MemcacheProtocol", "NodeRuntime", "PeerProtocol", "Raft", "Reactor", "Replication",
+                "Sealing", "Settings", "SystemdSupport", "TLS", logging,
             ],
             swiftSettings: settings,
             linkerSettings: staticRuntime
@@ -213,7 +213,7 @@ let package = Package(
         tests("SettingsTests", ["ClusterCore", "Replication", "Settings"]),
         tests(
             "SimulationTests",
-            ["CacheNode", "ClusterControl", "Membership", "PeerProtocol", "Replication", "Simulation"]
+            ["CacheNode", "ClusterControl", "ClusterCore", "Membership", "PeerProtocol", "Replication", "Simulation"]
         ),
         tests("SliceTableTests", ["ClusterCore", "SliceTable"]),
         tests("SystemdSupportTests", ["SystemdSupport", logging]),

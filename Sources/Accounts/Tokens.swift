@@ -7,7 +7,7 @@ package enum Role: String, CaseIterable, Comparable, Hashable, Sendable {
     case read
     /// Also drain nodes, release the brake, and have settings read again.
     case operate
-    /// Also forget members, form clusters, and change the cluster's keys.
+    /// Also forget members, form clusters, change the cluster's keys, and read, write and flush items.
     case admin
 
     package static func < (left: Role, right: Role) -> Bool {

@@ -11,8 +11,10 @@ final class AdminConnection: ChannelInboundHandler {
     private let router: AdminRouter
     private let logger: Logger
     private let origin: AdminOrigin
+    private let table: ConnectionTable
 
-    init(router: AdminRouter, origin: AdminOrigin, logger: Logger) {
+    init(router: AdminRouter, origin: AdminOrigin, table: ConnectionTable, logger: Logger) {
+        self.table = table
         self.router = router
         self.origin = origin
         self.logger = logger
@@ -35,40 +37,44 @@ final class AdminConnection: ChannelInboundHandler {
             body: request.body.map { Array($0.readableBytesView) } ?? []
         )
         let channel = context.channel
-        let router = router
-        let logger = logger
+        let (router, table, logger) = (router, table, logger)
         // One task for each request under way, which the pipeline keeps at one for each connection; it ends with the
         // answer, and its writes fail where the connection is gone.
         Task { @concurrent in
-            await AdminConnection.answer(
-                plain,
-                version: version,
-                keepAlive: isKeptAlive,
-                router: router,
-                logger: logger,
-                channel: channel
-            )
+            var response = await AdminConnection.answer(plain, router, table.limits, logger)
+            if let feed = response.feed {
+                if table.addFeed(channel) {
+                    await AdminConnection.write(feed, response, version: version, to: channel)
+                    return
+                }
+                feed.gate.noteRefusedFeed()
+                let detail = "\(table.limits.feedsMax) pages are open at this node: close one, or ask another node"
+                response = AdminRouter.problem(ProblemDocument(.unavailable(detail)))
+            }
+            AdminConnection.write(response, version: version, keepAlive: isKeptAlive, to: channel)
         }
     }
 
     private static func answer(
         _ request: AdminRequest,
-        version: HTTPVersion,
-        keepAlive: Bool,
-        router: AdminRouter,
-        logger: Logger,
-        channel: any Channel
-    ) async {
+        _ router: AdminRouter,
+        _ limits: AdminLimits,
+        _ logger: Logger
+    ) async -> AdminResponse {
+        // The query may name a key, and those are in no log.
+        let path = Query.split(request.target).path
+        guard request.body.count <= limits.bodyBytesMax || path == Route.valueSet.rawValue else {
+            let detail = "a body has \(limits.bodyBytesMax) bytes at most"
+            return AdminRouter.problem(ProblemDocument("size", title: "Too large", status: 413, detail: detail))
+        }
         let response = await router.respond(to: request)
         if request.method == "POST" {
             logger.notice(
                 "admin request",
-                metadata: [
-                    "path": "\(request.target)", "status": "\(response.status)", "from": "\(request.origin)",
-                ]
+                metadata: ["path": "\(path)", "status": "\(response.status)", "from": "\(request.origin)"]
             )
         }
-        write(response, version: version, keepAlive: keepAlive, to: channel)
+        return response
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
@@ -88,17 +94,40 @@ final class AdminConnection: ChannelInboundHandler {
         context.close(promise: nil)
     }
 
+    private static func headers(of response: AdminResponse) -> HTTPHeaders {
+        HTTPHeaders([
+            ("content-type", response.contentType), ("cache-control", "no-store"),
+            ("x-content-type-options", "nosniff"),
+            ("content-security-policy", Page.policy), ("referrer-policy", "no-referrer"),
+        ])
+    }
+
+    /// Until the reader is gone. Each round waits for the one before to leave, so nothing piles up for one that is slow.
+    private static func write(
+        _ feed: LiveFeed,
+        _ response: AdminResponse,
+        version: HTTPVersion,
+        to channel: any Channel
+    ) async {
+        var headers = headers(of: response)
+        headers.add(name: "connection", value: "close")
+        // Or nginx holds events back.
+        headers.add(name: "x-accel-buffering", value: "no")
+        channel.write(HTTPServerResponsePart.head(.init(version: version, status: .ok, headers: headers)), promise: nil)
+        await feed.run { bytes in
+            try await channel.writeAndFlush(HTTPServerResponsePart.body(.byteBuffer(ByteBuffer(bytes: bytes)))).get()
+        }
+        channel.writeAndFlush(HTTPServerResponsePart.end(nil)).whenComplete { _ in channel.close(promise: nil) }
+    }
+
     private static func write(
         _ response: AdminResponse,
         version: HTTPVersion,
         keepAlive: Bool,
         to channel: any Channel
     ) {
-        var headers = HTTPHeaders([
-            ("content-type", response.contentType), ("content-length", String(response.body.count)),
-            ("cache-control", "no-store"), ("x-content-type-options", "nosniff"),
-            ("content-security-policy", Page.policy), ("referrer-policy", "no-referrer"),
-        ])
+        var headers = headers(of: response)
+        headers.add(name: "content-length", value: String(response.body.count))
         if let allow = response.allow { headers.add(name: "allow", value: allow) }
         if response.status == 401 { headers.add(name: "www-authenticate", value: "Bearer") }
         if !keepAlive { headers.add(name: "connection", value: "close") }

@@ -25,11 +25,11 @@ extension AdminOrigin: CustomStringConvertible {
 ///     from the node's socket   everything: the file's permissions say who comes that far
 ///     with a token             what its role allows
 ///     from loopback            reading
-///     from elsewhere           nothing, unless told otherwise
+///     from elsewhere           nothing, unless told otherwise: then reading, but no keys
 ///
 /// One for all ports of a node.
 package final class AdminGate: Sendable {
-    /// How many changes are remembered, and as many attempts at one.
+    /// How many of each `Deed` are remembered.
     package static let changesMax = 256
     /// How long somebody who has guessed too often waits for the next no, in milliseconds.
     static let penaltyMilliseconds: UInt64 = 1000
@@ -38,9 +38,8 @@ package final class AdminGate: Sendable {
         var tokens: Tokens?
         var certificates: TLSContext?
         var guesses = GuessCounter()
-        var changes: [ChangeReport] = []
-        /// What was refused, apart from `changes`: nobody drives out what others did.
-        var attempts: [ChangeReport] = []
+        var deeds: [Deed: [ChangeReport]] = [:]
+        var feedsRefused: UInt64 = 0
         var refused: UInt64 = 0
     }
 
@@ -73,22 +72,28 @@ package final class AdminGate: Sendable {
 
     /// Whether whoever asks may do what `role` is needed for.
     ///
-    /// - Parameter authorization: the header of that name.
-    func admit(_ origin: AdminOrigin, authorization: String?, role: Role, now: Instant) -> Verdict {
+    /// - Parameters:
+    ///   - authorization: the header of that name.
+    ///   - showsKeys: the answer tells which keys there are.
+    func admit(
+        _ origin: AdminOrigin,
+        authorization: String?,
+        role: Role,
+        showsKeys: Bool = false,
+        now: Instant
+    ) -> Verdict {
         guard case .address(let address) = origin else {
             guard case .socket(let user) = origin else { preconditionFailure("an origin of no kind") }
             return .admitted("user \(user)")
         }
         guard let authorization else {
-            if role == .read, address.isLoopback || isOpenToReaders { return .admitted("-") }
+            if role == .read, address.isLoopback || (isOpenToReaders && !showsKeys) { return .admitted("-") }
             let detail =
                 "this needs a token of the role \(role.rawValue) in HENGE_TOKEN, or the node's own socket: -n unix:PATH"
             return .refused(Self.refusal(401, "Token needed", detail), isLate: false)
         }
-        let words = authorization.split(separator: " ")
         return state.withLock { state in
-            let isBearer = words.count == 2 && words[0].lowercased() == "bearer"
-            guard isBearer, let holder = state.tokens?.holder(of: String(words[1])) else {
+            guard let holder = Self.holder(authorization, state.tokens) else {
                 let place = GuessCounter.Place(address)
                 state.guesses.note(place, now)
                 return .refused(
@@ -104,37 +109,65 @@ package final class AdminGate: Sendable {
         }
     }
 
+    /// What `admit` would let somebody do. No guess is counted.
+    func access(_ origin: AdminOrigin, authorization: String?) -> AccessReport {
+        let tokens = state.withLock { $0.tokens }
+        var access = AccessReport(keys: false, tokens: tokens?.holders.isEmpty == false)
+        switch (origin, authorization) {
+        case (.socket(let user), _):
+            (access.who, access.role, access.keys) = ("user \(user)", Role.admin.rawValue, true)
+        case (.address(let address), nil):
+            if address.isLoopback || isOpenToReaders { access.role = Role.read.rawValue }
+            access.keys = address.isLoopback
+        case (.address, let authorization?):
+            guard let holder = Self.holder(authorization, tokens) else { break }
+            (access.who, access.role, access.keys) = ("token \(holder.name)", holder.role.rawValue, true)
+        }
+        return access
+    }
+
+    private static func holder(_ authorization: String, _ tokens: Tokens?) -> TokenHolder? {
+        let words = authorization.split(separator: " ")
+        return words.count == 2 && words[0].lowercased() == "bearer" ? tokens?.holder(of: String(words[1])) : nil
+    }
+
     private static func refusal(_ status: Int, _ title: String, _ detail: String) -> ProblemDocument {
         ProblemDocument("access", title: title, status: status, detail: detail)
     }
 
     // MARK: - What was done
 
-    /// Takes note of a change.
-    func note(_ change: ChangeReport) {
-        state.withLock { Self.append(change, to: &$0.changes) }
+    /// What is remembered apart, so that many of one kind do not drive out the others.
+    enum Deed: CaseIterable {
+        case change
+        /// A value was read or written.
+        case value
+        case refusal
     }
 
-    /// Takes note of what was refused; the same again counts up.
-    func note(refused attempt: ChangeReport) {
+    /// Takes note. What may come in masses counts up where it is the same again within a minute.
+    func note(_ report: ChangeReport, as deed: Deed) {
         state.withLock { state in
-            state.refused += 1
-            if let last = state.attempts.last, last.isLike(attempt) {
-                state.attempts[state.attempts.count - 1].times += 1
+            if deed == .refusal { state.refused += 1 }
+            var reports = state.deeds.removeValue(forKey: deed) ?? []
+            if deed != .change, let last = reports.last, last.isLike(report),
+                report.unixMilliseconds < last.unixMilliseconds + 60_000
+            {
+                reports[reports.count - 1].times += 1
             } else {
-                Self.append(attempt, to: &state.attempts)
+                if reports.count == Self.changesMax { reports.removeFirst() }
+                reports.append(report)
             }
+            state.deeds[deed] = reports
         }
     }
 
-    private static func append(_ report: ChangeReport, to reports: inout [ChangeReport]) {
-        if reports.count == changesMax { reports.removeFirst() }
-        reports.append(report)
-    }
+    func noteRefusedFeed() { state.withLock { $0.feedsRefused += 1 } }
 
-    /// Both, by their time.
+    /// All of them, by their time.
     var changes: [ChangeReport] {
-        state.withLock { $0.changes + $0.attempts }.sorted { $0.unixMilliseconds < $1.unixMilliseconds }
+        state.withLock { state in Deed.allCases.flatMap { state.deeds[$0] ?? [] } }
+            .sorted { $0.unixMilliseconds < $1.unixMilliseconds }
     }
 
     /// For `/metrics`.
@@ -143,6 +176,9 @@ package final class AdminGate: Sendable {
         # HELP henge_admin_refused_total Requests to the admin port without the right for them.
         # TYPE henge_admin_refused_total counter
         henge_admin_refused_total \(state.withLock { $0.refused })
+        # HELP henge_admin_feeds_refused_total Pages that got no live figures, since too many were open.
+        # TYPE henge_admin_feeds_refused_total counter
+        henge_admin_feeds_refused_total \(state.withLock { $0.feedsRefused })
 
         """
     }

@@ -21,6 +21,10 @@ private import struct Reactor.SystemError
 package struct AdminLimits: Hashable, Sendable {
     /// The longest body of a request, in bytes.
     package var bodyBytesMax = 64 << 10
+    /// The same for a value that is to be stored.
+    package var valueBytesMax = 0
+    /// Pages that are fed live at a time; further ones are refused, so that commands and probes find room.
+    package var feedsMax = 32
     /// Connections at a time; further ones are closed at once.
     package var connectionsMax = 64
     /// A connection on which nothing comes or goes for so long is closed, in seconds.
@@ -91,7 +95,7 @@ package final class AdminServer: Sendable {
             hostNames: names,
             scope: scope
         )
-        let connections = ConnectionTable(limit: limits.connectionsMax)
+        let connections = ConnectionTable(limits)
         // A loop that lives as long as the process: an answer may still be computed when the server has stopped, and
         // its write must find a loop, if only to learn that the connection is gone.
         let loop = MultiThreadedEventLoopGroup.singleton.any()
@@ -112,8 +116,11 @@ package final class AdminServer: Sendable {
                     }
                     try pipeline.addHandler(IdleStateHandler(allTimeout: .seconds(limits.idleSeconds)))
                     try pipeline.configureHTTPServerPipeline(withPipeliningAssistance: true, withErrorHandling: true)
-                    try pipeline.addHandler(NIOHTTPServerRequestAggregator(maxContentLength: limits.bodyBytesMax))
-                    try pipeline.addHandler(AdminConnection(router: router, origin: origin, logger: logger))
+                    let bytesMax = max(limits.bodyBytesMax, limits.valueBytesMax)
+                    try pipeline.addHandler(NIOHTTPServerRequestAggregator(maxContentLength: bytesMax))
+                    try pipeline.addHandler(
+                        AdminConnection(router: router, origin: origin, table: connections, logger: logger)
+                    )
                 }
             }
         var local: LocalListener?
@@ -166,7 +173,9 @@ package final class AdminServer: Sendable {
     package func stop(graceSeconds: Int64 = 5) async {
         try? await channel.close().get()
         local?.removeFile()
-        let open = connections.drain()
+        let (open, feeds) = connections.drain()
+        // These have no end to wait for.
+        for feed in feeds { feed.close(promise: nil) }
         for connection in open { connection.pipeline.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent()) }
         let deadline = loop.scheduleTask(in: .seconds(graceSeconds)) {
             for connection in open { connection.close(promise: nil) }
@@ -177,37 +186,51 @@ package final class AdminServer: Sendable {
 }
 
 /// The open connections, at most so many.
-private final class ConnectionTable: Sendable {
+final class ConnectionTable: Sendable {
     private struct State {
         var channels: [ObjectIdentifier: any Channel] = [:]
+        /// Those that are fed live.
+        var feeds: Set<ObjectIdentifier> = []
         var isClosed = false
     }
 
-    private let limit: Int
+    let limits: AdminLimits
     private let state = NIOLockedValueBox(State())
 
-    init(limit: Int) {
-        self.limit = limit
+    init(_ limits: AdminLimits) {
+        self.limits = limits
     }
 
     /// False where there is no room, or the server stops.
     func add(_ channel: any Channel) -> Bool {
         state.withLockedValue { state in
-            guard !state.isClosed, state.channels.count < limit else { return false }
+            guard !state.isClosed, state.channels.count < limits.connectionsMax else { return false }
             state.channels[ObjectIdentifier(channel)] = channel
             return true
         }
     }
 
-    func remove(_ channel: any Channel) {
-        state.withLockedValue { state in _ = state.channels.removeValue(forKey: ObjectIdentifier(channel)) }
+    /// A connection is fed live from now on. False where too many are, or it is gone.
+    func addFeed(_ channel: any Channel) -> Bool {
+        state.withLockedValue { state in
+            let id = ObjectIdentifier(channel)
+            guard !state.isClosed, state.feeds.count < limits.feedsMax, state.channels[id] != nil else { return false }
+            return state.feeds.insert(id).inserted
+        }
     }
 
-    /// Takes no more, and returns what is open.
-    func drain() -> [any Channel] {
+    func remove(_ channel: any Channel) {
+        state.withLockedValue { state in
+            state.channels[ObjectIdentifier(channel)] = nil
+            state.feeds.remove(ObjectIdentifier(channel))
+        }
+    }
+
+    /// Takes no more, and returns what is open, and which of that is fed live.
+    func drain() -> (open: [any Channel], feeds: [any Channel]) {
         state.withLockedValue { state in
             state.isClosed = true
-            return Array(state.channels.values)
+            return (Array(state.channels.values), state.feeds.compactMap { state.channels[$0] })
         }
     }
 }

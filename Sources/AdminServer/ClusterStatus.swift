@@ -21,7 +21,7 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
     package var ring: RingSummary
     /// Sorted by name.
     package var members: [MemberStatus]
-    /// Running ones and the last that ended.
+    /// Running ones, and those that ended within the last minute.
     package var tasks: [TaskReport]
 
     package init(
@@ -87,14 +87,27 @@ package struct HealthReport: Codable, Hashable, Sendable {
     }
 
     package var level: Level
-    /// Why, in a sentence.
+    /// What is the case.
     package var sentence: String
+    /// What has caused it; nil where the sentence says all.
+    package var reason: String?
     /// What to do; nil where there is nothing to do.
     package var advice: String?
     /// So many members may be lost at the same time, whichever they are.
     package var losses: Int
+    /// What may fail, in a sentence; nil where the level is `ok`, whose sentence says it, and where nothing is served.
+    package var reserve: String?
 
-    package init(level: Level, sentence: String, advice: String?, losses: Int) {
+    package init(
+        level: Level,
+        sentence: String,
+        reason: String? = nil,
+        advice: String?,
+        losses: Int,
+        reserve: String? = nil
+    ) {
+        self.reason = reason
+        self.reserve = reserve
         self.level = level
         self.sentence = sentence
         self.advice = advice
@@ -203,6 +216,8 @@ package struct MemberStatus: Codable, Hashable, Sendable {
     package var memory: Int
     /// The newest version of the protocol between nodes that it speaks; nil from nodes that do not tell.
     package var protocolVersion: Int?
+    /// True where it is away since it was stopped on purpose: it is shown as `stopped, expected back`, and not as down.
+    package var stopped: Bool?
 
     package init(
         name: String,
@@ -255,6 +270,7 @@ package struct TaskReport: Codable, Hashable, Sendable {
         case cancelled
     }
 
+    /// The same on all nodes, and of no other task.
     package var id: String
     /// `drain`.
     package var kind: String
@@ -269,6 +285,16 @@ package struct TaskReport: Codable, Hashable, Sendable {
     package var bytes: Int
     /// What keeps it from going on, or why it failed; nil where nothing does.
     package var blocked: String?
+    /// Who began it, from where, and at which node. This and what follows is nil from nodes that do not tell.
+    package var by: String?
+    /// By the clock of the node that it is about.
+    package var startedUnixMilliseconds: UInt64?
+    /// Nil while it runs.
+    package var endedUnixMilliseconds: UInt64?
+    /// Since its start.
+    package var bytesPerSecond: Int?
+    /// At its pace so far; nil before anything has moved, while it is blocked, and once it has ended.
+    package var secondsLeft: Int?
 
     package init(
         id: String,
@@ -293,10 +319,25 @@ package struct TaskReport: Codable, Hashable, Sendable {
 
 /// Tasks: the answer to `GET /v1/tasks`.
 package struct TaskList: Codable, Hashable, Sendable {
+    /// So many are told.
+    package static let tasksMax = 50
+
+    /// The newest last.
     package var tasks: [TaskReport]
 
     package init(tasks: [TaskReport]) {
         self.tasks = tasks
+    }
+
+    /// What several nodes know together. Of one task the first word counts, unless a later one knows of its end.
+    package init(sum parts: [TaskList]) {
+        let all = Dictionary(parts.flatMap(\.tasks).map { ($0.id, $0) }) { first, later in
+            first.state == .running && later.state != .running ? later : first
+        }
+        tasks = all.values.sorted {
+            ($0.startedUnixMilliseconds ?? 0, $0.id) < ($1.startedUnixMilliseconds ?? 0, $1.id)
+        }
+        .suffix(Self.tasksMax)
     }
 }
 

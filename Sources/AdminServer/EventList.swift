@@ -1,4 +1,4 @@
-/// The last membership events of one node: the answer to `GET /v1/events`.
+/// What happened, as one node saw it, and who did what: the answer to `GET /v1/events`.
 package struct EventList: Codable, Hashable, Sendable {
     /// The name of the node that answers; each node has events of its own.
     package var node: String
@@ -6,7 +6,7 @@ package struct EventList: Codable, Hashable, Sendable {
     package var events: [EventReport]
     /// Older ones since the node's start that are not kept any more.
     package var dropped: UInt64
-    /// What people and programs changed through this node, or tried to; the newest last.
+    /// What people and programs changed through any node, or tried to; the newest last.
     package var changes: [ChangeReport]
 
     package init(node: String, events: [EventReport], dropped: UInt64, changes: [ChangeReport] = []) {
@@ -14,6 +14,30 @@ package struct EventList: Codable, Hashable, Sendable {
         self.events = events
         self.dropped = dropped
         self.changes = changes
+    }
+}
+
+/// Tells of lists that follow each other what is new in each.
+package struct EventCursor: Sendable {
+    private var events: Set<EventReport> = []
+    /// By the node that was asked: one that is silent for a while has nothing new afterwards.
+    private var changes: [String?: Set<ChangeReport>] = [:]
+
+    package init() {}
+
+    /// `list` without what the one before had. What has only counted up is not new.
+    package mutating func advance(to list: EventList) -> EventList {
+        func first(_ change: ChangeReport) -> ChangeReport {
+            var change = change
+            change.times = 1
+            return change
+        }
+        var news = list
+        news.events.removeAll(where: events.contains)
+        news.changes.removeAll { changes[$0.node]?.contains(first($0)) ?? false }
+        events = Set(list.events)
+        for (node, own) in Dictionary(grouping: list.changes, by: \.node) { changes[node] = Set(own.map(first)) }
+        return news
     }
 }
 
@@ -29,6 +53,8 @@ package struct ChangeReport: Codable, Hashable, Sendable {
     package var from: String
     /// `done`, or why not.
     package var result: String
+    /// The node that was asked.
+    package var node: String?
     /// How often in a row.
     package var times = 1
 
@@ -46,14 +72,15 @@ package struct ChangeReport: Codable, Hashable, Sendable {
     }
 }
 
-/// Something that happened to the membership, as one node saw it.
+/// Something that happened to a member, as one node saw it.
 package struct EventReport: Codable, Hashable, Sendable {
     /// Counts the node's events since its start, from 1.
     package var number: UInt64
     /// Milliseconds since 1970 by the node's clock.
     package var unixMilliseconds: UInt64
     /// `joined`, `suspected`, `refuted`, `down`, `left`, `forgotten`, `refuted-own`, `stalled`, `rejected-cluster`,
-    /// `rejected-name`, `configuration-differs` `keys-changed`, `udp-blocked` or `udp-passes`; later versions may have more.
+    /// `rejected-name`, `configuration-differs`, `keys-changed`, `udp-blocked`, `udp-passes`, `stopped`, `restarted`,
+    /// `drain-began` or `drain-ended`, among others; later versions may have more.
     package var type: String
     /// The name of the member that it is about; nil where it is about the node itself or a stranger.
     package var member: String?

@@ -1,6 +1,6 @@
-/// What a node does and has: the answer to `GET /v1/figures`. Counts are since its start; who wants rates asks twice.
+/// What a node does and has: the answer to `GET /v1/figures`. Counts are since its start. It has no keys.
 package struct FiguresReport: Codable, Hashable, Sendable {
-    /// How long requests took, by operation and place.
+    /// Requests of one operation and place.
     package struct Latency: Codable, Hashable, Sendable {
         /// `read` or `write`.
         package var operation: String
@@ -8,174 +8,264 @@ package struct FiguresReport: Codable, Hashable, Sendable {
         package var place: String
         /// Requests up to each of `bounds`, and beyond the last one; those of lower buckets not included.
         package var counts: [UInt64]
+        /// Gets that found an item; 0 for writes.
+        package var hits: UInt64
+        /// Given up, refused for want of room, or of unknown fate.
+        package var errors: UInt64
 
-        package init(operation: String, place: String, counts: [UInt64]) {
+        package init(operation: String, place: String, counts: [UInt64], hits: UInt64 = 0, errors: UInt64 = 0) {
             self.operation = operation
             self.place = place
             self.counts = counts
+            self.hits = hits
+            self.errors = errors
         }
     }
 
-    /// A key that clients ask for often, from a sample.
-    package struct HotKey: Codable, Hashable, Sendable {
-        /// What is no UTF-8 in it is shown as U+FFFD.
-        package var key: String
-        /// Whose it is; nil where it is nobody's.
-        package var tenant: String?
-        package var readsPerSecond: Double
-        package var writesPerSecond: Double
+    /// What passed between this node and a member, since the later one's start.
+    package struct Peer: Codable, Hashable, Sendable {
+        package var name: String
+        /// Answers whose last copy was the member's, by how long they waited for it, in the buckets of `bounds`.
+        package var waits: [UInt64]
+        /// Of slices that the member learned from this node.
+        package var sentBytes: UInt64
 
-        package init(key: String, tenant: String?, readsPerSecond: Double, writesPerSecond: Double) {
-            self.key = key
-            self.tenant = tenant
-            self.readsPerSecond = readsPerSecond
-            self.writesPerSecond = writesPerSecond
+        package init(name: String, waits: [UInt64], sentBytes: UInt64) {
+            self.name = name
+            self.waits = waits
+            self.sentBytes = sentBytes
         }
     }
 
     package var node: String
     /// By the node's clock.
     package var unixMilliseconds: UInt64
-    package var uptimeSeconds: UInt64
-    package var processorMicroseconds: UInt64
-    package var connections: UInt64
-    package var items: UInt64
+    package var uptimeSeconds: UInt64 = 0
+    package var processorMicroseconds: UInt64 = 0
+    package var connections: UInt64 = 0
+    package var items: UInt64 = 0
     /// Bytes in use, and bytes that may be.
-    package var bytes: UInt64
-    package var memory: UInt64
-    package var evictions: UInt64
-    package var hits: UInt64
-    package var misses: UInt64
-    /// Requests given up, or whose fate is not known.
-    package var errors: UInt64
+    package var bytes: UInt64 = 0
+    package var memory: UInt64 = 0
+    package var evictions: UInt64 = 0
+    /// How long ago the evicted items had been written, all together.
+    package var evictedSeconds: UInt64 = 0
+    package var hits: UInt64 = 0
+    package var misses: UInt64 = 0
     /// In microseconds.
-    package var bounds: [UInt64]
-    package var latencies: [Latency]
-    /// Most first.
-    package var hotKeys: [HotKey]
+    package var bounds: [UInt64] = []
+    package var latencies: [Latency] = []
+    /// By name.
+    package var peers: [Peer] = []
+    /// Of the last seconds; nil in a node's first one.
+    package var rates: Rates?
+    /// Slices that this node has sent in the last seconds.
+    package var transfers: [Transfer] = []
 
-    package init(
-        node: String,
-        unixMilliseconds: UInt64,
-        uptimeSeconds: UInt64,
-        processorMicroseconds: UInt64,
-        connections: UInt64,
-        items: UInt64,
-        bytes: UInt64,
-        memory: UInt64,
-        evictions: UInt64,
-        hits: UInt64,
-        misses: UInt64,
-        errors: UInt64,
-        bounds: [UInt64],
-        latencies: [Latency],
-        hotKeys: [HotKey]
-    ) {
+    package init(node: String, unixMilliseconds: UInt64) {
         self.node = node
         self.unixMilliseconds = unixMilliseconds
-        self.uptimeSeconds = uptimeSeconds
-        self.processorMicroseconds = processorMicroseconds
-        self.connections = connections
-        self.items = items
-        self.bytes = bytes
-        self.memory = memory
-        self.evictions = evictions
-        self.hits = hits
-        self.misses = misses
-        self.errors = errors
-        self.bounds = bounds
-        self.latencies = latencies
-        self.hotKeys = hotKeys
-    }
-
-    /// Requests by what they were, of all places.
-    package func requests(_ operation: String) -> UInt64 {
-        latencies.filter { $0.operation == operation }.reduce(0) { $0 + $1.counts.reduce(0, +) }
     }
 }
 
-/// What happened between two reports of one node.
-package struct FiguresChange: Codable, Hashable, Sendable {
-    /// A second, as the rest.
-    package var reads: Double
-    package var writes: Double
-    package var evictions: Double
-    /// Of the gets that were answered; nil where there were none.
+/// Slices on their way from one node to another.
+package struct Transfer: Codable, Hashable, Sendable {
+    package var from: String
+    package var to: String
+    package var bytesPerSecond: Int
+
+    package init(from: String, to: String, bytesPerSecond: Int) {
+        self.from = from
+        self.to = to
+        self.bytesPerSecond = bytesPerSecond
+    }
+
+    /// What a node sent between two of its reports, so many seconds apart.
+    package static func all(from old: FiguresReport, to new: FiguresReport, seconds: Double) -> [Transfer] {
+        new.peers.compactMap { peer in
+            let before = old.peers.first { $0.name == peer.name }?.sentBytes ?? 0
+            guard peer.sentBytes > before else { return nil }
+            let rate = Double(peer.sentBytes - before) / seconds
+            return Transfer(from: new.node, to: peer.name, bytesPerSecond: Int(rate.rounded(.up)))
+        }
+    }
+}
+
+/// What happened in a second, in the mean of a while; of a node, or of several together.
+package struct Rates: Codable, Hashable, Sendable {
+    package var reads = 0.0
+    package var writes = 0.0
+    package var errors = 0.0
+    package var evictions = 0.0
+    /// Cores that were busy.
+    package var processor = 0.0
+    /// Of the gets, 0 to 1; nil where there were none.
     package var hitRatio: Double?
-    /// The bound in microseconds below which 99 of 100 requests were answered; nil where there were none, and beyond the last
-    /// bound.
+    /// The bound in microseconds below which 99 of 100 requests were answered, at most the last one; of several nodes the
+    /// slowest's. Nil where there were no requests.
     package var p99: UInt64?
+    /// How long ago the evicted items had been written, in the mean; nil where none were.
+    package var evictedAgeSeconds: Double?
 
-    /// Nil where the node has started anew in between, or no time has passed.
-    package init?(from old: FiguresReport, to new: FiguresReport) {
-        let milliseconds = new.unixMilliseconds.subtractingReportingOverflow(old.unixMilliseconds)
-        guard !milliseconds.overflow, milliseconds.partialValue > 0, new.uptimeSeconds >= old.uptimeSeconds,
-            new.bounds == old.bounds
-        else { return nil }
-        let seconds = Double(milliseconds.partialValue) / 1000
+    package init() {}
+
+    /// Between two reports of one process, so many seconds apart. What `stats reset` has set back counts as 0.
+    package init(from old: FiguresReport, to new: FiguresReport, seconds: Double) {
         func rate(_ old: UInt64, _ new: UInt64) -> Double { new >= old ? Double(new - old) / seconds : 0 }
-        reads = rate(old.requests("read"), new.requests("read"))
-        writes = rate(old.requests("write"), new.requests("write"))
-        evictions = rate(old.evictions, new.evictions)
-        let (hits, misses) = (rate(old.hits, new.hits), rate(old.misses, new.misses))
-        hitRatio = hits + misses > 0 ? hits / (hits + misses) : nil
-        var counts = [Double](repeating: 0, count: new.bounds.count + 1)
+        var buckets = [Double](repeating: 0, count: new.bounds.count + 1)
         for (before, after) in zip(old.latencies, new.latencies) {
-            for (place, pair) in zip(before.counts, after.counts).enumerated() where place < counts.count {
-                counts[place] += Double(pair.1) - Double(pair.0)
-            }
+            let counts = zip(before.counts, after.counts).map(rate)
+            buckets = zip(buckets, counts).map(+)
+            if after.operation == "read" { reads += counts.reduce(0, +) } else { writes += counts.reduce(0, +) }
+            errors += rate(before.errors, after.errors)
         }
-        var left = counts.reduce(0, +) * 0.99
-        guard left > 0 else { return }
-        for (place, bound) in new.bounds.enumerated() {
-            left -= counts[place]
-            if left <= 0 {
-                p99 = bound
-                return
-            }
+        evictions = rate(old.evictions, new.evictions)
+        processor = rate(old.processorMicroseconds, new.processorMicroseconds) / 1e6
+        let (hits, misses) = (rate(old.hits, new.hits), rate(old.misses, new.misses))
+        if hits + misses > 0 { hitRatio = hits / (hits + misses) }
+        if evictions > 0 { evictedAgeSeconds = rate(old.evictedSeconds, new.evictedSeconds) / evictions }
+        var left = (reads + writes) * 0.99
+        for (bound, count) in zip(new.bounds, buckets) where left > 0 {
+            p99 = bound
+            left -= count
         }
+        shorten()
+    }
+
+    /// Of several nodes together; nil where there is none.
+    package init?(sum parts: [Rates]) {
+        if parts.isEmpty { return nil }
+        func mean(_ value: (Rates) -> Double?, by weight: (Rates) -> Double) -> Double? {
+            let weights = parts.reduce(0) { $0 + (value($1) == nil ? 0 : weight($1)) }
+            return weights > 0 ? parts.reduce(0) { $0 + (value($1) ?? 0) * weight($1) } / weights : nil
+        }
+        for part in parts {
+            reads += part.reads
+            writes += part.writes
+            errors += part.errors
+            evictions += part.evictions
+            processor += part.processor
+        }
+        hitRatio = mean(\.hitRatio, by: \.reads)
+        evictedAgeSeconds = mean(\.evictedAgeSeconds, by: \.evictions)
+        p99 = parts.compactMap(\.p99).max()
+        shorten()
+    }
+
+    private mutating func shorten() {
+        for path in [\Self.reads, \.writes, \.errors, \.evictions, \.processor] {
+            self[keyPath: path] = self[keyPath: path].shortened
+        }
+        hitRatio = hitRatio?.shortened
+        evictedAgeSeconds = evictedAgeSeconds?.shortened
     }
 }
 
-/// The last hour of a node, a sample each ten seconds: the answer to `GET /v1/history`.
-package struct HistoryReport: Codable, Hashable, Sendable {
-    package var node: String
-    /// When the last sample ended.
-    package var unixMilliseconds: UInt64
-    package var intervalSeconds: Int
-    /// The newest last.
-    package var samples: [FiguresChange]
+extension Double {
+    /// Without digits that say nothing: they would be half of what a page is sent.
+    var shortened: Double {
+        let scale: Double = self < 1 ? 1000 : self < 100 ? 10 : 1
+        return (self * scale).rounded() / scale
+    }
+}
 
-    package init(node: String, unixMilliseconds: UInt64, intervalSeconds: Int, samples: [FiguresChange]) {
+/// The last hour, a sample each ten seconds: the answer to `GET /v1/history`.
+package struct HistoryReport: Codable, Hashable, Sendable {
+    package struct Sample: Codable, Hashable, Sendable {
+        /// When it ended; a multiple of the interval.
+        package var unixSeconds: UInt64
+        package var rates: Rates
+        /// How many members lived then, and how many of them tell of it. Fewer tell where one has restarted since, or is
+        /// silent: `rates` are too low then, and are not to be shown as whole.
+        package var members: Int
+        package var told = 1
+
+        package init(unixSeconds: UInt64, rates: Rates, members: Int) {
+            self.unixSeconds = unixSeconds
+            self.rates = rates
+            self.members = members
+        }
+    }
+
+    package static let intervalSeconds: UInt64 = 10
+
+    /// The node that answers.
+    package var node: String
+    package var intervalSeconds = Self.intervalSeconds
+    /// The newest last. Where nobody knows of a time, there is none.
+    package var samples: [Sample]
+
+    package init(node: String, samples: [Sample]) {
         self.node = node
-        self.unixMilliseconds = unixMilliseconds
-        self.intervalSeconds = intervalSeconds
         self.samples = samples
     }
+
+    /// Of several nodes together.
+    package init(node: String, sum parts: [HistoryReport]) {
+        self.node = node
+        samples = Dictionary(grouping: parts.flatMap(\.samples), by: \.unixSeconds).map { seconds, samples in
+            let rates = Rates(sum: samples.map(\.rates)) ?? Rates()
+            var sum = Sample(unixSeconds: seconds, rates: rates, members: samples.map(\.members).min() ?? 0)
+            sum.told = samples.count
+            return sum
+        }
+        .sorted { $0.unixSeconds < $1.unixSeconds }
+    }
 }
 
-/// The cluster with the figures of all nodes: the answer to `GET /v1/overview`.
+/// The cluster with what each node does now: the answer to `GET /v1/overview`.
 package struct OverviewReport: Codable, Hashable, Sendable {
     package struct Node: Codable, Hashable, Sendable {
         package var name: String
-        /// Nil where the node has never answered.
-        package var figures: FiguresReport?
-        /// How old they are.
-        package var ageMilliseconds: UInt64
+        /// It has not answered within 300 ms: its figures are its last ones, if there are any.
+        package var silent: Bool
+        /// How old those are; nil where it is not silent, or has never answered.
+        package var ageMilliseconds: UInt64?
+        package var uptimeSeconds: UInt64?
+        package var connections: UInt64?
+        package var rates: Rates?
 
-        package init(name: String, figures: FiguresReport?, ageMilliseconds: UInt64) {
+        /// - Parameter ageMilliseconds: nil where `figures` are the answer to this question.
+        package init(name: String, figures: FiguresReport?, ageMilliseconds: UInt64? = nil) {
             self.name = name
-            self.figures = figures
+            silent = figures == nil || ageMilliseconds != nil
             self.ageMilliseconds = ageMilliseconds
+            uptimeSeconds = figures?.uptimeSeconds
+            connections = figures?.connections
+            rates = figures?.rates
         }
     }
 
+    /// So many transfers are told.
+    package static let transfersMax = 16
+
+    /// By the clock of the node that answers.
+    package var unixMilliseconds: UInt64
     package var status: ClusterStatus
     /// By name.
     package var nodes: [Node]
+    /// Of all that are not silent.
+    package var total: Rates?
+    /// The fastest first.
+    package var transfers: [Transfer]
 
-    package init(status: ClusterStatus, nodes: [Node]) {
+    package init(unixMilliseconds: UInt64, status: ClusterStatus, nodes: [Node], transfers: [Transfer] = []) {
+        self.unixMilliseconds = unixMilliseconds
         self.status = status
         self.nodes = nodes
+        total = Rates(sum: nodes.filter { !$0.silent }.compactMap(\.rates))
+        self.transfers = Array(transfers.sorted { $0.bytesPerSecond > $1.bytesPerSecond }.prefix(Self.transfersMax))
+    }
+}
+
+/// The end of a node's log: the answer to `GET /v1/log`.
+package struct LogReport: Codable, Hashable, Sendable {
+    package var node: String
+    /// In logfmt, the newest last.
+    package var lines: [String]
+
+    package init(node: String, lines: [String]) {
+        self.node = node
+        self.lines = lines
     }
 }

@@ -4,11 +4,11 @@ package protocol NodeAdministration: Sendable {
     func status() async -> ClusterStatus
 
     /// Who owns how much of the ring, and where `key` lives.
-    func ring(key: String?, tenant: String?) async -> RingReport
+    func ring(key: NamedKey?) async -> RingReport
 
     /// Starts to move everything that a node has elsewhere, or returns the task that already does. `node` is a name
-    /// or an address; `force` goes on where too few copies or too little memory would remain.
-    func drain(node: String, force: Bool) async throws(AdministrationError) -> TaskReport
+    /// or an address; `force` goes on where too few copies or too little memory would remain; `caller` is who wants it.
+    func drain(node: String, force: Bool, by caller: String) async throws(AdministrationError) -> TaskReport
 
     /// Cancels a drain.
     func undrain(node: String) async throws(AdministrationError) -> TaskReport
@@ -37,8 +37,26 @@ package protocol NodeAdministration: Sendable {
     /// What this node does and has.
     func figures() async -> FiguresReport
 
-    /// The last hour of that.
-    func history() async -> HistoryReport
+    /// The samples of the last hour that ended after `since`, in seconds since 1970.
+    func history(_ reach: Reach, since: UInt64) async -> HistoryReport
+
+    /// What clients asked for in the last minute.
+    func traffic(_ reach: Reach) async -> TrafficReport
+
+    /// Tasks that go on, and the last that ended.
+    func tasks(_ reach: Reach) async -> TaskList
+
+    /// The end of this node's log.
+    func log() async -> LogReport
+
+    /// What an act would do. `target` is a node's name or address; for a flush a tenant, or nil.
+    func preview(_ act: Preview.Act, target: String?, force: Bool) async throws(AdministrationError) -> Preview
+
+    /// What the owners have of a key; it does not count as a read.
+    func inspect(_ key: NamedKey, _ reach: Reach) async throws(AdministrationError) -> KeyReport
+
+    /// Does what a client would. Returns the value of a get, else nothing; throws `miss` where a get or a delete finds none.
+    func run(_ request: ItemRequest) async throws(AdministrationError) -> [UInt8]
 
     /// The cluster, and the figures of all nodes; nobody who is silent is waited for.
     func overview() async -> OverviewReport
@@ -52,8 +70,8 @@ package protocol NodeAdministration: Sendable {
     /// Reads the settings again, and the files that they name. Where something cannot be used, nothing changes.
     func reload() async throws(AdministrationError) -> ReloadReport
 
-    /// The node's last membership events.
-    func events() async -> EventList
+    /// The node's last events, with `changes`, which were made through it, and those made through others.
+    func events(_ reach: Reach, changes: [ChangeReport]) async -> EventList
 
     /// Counters and gauges in Prometheus' text format.
     func metrics() async -> String
@@ -63,6 +81,14 @@ package protocol NodeAdministration: Sendable {
 
     /// Whether clients may be sent here.
     func readiness() async -> Readiness
+}
+
+/// Whom an answer is about.
+package enum Reach: Hashable, Sendable {
+    /// The node that answers: `?node=NAME`, and what members ask each other.
+    case node
+    /// All members that answer it.
+    case cluster
 }
 
 /// Whether a node may serve, and what it waits for.
@@ -77,7 +103,7 @@ package struct Readiness: Codable, Hashable, Sendable {
     }
 }
 
-/// Why a change was not begun.
+/// Why a request was not carried out.
 package enum AdministrationError: Error, Hashable, Sendable {
     /// No member has that name or address; `members` are those that there are, by name.
     case unknownNode(String, members: [String] = [])
@@ -85,4 +111,8 @@ package enum AdministrationError: Error, Hashable, Sendable {
     case refused(check: String, detail: String)
     /// The node cannot tell or act now, and may later.
     case unavailable(String)
+    /// The request is not of the form that the text names.
+    case malformed(String)
+    /// There is no such item.
+    case miss
 }

@@ -35,6 +35,8 @@ package struct ProblemDocument: Codable, Hashable, Sendable {
             self.init("unknown-node", title: "No such node", status: 404, detail: detail)
         case .refused(let check, let detail):
             self.init("refused", title: "Refused by a safety check", status: 409, detail: detail, check: check)
+        case .malformed(let detail): self.init("bad-request", title: "Bad request", status: 400, detail: detail)
+        case .miss: self.init("miss", title: "No such item", status: 404, detail: "there is no such item")
         case .unavailable(let detail):
             self.init("unavailable", title: "Not possible now", status: 503, detail: detail)
         }

@@ -366,11 +366,7 @@ extension DataPlane {
         }
         if state.pointee.isRestricted, refuse(entry, session) { return true }
         latencies.pointee.take(isRead: entry.pointee.isPlainRead)
-        hotKeys.pointee.note(
-            entry.pointee.frame.key,
-            hash: entry.pointee.hash,
-            isRead: entry.pointee.isPlainRead
-        )
+        if sampler.pointee.isDue() { sample(entry, turn.now) }
         if entry.pointee.shard < 0 {
             sendAway(entry, to: topology.holders[Int(entry.pointee.slice)], session, &turn)
         } else if entry.pointee.isPlainRead, !session.hasPlaces {
@@ -379,6 +375,23 @@ extension DataPlane {
             executeHere(entry, session, &turn)
         }
         return true
+    }
+
+    /// Notes a request before it is executed. Reads that other nodes answer have another chance when they have (`measure`).
+    @inline(never)
+    private func sample(_ entry: UnsafeMutablePointer<BatchKey>, _ now: Now) {
+        let (key, index) = (entry.pointee.frame.key, Int(entry.pointee.shard))
+        guard entry.pointee.format.command.isRead else {
+            sampler.pointee.note(key, .write, valueBytes: entry.pointee.frame.value.count)
+            return
+        }
+        if index < 0 { return }
+        let item = shards.lock(index).pointee.store.peek(hash: entry.pointee.hash, key: key, now: now)
+        shards.unlock(index)
+        let isHit = item?.isTombstone == false
+        // What a copy lacks is asked of the holder.
+        guard isHit || roles[Int(entry.pointee.slice)] == Role.holder.rawValue else { return }
+        sampler.pointee.note(key, isHit ? .hit : .miss, valueBytes: item?.value.count ?? 0)
     }
 
     // MARK: - One request of each of several clients

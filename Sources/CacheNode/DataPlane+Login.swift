@@ -60,6 +60,13 @@ extension DataPlane {
         enter(session, as: Credential(user: user, password: nil))
     }
 
+    /// Somebody whom the admin port has let in acts on a tenant's keys, or on nobody's.
+    package mutating func open(_ session: ClientSession, administrating tenant: String?) {
+        enter(session, as: Credential(user: User(name: "", tenant: tenant, rights: .all), password: nil))
+        // No users file has a say in it.
+        session.credential = nil
+    }
+
     /// Follows a new users file.
     package mutating func adopt(_ users: Users) { self.users = users }
 

@@ -37,6 +37,8 @@ package struct CommandCounters: Counts, Hashable {
     package var tooLarge: UInt64 = 0
     package var noMemory: UInt64 = 0
     package var forwarded: UInt64 = 0
+    /// Of `getHits`, those that another node found.
+    package var forwardedHits: UInt64 = 0
     package var parked: UInt64 = 0
     package var timedOut: UInt64 = 0
     package var ambiguous: UInt64 = 0
@@ -121,7 +123,7 @@ package struct DataPlane: ~Copyable {
     /// How long requests took; in memory of its own, too.
     let latencies: UnsafeMutablePointer<Latencies>
     /// In memory of its own as well.
-    let hotKeys: UnsafeMutablePointer<HotKeys>
+    let sampler: UnsafeMutablePointer<RequestSampler>
     /// Counts for each tenant, by number; they stay, since sessions point to them.
     var accounts: [UInt32: UnsafeMutablePointer<CommandCounters>] = [:]
     package internal(set) var users: Users?
@@ -154,8 +156,8 @@ package struct DataPlane: ~Copyable {
         counts.initialize(to: CommandCounters())
         latencies = .allocate(capacity: 1)
         latencies.initialize(to: Latencies())
-        hotKeys = .allocate(capacity: 1)
-        hotKeys.initialize(to: HotKeys(seed: KeyHash.mix(UInt64(worker) + 1)))
+        sampler = .allocate(capacity: 1)
+        sampler.initialize(to: RequestSampler(seed: KeyHash.mix(UInt64(worker) + 1)))
         users = configuration.users
         refreshRoles()
     }
@@ -163,8 +165,8 @@ package struct DataPlane: ~Copyable {
     deinit {
         counts.deallocate()
         latencies.deallocate()
-        hotKeys.deinitialize(count: 1)
-        hotKeys.deallocate()
+        sampler.deinitialize(count: 1)
+        sampler.deallocate()
         for account in accounts.values { account.deallocate() }
         keyRooms.deallocate()
         batchHeads.deallocate()
@@ -177,8 +179,8 @@ package struct DataPlane: ~Copyable {
     /// How long requests took so far.
     package var latencyFigures: Latencies { latencies.pointee }
 
-    /// The keys that were asked for most since the last call.
-    package func drainHotKeys() -> [HotKey] { hotKeys.pointee.drain() }
+    /// The requests that were sampled since the last call.
+    package func drainSamples(now: Instant) -> RequestSamples { sampler.pointee.drain(now: now) }
 
     /// What was answered at once in this turn took so long.
     package func endTurn(nanoseconds: UInt64) { latencies.pointee.endTurn(nanoseconds: nanoseconds) }
@@ -418,6 +420,7 @@ package struct DataPlane: ~Copyable {
         isParked: Bool
     ) {
         counts.pointee.timedOut += 1
+        latencies.pointee.gaveUpAt = context.now.instant
         request.pointee.session._withUnsafeGuaranteedRef { $0.state.pointee.gaveUpAt = context.now.instant }
         let isUnclear = request.pointee.mayBeDone && request.pointee.isCarriedOutOnce
         if isUnclear { counts.pointee.ambiguous += 1 }
@@ -539,12 +542,8 @@ package struct DataPlane: ~Copyable {
     /// Answers a request of the table and forgets it.
     private mutating func finish(_ id: UInt64, _ reply: ReplyView, _ now: Instant, timedOut: Bool = false) {
         guard let request = requests.remove(id) else { return }
-        let isHere = if case .executing = request.pointee.state { true } else { false }
-        latencies.pointee.record(
-            .of(isRead: request.pointee.isRead, isForwarded: !isHere),
-            nanoseconds: now.nanoseconds(since: request.pointee.since)
-        )
         request.pointee.session._withUnsafeGuaranteedRef { session in
+            measure(request, reply, of: session, now)
             count(reply, request.pointee.format, of: session)
             if request.pointee.isOrdered { session.ended(request.pointee.slice) }
             if request.pointee.place != nil, !session.isGone { equip(session) }
@@ -555,6 +554,26 @@ package struct DataPlane: ~Copyable {
         }
         request.pointee.session.release()
         resumeStarved()
+    }
+
+    /// Notes how long a request of the table took, and how it ended.
+    @inline(__always)
+    private func measure(
+        _ request: UnsafeMutablePointer<PendingRequest>,
+        _ reply: ReplyView,
+        of session: ClientSession,
+        _ now: Instant
+    ) {
+        let isHere = if case .executing = request.pointee.state { true } else { false }
+        let kind = Latencies.Kind.of(isRead: request.pointee.isRead, isForwarded: !isHere)
+        latencies.pointee.record(kind, nanoseconds: now.nanoseconds(since: request.pointee.since))
+        if reply.isFailure { latencies.pointee.countError(kind) }
+        if isHere { return }
+        let isHit = reply.status == .hit
+        if isHit, request.pointee.format.command != .metaDebug { counts(of: session).pointee.forwardedHits &+= 1 }
+        if request.pointee.format.command.isRead, sampler.pointee.isDue() {
+            sampler.pointee.note(request.pointee.key, isHit ? .hit : .miss, valueBytes: reply.value.count)
+        }
     }
 
     mutating func resumeStarved() {
@@ -577,6 +596,7 @@ package struct DataPlane: ~Copyable {
         _ session: ClientSession
     ) {
         count(reply, format, of: session)
+        if reply.isFailure { latencies.pointee.countError(format.command.isRead ? .localRead : .localWrite) }
         guard format.isPlaced else { return }
         session.write { format.write(key, reply, timedOut: false, to: &$0) }
     }

@@ -1,7 +1,10 @@
+package import ClusterCore
+
 /// How long requests took, in fixed buckets.
 package struct LatencyHistogram: Sendable {
     /// Upper bounds of the buckets but the last, which has none, in microseconds.
-    package static let bounds: [UInt64] = [
+    package static var bounds: [UInt64] { inlineBounds.indices.map { inlineBounds[$0] } }
+    private static let inlineBounds: InlineArray<15, UInt64> = [
         50, 100, 250, 500, 1000, 2500, 5000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 5_000_000,
     ]
 
@@ -13,7 +16,7 @@ package struct LatencyHistogram: Sendable {
 
     package mutating func record(nanoseconds: UInt64, times: UInt64 = 1) {
         var place = 0
-        while place < Self.bounds.count, nanoseconds > Self.bounds[place] &* 1000 { place &+= 1 }
+        while place < Self.inlineBounds.count, nanoseconds > Self.inlineBounds[place] &* 1000 { place &+= 1 }
         counts[place] &+= times
         self.nanoseconds &+= nanoseconds &* times
     }
@@ -25,17 +28,8 @@ package struct LatencyHistogram: Sendable {
 
     package var count: UInt64 { counts.indices.reduce(0) { $0 + counts[$1] } }
 
-    /// The bound in microseconds below which that share of the requests was answered; nil where it has none, or there were no
-    /// requests.
-    package func bound(share: Double) -> UInt64? {
-        var left = Double(count) * share
-        guard left > 0 else { return nil }
-        for (place, bound) in Self.bounds.enumerated() {
-            left -= Double(counts[place])
-            if left <= 0 { return bound }
-        }
-        return nil
-    }
+    /// `counts` as an array.
+    package var buckets: [UInt64] { counts.indices.map { counts[$0] } }
 }
 
 /// How long the requests of a worker's clients took, from the turn that read them to the one that answered them.
@@ -50,12 +44,20 @@ package struct Latencies: Sendable {
         case forwardedRead
         case forwardedWrite
 
+        /// `read` or `write`.
+        package var operation: String { self == .localRead || self == .forwardedRead ? "read" : "write" }
+        /// `local` or `forwarded`.
+        package var place: String { self == .localRead || self == .localWrite ? "local" : "forwarded" }
+
         static func of(isRead: Bool, isForwarded: Bool) -> Kind {
             isForwarded ? (isRead ? .forwardedRead : .forwardedWrite) : (isRead ? .localRead : .localWrite)
         }
     }
 
     private var histograms = InlineArray<4, LatencyHistogram>(repeating: LatencyHistogram())
+    private var errors = InlineArray<4, UInt64>(repeating: 0)
+    /// When a request was given up last, since nobody had answered it in time.
+    package internal(set) var gaveUpAt: Instant?
     /// Answered in this turn.
     private var reads: UInt64 = 0
     private var writes: UInt64 = 0
@@ -63,6 +65,11 @@ package struct Latencies: Sendable {
     package init() {}
 
     package subscript(kind: Kind) -> LatencyHistogram { histograms[kind.rawValue] }
+
+    /// Requests that the cluster could not carry out; a read is answered with a miss then.
+    package func errors(of kind: Kind) -> UInt64 { errors[kind.rawValue] }
+
+    mutating func countError(_ kind: Kind) { errors[kind.rawValue] &+= 1 }
 
     /// A request is taken; where it is not answered in this turn after all, `isLater` says so.
     @inline(__always)
@@ -85,6 +92,24 @@ package struct Latencies: Sendable {
     }
 
     package mutating func add(_ other: Latencies) {
-        for place in histograms.indices { histograms[place].add(other.histograms[place]) }
+        for place in histograms.indices {
+            histograms[place].add(other.histograms[place])
+            errors[place] += other.errors[place]
+        }
+    }
+}
+
+/// What passed between this node and one life of a member.
+package struct PeerFigures: Sendable {
+    /// How long answers waited whose last copy was the member's.
+    package var waits = LatencyHistogram()
+    /// Of slices that it learned from this node.
+    package var sentBytes: UInt64 = 0
+
+    package init() {}
+
+    package mutating func add(_ other: PeerFigures) {
+        waits.add(other.waits)
+        sentBytes += other.sentBytes
     }
 }

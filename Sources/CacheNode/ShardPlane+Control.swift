@@ -27,6 +27,10 @@ extension ShardPlane {
         let known = peers[peer]
         let told = (life, slot, isReachable, isStopping)
         if let known, (known.life, known.slot, known.isReachable, known.isStopping) == told { return }
+        if let slot, known?.slot != slot {
+            while peerFigures.count <= Int(slot) { peerFigures.append(PeerFigures()) }
+            peerFigures[Int(slot)] = PeerFigures()
+        }
         peers[peer] = PeerDirectory.Peer(
             life: life,
             slot: slot,
@@ -42,6 +46,11 @@ extension ShardPlane {
         peers[peer]?.isReachable = false
         interrupt(peer, &turn)
         peers[peer] = nil
+    }
+
+    /// What passed between this shard and a member; nothing once its life has ended.
+    package func figures(of peer: PeerNumber) -> PeerFigures {
+        peers.slot(of: peer).map { peerFigures[Int($0)] } ?? PeerFigures()
     }
 
     /// A connection with a member ended: what was on its way to it or from it may be lost, so all streams begin anew.

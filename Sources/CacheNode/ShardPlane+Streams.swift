@@ -129,7 +129,7 @@ extension ShardPlane {
             position: position,
             state.pointee.view
         )
-        complete(slice, &turn)
+        complete(slice, by: state.pointee.streams[index].copy, &turn)
         if isFirst || (!state.pointee.view.isHolder && state.pointee.answers.isEmpty) {
             settle(slice, &turn)
         }
@@ -157,6 +157,8 @@ extension ShardPlane {
         guard case .copying(let cursor, let inventory, _) = state.pointee.streams[index].state else { return }
         let (batch, next) = nextBatch(slice, cursor, inventory, turn.now)
         counters.snapshotBytes += UInt64(batch.count)
+        let copy = Int(state.pointee.streams[index].copy)
+        if copy < peerFigures.count { peerFigures[copy].sentBytes += UInt64(batch.count) }
         if !batch.isEmpty {
             let sequence = emit(slice, stream: index, kind: .snapshot, &turn) { $0.append(batch) }
             if let next {

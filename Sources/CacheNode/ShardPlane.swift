@@ -116,6 +116,8 @@ package struct ShardPlane: ~Copyable {
     /// Slices whose content nobody may see again and which are emptied step by step.
     var dropping: [Int] = []
     package var counters = Counters()
+    /// By the slot of the member's life.
+    var peerFigures: [PeerFigures] = []
     /// The longest that an answer has waited for copies.
     package private(set) var longestPauseNanoseconds: UInt64 = 0
 
@@ -486,8 +488,8 @@ package struct ShardPlane: ~Copyable {
     }
 
     /// Answers what every copy that counts has. Only under a valid lease: who has none may hear late that a copy has ended,
-    /// and would answer what nobody else has.
-    mutating func complete(_ slice: Int, _ turn: inout Turn) {
+    /// and would answer what nobody else has. `copy`: whose acknowledgement has come.
+    mutating func complete(_ slice: Int, by copy: NodeSlot? = nil, _ turn: inout Turn) {
         let local = slice - slices.lowerBound
         guard !states[local].answers.isEmpty, states[local].keeper.servingEpoch > 0, !states[local].awaitsReaders,
             turn.mayServe
@@ -497,7 +499,9 @@ package struct ShardPlane: ~Copyable {
         while let position = states[local].answers.first?.position, position <= acknowledged {
             let first = states[local].answers.removeFirst()
             count += 1
-            longestPauseNanoseconds = max(longestPauseNanoseconds, turn.now.instant.nanoseconds(since: first.since))
+            let waited = turn.now.instant.nanoseconds(since: first.since)
+            longestPauseNanoseconds = max(longestPauseNanoseconds, waited)
+            if let copy, Int(copy) < peerFigures.count { peerFigures[Int(copy)].waits.record(nanoseconds: waited) }
             // Where the copy that was to answer is gone, it may have said nothing.
             let isAnswered = first.answerer.map { states[local].keeper.has($0, upTo: first.position) } ?? false
             if !isAnswered { turn.completions.append(Turn.Completion(origin: first.origin, reply: first.reply)) }

@@ -70,12 +70,12 @@ extension Shard {
             let position = index.position(hash)
             let page = index.page(at: position)
             if page.pointee.slotCount == 0 { return }
-            evictFrom(page)
+            evictFrom(page, now)
         }
     }
 
     /// Drops the least read item of a page.
-    private mutating func evictFrom(_ page: PagePointer) {
+    private mutating func evictFrom(_ page: PagePointer, _ now: Now) {
         var victim: SlotPointer?
         var best = UInt8.max
         index.forEachSlot(of: page, tags: 0...UInt64.max >> Slot.tagShift) { slot in
@@ -90,7 +90,7 @@ extension Shard {
         if Slot.isTombstone(victim.pointee) {
             dropTombstone(victim, hash(key), mayLeave: false)
         } else {
-            countEviction(segments.record(Slot.location(victim.pointee)))
+            countEviction(segments.record(Slot.location(victim.pointee)), now)
             unlink(victim, hash(key))
         }
     }

@@ -176,7 +176,7 @@ extension Shard {
                 return
             }
         }
-        evict(slot, work.hash)
+        evict(slot, work.hash, now)
     }
 
     /// A chunk stays as long as its item does; where the item goes, all of it goes.
@@ -199,13 +199,13 @@ extension Shard {
             let isMainSegment = segments.rows[Int(segments.segment(of: work.location))].role == .main
             let isRead = Slot.frequency(slot.pointee) >= (isMain ? 1 : configuration.promotionHits)
             guard !isForced, isRead || isMain && !isMainSegment else {
-                evict(slot, work.hash)
+                evict(slot, work.hash, now)
                 return
             }
             pool = .main
         }
         guard let location = moveBytes(work, expiry: head.expiry, to: pool, now) else {
-            evict(slot, work.hash)
+            evict(slot, work.hash, now)
             return
         }
         head.setChunkLocation(part, location)
@@ -241,14 +241,16 @@ extension Shard {
     }
 
     /// Drops an item for want of memory. What leaves the small pool is remembered for a while.
-    mutating func evict(_ slot: SlotPointer, _ hash: UInt64) {
+    mutating func evict(_ slot: SlotPointer, _ hash: UInt64, _ now: Now) {
         if !Slot.isMain(slot.pointee) { ghosts.insert(hash) }
-        countEviction(segments.record(Slot.location(slot.pointee)))
+        countEviction(segments.record(Slot.location(slot.pointee)), now)
         unlink(slot, hash)
     }
 
-    mutating func countEviction(_ record: Record) {
+    mutating func countEviction(_ record: Record, _ now: Now) {
         counters.evictions &+= 1
+        // A version begins with the time of its write, by a clock that may be ahead of this one.
+        counters.countEvicted(ageMilliseconds: now.unixMilliseconds - min(now.unixMilliseconds, record.version >> 16))
         if !record.isFetched { counters.evictedUnfetched &+= 1 }
     }
 }

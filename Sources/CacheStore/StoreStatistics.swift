@@ -25,6 +25,10 @@ public struct StoreStatistics: Counts, Hashable {
     public var evictions: UInt64 = 0
     /// Those of them that nobody had read.
     public var evictedUnfetched: UInt64 = 0
+    /// Evicted items by how long ago they had been written: up to each of `evictedAgeBounds`, those of lower ones included.
+    public var evictedAges = SIMD8<UInt64>.zero
+    /// Their ages together.
+    public var evictedMilliseconds: UInt64 = 0
     /// Expired items whose memory was taken back.
     public var reclaimed: UInt64 = 0
     /// Those of them that nobody had read.
@@ -41,5 +45,15 @@ public struct StoreStatistics: Counts, Hashable {
     /// Reads that copies were not told of, since too many waited to be told.
     public var accessesDropped: UInt64 = 0
 
+    /// In milliseconds; the last stands for none.
+    public static var evictedAgeBounds: SIMD8<UInt64> {
+        SIMD8(1000, 10_000, 60_000, 300_000, 1_800_000, 3_600_000, 86_400_000, .max)
+    }
+
     public init() {}
+
+    mutating func countEvicted(ageMilliseconds age: UInt64) {
+        evictedAges.replace(with: evictedAges &+ 1, where: Self.evictedAgeBounds .>= age)
+        evictedMilliseconds &+= age
+    }
 }

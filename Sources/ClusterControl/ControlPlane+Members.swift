@@ -22,6 +22,7 @@ extension ControlPlane {
             peers[index].record = record
             if record.liveness == .down {
                 if peers[index].downSince == nil { peers[index].downSince = call.now.instant }
+                if number != Self.own { noteEndOfDrain(of: index, &call) }
             } else {
                 peers[index].downSince = nil
             }
@@ -70,7 +71,7 @@ extension ControlPlane {
 
     /// That life of the member is over.
     private mutating func retire(_ index: Int, _ call: inout ControlCall) {
-        noteEndOfDrain(of: index, call.now)
+        noteEndOfDrain(of: index, &call)
         peers[index].isGone = true
         peers[index].isControlConnected = false
         peers[index].dataLanes = 0

@@ -40,6 +40,17 @@ package struct MemberView: Sendable {
     package var isOwn: Bool
     package var wantedPrimaries: Int
     package var wantedCopies: Int
+    /// It is down since it was stopped on purpose, and the fill delay is not over.
+    package var isExpectedBack = false
+    /// How often writes went on without its copy.
+    package var lateCount: UInt64 = 0
+}
+
+extension MemberRecord {
+    /// Whether that is its name, its id, or one of its addresses.
+    package func isCalled(_ text: String) -> Bool {
+        [name, id.description, client.description, cluster.description, admin.description].contains(text)
+    }
 }
 
 /// What `status` shows of the cluster, as this node knows it.
@@ -52,7 +63,9 @@ package struct ClusterSnapshot: Sendable {
     package var short: Int
     package var unavailable: Int
     package var members: [MemberView]
+    /// Of all nodes, the newest last; and the last one of this node.
     package var drains: [DrainTask]
+    package var ownDrain: DrainTask?
     package var isSafe: Bool
     package var hasLease: Bool
     /// The names of the members that keep the cluster log; their ids where they have none.
@@ -88,13 +101,14 @@ package struct KeyPlacement: Sendable {
     package var successors: [String]
     /// Copies that have every acknowledged write, the holder's own included.
     package var inSync: Int
+    /// Who is to have a copy by the ring, and has none that counts.
+    package var learners: [String]
 }
 
 extension ControlPlane {
-    /// Where a key lives, as far as this node knows.
-    package func placement(of key: String, tenant: String?) -> KeyPlacement {
-        let prefix = tenant.map { StoredKey.prefix(of: StoredKey.number(ofTenant: $0)) } ?? []
-        let hash = KeyHash.hash(prefix + Array(key.utf8))
+    /// Where a key lives, as far as this node knows. `key` is as nodes know it (`StoredKey`).
+    package func placement(of key: [UInt8]) -> KeyPlacement {
+        let hash = KeyHash.hash(key)
         let slice = Slice.index(of: hash)
         let row = log.table[slice]
         let holder = holders[slice]
@@ -105,7 +119,9 @@ extension ControlPlane {
             epoch: row.epoch,
             holder: holder == .none ? nil : peers[Int(holder.value)].name,
             successors: others.map { peers[Int($0.value)].name },
-            inSync: row.copies.count
+            inSync: row.copies.count,
+            learners: ring.owners(of: slice).filter { $0 != .none && $0 != holder && !others.contains($0) }
+                .map { peers[Int($0.value)].name }
         )
     }
 
@@ -193,11 +209,11 @@ extension ControlPlane {
     // MARK: - Drain
 
     /// Carries out an operator's order for this node. Returns why not; empty where it is done.
-    package mutating func carryOut(_ order: NodeOrder, _ call: inout ControlCall) -> String {
+    package mutating func carryOut(_ order: NodeOrder, by caller: String = "", _ call: inout ControlCall) -> String {
         hasten(call.now.instant)
         switch order {
-        case .drain: return startDrain(isForced: false, &call)
-        case .drainByForce: return startDrain(isForced: true, &call)
+        case .drain: return startDrain(isForced: false, by: caller, &call)
+        case .drainByForce: return startDrain(isForced: true, by: caller, &call)
         case .undrain: return cancelDrain(&call)
         case .releaseBrake:
             if let event = ring.brake.release() { note(event, &call) }
@@ -206,73 +222,63 @@ extension ControlPlane {
         }
     }
 
-    private mutating func startDrain(isForced: Bool, _ call: inout ControlCall) -> String {
+    private mutating func startDrain(isForced: Bool, by caller: String, _ call: inout ControlCall) -> String {
         if drains.isRunning { return "" }
-        guard case .running = phase, membership.ownRecord.lifecycle == .up else {
-            return "the node is \(membership.ownRecord.lifecycle) and cannot be drained"
+        let members = memberViews(call.now)
+        guard case .running = phase, let own = members.first(where: \.isOwn) else {
+            return "the node is about to end and cannot be drained"
         }
-        var others = 0
-        var freeBytes: UInt64 = 0
-        for index in peers.indices where index > 1 && !peers[index].isGone {
-            guard let record = peers[index].record, record.lifecycle == .up, record.isLiving, !record.isWitness else {
-                continue
-            }
-            others += 1
-            freeBytes += record.memoryBytes - min(record.memoryBytes, peers[index].report.bytes)
+        let replicas = configuration.replication.replicas
+        if let refusal = DrainPlan.refusal(of: own, among: members, replicas: replicas, isForced: isForced) {
+            return refusal
         }
-        let isWitness = membership.ownRecord.isWitness
-        if others == 0, !isWitness { return "no other node is up to take the slices" }
-        let copies = configuration.replication.replicas + 1
-        if !isForced, !isWitness {
-            if others < copies {
-                return "\(others == 1 ? "1 node" : "\(others) nodes") would remain for \(copies) copies of each slice; "
-                    + "start another node, or drain by force"
-            }
-            let bytes = shards.storeStatistics().bytes
-            if freeBytes < UInt64(bytes) {
-                return "the other nodes have \(freeBytes) bytes free for the \(bytes) bytes of this node; "
-                    + "add memory or a node, or drain by force"
-            }
-        }
-        let id = hexadecimal(random.next()).prefix(8)
-        let census = census()
-        drains.begin(
-            DrainTask(
-                id: String(id),
-                node: membership.ownRecord.name,
-                total: census.engaged,
-                sentBytesBefore: sentBytes(),
-                progressAt: call.now.instant
-            )
+        let stamp = DrainStamp(
+            number: UInt32(random.next() >> 32),
+            unixMilliseconds: call.now.unixMilliseconds,
+            by: caller
         )
+        let slices = census().engaged
+        let task = DrainTask(node: own.record.name, stamp: stamp, total: slices, left: slices)
+        drains.begin(task, bytes: own.report.bytes, now: call.now.instant)
         withMembership(&call) { $0.setLifecycle(.draining, now: $1, effects: &$2) }
-        call.effects.append(.log(.drainStarted(slices: census.engaged)))
+        announceDrain(.drainStarted(slices: slices), &call)
         return ""
     }
 
     private mutating func cancelDrain(_ call: inout ControlCall) -> String {
         guard drains.isRunning, case .running = phase else { return "the node is not being drained" }
-        drains.cancel()
+        drains.end(.cancelled)
         withMembership(&call) { $0.setLifecycle(.up, now: $1, effects: &$2) }
-        call.effects.append(.log(.drainCancelled))
+        announceDrain(.drainCancelled, &call)
         return ""
     }
 
-    /// A member is gone that was being drained: it left because it was done, or it was lost on the way.
-    mutating func noteEndOfDrain(of index: Int, _ now: Now) {
-        guard let record = peers[index].record, record.lifecycle == .draining else { return }
-        let hasLeft = membership.tombstones.contains { $0.id == record.id && $0.lifecycle == .left }
-        let report = peers[index].report
-        var task = DrainTask(
-            id: "drain-" + record.name,
-            node: record.name,
-            total: Int(report.drainTotal),
-            sentBytesBefore: report.sentBytes,
-            progressAt: now.instant
+    /// This node's drain has begun or ended. Whoever ordered that hears of it before the reply, and so knows the task.
+    private mutating func announceDrain(_ event: ControlEvent, _ call: inout ControlCall) {
+        call.effects.append(.log(event))
+        noteDrains(&call)
+        tellNews(&call.turn)
+    }
+
+    /// Keeps events of the drains that have begun or ended.
+    mutating func noteDrains(_ call: inout ControlCall) {
+        for task in drains.takeNews() {
+            let event: MembershipEvent =
+                task.state == .running
+                ? .drainBegan(name: task.node, task: task.id, by: task.stamp.by)
+                : .drainEnded(name: task.node, task: task.id, result: "\(task.state)")
+            note(event, &call)
+        }
+    }
+
+    /// A member is down or gone; so ends its drain, if it had one.
+    mutating func noteEndOfDrain(of index: Int, _ call: inout ControlCall) {
+        guard let record = peers[index].record, peers[index].report.drain?.state == .running else { return }
+        drains.lose(
+            record.name,
+            hasLeft: membership.tombstones.contains { $0.id == record.id && $0.lifecycle == .left }
         )
-        task.state = hasLeft ? .done : .failed
-        task.left = hasLeft ? 0 : Int(report.drainLeft)
-        drains.keep(task)
+        noteDrains(&call)
     }
 
     private mutating func advanceDrain(_ call: inout ControlCall) {
@@ -286,9 +292,8 @@ extension ControlPlane {
         }
         let isDone = left == 0 && !log.hasVoteToPassOn
         guard isDone || configuration.replication.ablations.contains(.drainHandsOver) else { return }
-        drains.end()
-        call.effects.append(.log(.drained))
-        tellNews(&call.turn)
+        drains.end(.done)
+        announceDrain(.drained, &call)
         close(isLeaving: true, &call)
     }
 
@@ -348,14 +353,19 @@ extension ControlPlane {
     }
 
     /// Asks another node, or this one, for something. The answer comes by `takeOrderResults`, under the returned number.
-    package mutating func order(_ order: NodeOrder, node name: String, _ call: inout ControlCall) -> UInt64? {
+    package mutating func order(
+        _ order: NodeOrder,
+        node name: String,
+        by caller: String = "",
+        _ call: inout ControlCall
+    ) -> UInt64? {
         guard let index = member(called: name) else { return nil }
         let id = orders.number()
         if index == Int(Self.own.value) {
-            orders.settle(id, refusal: carryOut(order, &call))
+            orders.settle(id, refusal: carryOut(order, by: caller, &call))
         } else if peers[index].isControlConnected {
             orders.send(id, to: PeerNumber(UInt32(index)), now: call.now.instant)
-            call.turn.send(.order(id: id, order), to: PeerNumber(UInt32(index)))
+            call.turn.send(.order(id: id, order, by: caller), to: PeerNumber(UInt32(index)))
         } else if peers[index].record?.liveness == .down {
             orders.settle(id, refusal: "\(peers[index].name) is down: start it again, or forget it")
         } else {
@@ -391,15 +401,18 @@ extension ControlPlane {
 
     /// The present life of the member with that name, id or address; tombstones are no members.
     private func member(called name: String) -> Int? {
-        peers.indices.first {
-            $0 > 0 && !peers[$0].isGone && peers[$0].record?.isTombstone == false && matches(name, $0)
+        peers.indices.first { index in
+            guard !peers[index].isGone, let record = peers[index].record else { return false }
+            return !record.isTombstone && record.isCalled(name)
         }
     }
 
-    private func matches(_ name: String, _ index: Int) -> Bool {
-        guard let record = peers[index].record else { return false }
-        return record.name == name || record.id.description == name || record.client.description == name
-            || record.cluster.description == name || record.admin.description == name
+    /// The present lives of all members, by their numbers.
+    var presentMembers: [(index: Int, record: MemberRecord)] {
+        peers.indices.compactMap { index in
+            guard !peers[index].isGone, let record = peers[index].record, !record.isTombstone else { return nil }
+            return (index, index == Int(Self.own.value) ? membership.ownRecord : record)
+        }
     }
 
     // MARK: - Who is gone for good
@@ -408,6 +421,13 @@ extension ControlPlane {
     /// majority, and what only it had is lost. All members hear of it. A process that still runs in that life stops
     /// when it hears of it; a new life joins like a newcomer.
     package mutating func forget(node name: String, _ call: inout ControlCall) -> OrderOutcome {
+        let outcome = outcomeOfForgetting(name, now: call.now)
+        guard outcome == .accepted, let id = member(called: name).map({ peers[$0].life.node }) else { return outcome }
+        return withMembership(&call) { $0.forget(id, now: $1, effects: &$2) } == .forgotten ? .accepted : .unknownNode
+    }
+
+    /// What `forget` would answer.
+    package func outcomeOfForgetting(_ name: String, now: Now) -> OrderOutcome {
         guard case .joined = membership.phase else {
             return .refused("the node that was asked is not part of a cluster: ask one that is")
         }
@@ -415,38 +435,45 @@ extension ControlPlane {
         if index == Int(Self.own.value) {
             return .refused("\(record.name) is the node that was asked, and lives: drain it to remove it")
         }
-        guard leaseUntil > call.now.instant else {
+        guard leaseUntil > now.instant else {
             return .refused(
                 "no majority of the voters answers \(membership.ownRecord.name): ask another node, "
                     + "or 'henge form' where most voters are gone for good"
             )
         }
-        switch withMembership(&call, { $0.forget(record.id, now: $1, effects: &$2) }) {
-        case .unknown: return .unknownNode
-        case .refusedLiving:
-            return .refused(
-                record.liveness == .suspect
-                    ? "\(record.name) is suspect and may still live: wait until it is down or alive again"
-                    : "\(record.name) is \(record.liveness): drain it, or end its process and wait until it is down"
-            )
-        case .forgotten: return .accepted
-        }
+        guard record.isLiving else { return .accepted }
+        return .refused(
+            record.liveness == .suspect
+                ? "\(record.name) is suspect and may still live: wait until it is down or alive again"
+                : "\(record.name) is \(record.liveness): drain it, or end its process and wait until it is down"
+        )
     }
 
     /// The operator's word that the seeds which are silent will not return: this node forms a cluster with those that
     /// answer, if any. A second one, where a cluster lives that this node does not reach.
     package mutating func form(_ call: inout ControlCall) -> OrderOutcome {
+        let outcome = outcomeOfForming(now: call.now)
+        guard outcome == .accepted else { return outcome }
+        if case .joined = membership.phase {
+            separate(&call)
+        } else {
+            withMembership(&call) { $0.formWithoutMajority(now: $1, effects: &$2) }
+        }
+        return .accepted
+    }
+
+    /// What `form` would answer.
+    package func outcomeOfForming(now: Now) -> OrderOutcome {
         switch membership.phase {
         case .joined:
-            guard leaseUntil <= call.now.instant, log.appliedIndex > 0, nextLog == nil else {
+            guard leaseUntil <= now.instant, log.appliedIndex > 0, nextLog == nil else {
                 return .refused("\(membership.ownRecord.name) is part of a cluster already: nothing is to be formed")
             }
-            separate(&call)
             return .accepted
         case .ended: return .refused("the node is about to end")
         case .seeking: break
         }
-        guard withMembership(&call, { $0.formWithoutMajority(now: $1, effects: &$2) }) else {
+        guard membership.mayFormWithoutMajority(now: now.instant) else {
             return .refused(
                 "a member of a living cluster answers: wait until \(membership.ownRecord.name) has joined it"
             )
@@ -473,12 +500,6 @@ extension ControlPlane {
     }
 
     // MARK: - Status
-
-    private func sentBytes() -> UInt64 {
-        var bytes: UInt64 = 0
-        shards.withEach { bytes += $0.counters.snapshotBytes }
-        return bytes
-    }
 
     func census() -> ShardPlane.Census {
         var census = ShardPlane.Census()
@@ -512,47 +533,49 @@ extension ControlPlane {
         report.short = UInt32(census.short)
         report.items = UInt64(statistics.items)
         report.bytes = UInt64(statistics.bytes)
-        report.sentBytes = sentBytes()
         report.hasDiskFailed = log.hasStorageFailed
         report.readsCopies = configuration.replication.reads == .nearest
         if let drain = drains.own {
             report.drainTotal = UInt32(drain.total)
             report.drainLeft = UInt32(drain.left)
-            report.sentBytes -= min(report.sentBytes, drain.sentBytesBefore)
+            report.sentBytes = drain.movedBytes
+            report.drain = drain.stamp
             report.blocked = drain.blocked
         }
         peers[Int(Self.own.value)].report = report
     }
 
-    /// The cluster as this node knows it.
-    package mutating func snapshot(now: Now) -> ClusterSnapshot {
+    /// By name.
+    package mutating func memberViews(_ now: Now) -> [MemberView] {
         refreshReport()
-        var members: [MemberView] = []
-        var totals = (settled: 0, moving: 0, short: 0)
-        for index in peers.indices where index > 0 && !peers[index].isGone {
-            guard let record = peers[index].record, !record.isTombstone else { continue }
-            let report = peers[index].report
+        let members = presentMembers.map { index, record in
             let number = PeerNumber(UInt32(index))
-            let isOwn = number == Self.own
-            if isOwn || record.isLiving {
-                totals.settled += Int(report.settled)
-                totals.moving += Int(report.moving)
-                totals.short += Int(report.short)
-            }
             let share = ring.share(of: number)
-            members.append(
-                MemberView(
-                    record: isOwn ? membership.ownRecord : record,
-                    report: report,
-                    number: number,
-                    isOwn: isOwn,
-                    wantedPrimaries: share.primaries,
-                    wantedCopies: share.copies
-                )
+            return MemberView(
+                record: record,
+                report: peers[index].report,
+                number: number,
+                isOwn: number == Self.own,
+                wantedPrimaries: share.primaries,
+                wantedCopies: share.copies,
+                isExpectedBack: !record.isLiving && expectedMilliseconds(index, now.instant) != nil,
+                lateCount: peers[index].lateCount
             )
         }
-        members.sort { $0.record.name < $1.record.name }
-        let unavailable = holders.count { $0 == .none || isAway(Int($0.value)) }
+        return members.sorted { $0.record.name < $1.record.name }
+    }
+
+    /// The cluster as this node knows it.
+    package mutating func snapshot(now: Now) -> ClusterSnapshot {
+        let members = memberViews(now)
+        var totals = (settled: 0, moving: 0, short: 0)
+        for member in members where member.isOwn || member.record.isLiving {
+            totals.settled += Int(member.report.settled)
+            totals.moving += Int(member.report.moving)
+            totals.short += Int(member.report.short)
+        }
+        let away = peers.indices.map { isAway($0) }
+        let unavailable = holders.count { away[Int($0.value)] }
         var reasons: [String] = []
         if case .seeking(let seeking) = membership.phase {
             reasons.append(Self.text(of: seeking))
@@ -580,6 +603,7 @@ extension ControlPlane {
             unavailable: unavailable,
             members: members,
             drains: drains.all,
+            ownDrain: drains.own,
             isSafe: isSafe,
             hasLease: leaseUntil > now.instant,
             voters: log.appliedVoters.all.map { name(of: $0) }.sorted(),

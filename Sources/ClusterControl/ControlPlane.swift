@@ -155,12 +155,16 @@ package struct ControlPlane: ~Copyable {
         /// It said that it stops: it is given nothing any more.
         var isStopping = false
         var isControlConnected = false
+        /// Since when it is not, where it has been.
+        var disconnectedSince: Instant?
         /// Data lanes that work, one bit a worker.
         var dataLanes: UInt64 = 0
         var report = NodeReport()
         var downSince: Instant?
         /// When a copy there was late the last time.
         var lateAt: Instant?
+        /// How often, where what is less than a second apart is once.
+        var lateCount: UInt64 = 0
 
         var name: String { record?.name ?? hexadecimal(life.node.high) }
     }
@@ -365,6 +369,9 @@ package struct ControlPlane: ~Copyable {
         let wasReachable = isReachable(index)
         switch lane {
         case .control:
+            if isUp != peers[index].isControlConnected {
+                peers[index].disconnectedSince = isUp ? nil : call.now.instant
+            }
             peers[index].isControlConnected = isUp
             if !isUp { log.noteDisconnection(of: peers[index].life.node, now: call.now.instant) }
         case .data:
@@ -428,14 +435,16 @@ package struct ControlPlane: ~Copyable {
         case .report(let report):
             let isNews = peers[index].report.readsCopies != report.readsCopies
             peers[index].report = report
+            drains.hear(report, from: peers[index].name)
+            noteDrains(&call)
             if isNews { tellShards(of: index, &call) }
         case .log(let bytes): receiveLog(bytes, from: index, &call)
         case .stopping:
             peers[index].isStopping = true
             hasten(call.now.instant)
             tellShards(of: index, &call)
-        case .order(let id, let order):
-            let refusal = carryOut(order, &call)
+        case .order(let id, let order, let by):
+            let refusal = carryOut(order, by: by, &call)
             call.turn.send(.orderReply(id: id, refusal: refusal), to: peer)
         case .orderReply(let id, let refusal):
             orders.receive(id, refusal: refusal)
@@ -536,7 +545,9 @@ package struct ControlPlane: ~Copyable {
             let isNews = peers[Int(peer.value)].lateAt.map { now.milliseconds(since: $0) >= 1000 } ?? true
             peers[Int(peer.value)].lateAt = now
             shards.withEach { $0.noteLate(peer, now: now) }
-            if isNews { call.effects.append(.log(.late(name: peers[Int(peer.value)].name))) }
+            guard isNews else { continue }
+            peers[Int(peer.value)].lateCount += 1
+            call.effects.append(.log(.late(name: peers[Int(peer.value)].name)))
         }
         var wantsLease = false
         shards.withEach { if $0.takeWantsLease() { wantsLease = true } }
@@ -594,6 +605,9 @@ package struct ControlPlane: ~Copyable {
             case .resolve(let seed): call.effects.append(.resolve(seed))
             case .pull(let endpoint): call.effects.append(.pull(from: endpoint))
             case .changed: refreshMembers(&call)
+            case .event(.down(let id, let name))
+            where peers.contains { $0.life.node == id && $0.isStopping && !$0.isGone }:
+                note(.stopped(name: name), &call)
             case .event(let event): note(event, &call)
             case .stop(let reason):
                 guard !isStopped else { continue }

@@ -1,65 +1,60 @@
 import ClusterCore
+package import PeerProtocol
 
-/// A drain of a node, until it is told otherwise.
+/// A drain of a node. That node names it, and tells all others how it goes.
 package struct DrainTask: Hashable, Sendable {
-    package enum State: String, Sendable {
-        case running
-        case done
-        case failed
-        case cancelled
-    }
-
-    package var id: String
     /// The name of the node that is drained.
     package var node: String
-    package var state = State.running
+    package var stamp: DrainStamp
     /// Slices that the node was engaged in when the drain began.
     package var total: Int
     package var left: Int
-    package var sentBytesBefore: UInt64
-    /// When `left` fell last.
-    var progressAt: Instant
+    /// What the node had of those that have moved, whoever sent them.
+    package var movedBytes: UInt64 = 0
+    /// Why it does not go on, or has failed; empty where it does.
     package var blocked = ""
 
-    init(id: String, node: String, total: Int, sentBytesBefore: UInt64, progressAt: Instant) {
-        self.id = id
-        self.node = node
-        self.total = total
-        self.left = total
-        self.sentBytesBefore = sentBytesBefore
-        self.progressAt = progressAt
+    /// Eight hexadecimal digits.
+    package var id: String { String(hexadecimal(UInt64(stamp.number)).suffix(8)) }
+    package var state: DrainStamp.State { stamp.state }
+    package var done: Int { max(0, total - left) }
+
+    /// At its pace so far; nil where it has none.
+    package var secondsLeft: Int? {
+        guard state == .running, blocked.isEmpty, done > 0, stamp.milliseconds > 0 else { return nil }
+        return Int(UInt64(stamp.milliseconds) * UInt64(left) / UInt64(done) / 1000) + 1
+    }
+
+    /// `62 %, 8 s left`.
+    package var progress: String {
+        "\(Readable.percent(done, of: total)) %" + (secondsLeft.map { ", \($0) s left" } ?? "")
     }
 }
 
-/// The drain of this node, and drains of any node that have ended.
+/// The drains that this node knows: its own, and those that others tell of.
 struct DrainLedger: Sendable {
     /// So many that have ended are kept, for whoever asks for their result; the oldest goes.
-    static let finishedMax = 16
+    static let finishedMax = 50
     /// A drain in which no slice moves for so long says why.
     static let stuckMilliseconds: UInt64 = 10_000
 
-    /// Of this node; it stays here once it is done, for the node ends with it.
-    private(set) var own: DrainTask?
-    private var finished: [DrainTask] = []
+    /// Newest last.
+    private(set) var all: [DrainTask] = []
+    /// The last one of this node.
+    private(set) var own: DrainTask? { didSet { if let own { keep(own) } } }
+    private var beganAt = Instant(nanoseconds: 0)
+    /// When its `left` changed last.
+    private var progressAt = Instant(nanoseconds: 0)
+    /// What the node had when it began.
+    private var bytes: UInt64 = 0
+    private var news: [DrainTask] = []
 
     var isRunning: Bool { own?.state == .running }
 
-    /// Newest last.
-    var all: [DrainTask] { finished + (own.map { [$0] } ?? []) }
-
-    mutating func begin(_ task: DrainTask) { own = task }
-
-    mutating func cancel() {
-        guard var task = own else { return }
-        task.state = .cancelled
-        own = nil
-        keep(task)
-    }
-
-    /// Another node's drain has ended.
-    mutating func keep(_ task: DrainTask) {
-        finished.append(task)
-        if finished.count > Self.finishedMax { finished.removeFirst() }
+    /// - Parameter bytes: what this node has.
+    mutating func begin(_ task: DrainTask, bytes: UInt64, now: Instant) {
+        own = task
+        (beganAt, progressAt, self.bytes) = (now, now, bytes)
     }
 
     /// So many slices are left.
@@ -69,10 +64,12 @@ struct DrainLedger: Sendable {
     mutating func note(left: Int, unreachable: [String], now: Instant) -> String? {
         guard var task = own else { return nil }
         let wasBlocked = !task.blocked.isEmpty
-        if left != task.left { task.progressAt = now }
+        if left != task.left { progressAt = now }
         task.left = left
+        task.movedBytes = bytes * UInt64(task.done) / UInt64(max(1, task.total))
+        task.stamp.milliseconds = UInt32(clamping: now.milliseconds(since: beganAt))
         task.blocked = ""
-        if left > 0, now.milliseconds(since: task.progressAt) >= Self.stuckMilliseconds {
+        if left > 0, now.milliseconds(since: progressAt) >= Self.stuckMilliseconds {
             task.blocked =
                 unreachable.isEmpty ? "no slice moved for 10 s" : "cannot reach " + unreachable.joined(separator: ", ")
         }
@@ -80,5 +77,65 @@ struct DrainLedger: Sendable {
         return wasBlocked || task.blocked.isEmpty ? nil : task.blocked
     }
 
-    mutating func end() { own?.state = .done }
+    /// This node's drain is over.
+    mutating func end(_ state: DrainStamp.State) {
+        own?.blocked = ""
+        own?.stamp.state = state
+    }
+
+    /// What another node tells of its drain.
+    mutating func hear(_ report: NodeReport, from node: String) {
+        guard let stamp = report.drain else { return }
+        let task = DrainTask(
+            node: node,
+            stamp: stamp,
+            total: Int(report.drainTotal),
+            left: Int(report.drainLeft),
+            movedBytes: report.sentBytes,
+            blocked: report.blocked
+        )
+        // One that had ended before this node heard of it is no news, and may have been dropped for its age.
+        if task.state == .running || place(of: task) != nil { keep(task) }
+    }
+
+    /// Another node will tell no more: it has left because it was done, or it was lost on the way.
+    mutating func lose(_ node: String, hasLeft: Bool) {
+        guard var task = running(of: node) else { return }
+        task.stamp.state = hasLeft ? .done : .failed
+        task.blocked = hasLeft ? "" : "\(node) was lost at \(Readable.percent(task.done, of: task.total)) %"
+        if hasLeft { task.left = 0 }
+        keep(task)
+    }
+
+    func running(of node: String) -> DrainTask? { all.last { $0.node == node && $0.state == .running } }
+
+    /// Drains that began or ended since the last call.
+    mutating func takeNews() -> [DrainTask] {
+        defer { news = [] }
+        return news
+    }
+
+    private func place(of task: DrainTask) -> Int? {
+        all.lastIndex { $0.stamp.number == task.stamp.number && $0.node == task.node }
+    }
+
+    private mutating func keep(_ task: DrainTask) {
+        if let place = place(of: task) {
+            if all[place].state != task.state { news.append(task) }
+            all[place] = task
+        } else {
+            // A node has one at a time: the word of the earlier one's end was lost.
+            if var earlier = running(of: task.node) {
+                earlier.stamp.state = .cancelled
+                keep(earlier)
+            }
+            news.append(task)
+            all.append(task)
+        }
+        if all.count(where: { $0.state != .running }) > Self.finishedMax,
+            let oldest = all.firstIndex(where: { $0.state != .running })
+        {
+            all.remove(at: oldest)
+        }
+    }
 }

@@ -1,10 +1,5 @@
-package import ClusterCore
-import ClusterLog
+import ClusterCore
 package import Membership
-import PeerProtocol
-import Raft
-import Replication
-import SliceTable
 
 // How the cluster stands, judged once: whatever shows it shows this.
 //
@@ -31,12 +26,16 @@ package enum HealthLevel: String, CaseIterable, Comparable, Hashable, Sendable {
     package var rank: Int { Self.allCases.firstIndex(of: self) ?? 0 }
 }
 
-/// A level, with a sentence that says why, and what to do.
+/// A level, what is the case, why, and what to do.
 package struct Verdict: Hashable, Sendable {
     package var level: HealthLevel
     package var sentence: String
+    /// Nil where the sentence says all.
+    package var reason: String?
     /// Nil where there is nothing to do but to wait, if that.
     package var advice: String?
+    /// What may fail; nil where the sentence says so, and where not all is served.
+    package var reserve: String?
 }
 
 /// All that a verdict rests on, as one node knows it.
@@ -46,17 +45,18 @@ package struct ClusterCondition: Hashable, Sendable {
         package var zone = ""
         package var lifecycle = Lifecycle.up
         package var isLiving = true
+        /// It does not live for this node, and does for others.
+        package var isCutOff = false
         package var isWitness = false
         /// It keeps the cluster log, and its disk does.
         package var isVoter = true
+        package var hasDiskFailed = false
         /// It said that it would stop, and is waited for so long yet.
         package var expectedMilliseconds: UInt64?
-        /// How far its drain is.
-        package var drainPercent: Int?
-
-        package init(name: String) {
-            self.name = name
-        }
+        /// It has said so.
+        package var isStopping = false
+        /// How far its drain is, in words.
+        package var drain: String?
     }
 
     package var members: [Member]
@@ -71,12 +71,16 @@ package struct ClusterCondition: Hashable, Sendable {
     package var unsettled = 0
     package var replicas = 1
     package var hasLease = true
+    /// This node has given up a client's request a moment ago.
+    package var failsRequests = false
     /// A side of a split without a majority goes on.
     package var mayGoOnAlone = false
     /// What the node waits for that is part of no cluster; nil where it is part of one.
     package var seeking: String?
     /// The cluster, or this node, has started a moment ago.
     package var isYoung = false
+    /// This node has handed everything over, its lease too.
+    package var isEnding = false
 
     package init(members: [Member], votes: Int) {
         self.members = members
@@ -85,6 +89,9 @@ package struct ClusterCondition: Hashable, Sendable {
 
     private var living: [Int] { members.indices.filter { members[$0].isLiving } }
     private var absent: [Member] { members.filter { !$0.isLiving } }
+
+    /// Slices whose keys this node's clients ask for in vain.
+    package var unserved: Int { hasLease || isEnding ? unheld : Slice.count }
 
     /// Whether all is served, with all items, once these members are lost at the same time.
     func survives(loss lost: Set<Int>) -> Bool {
@@ -96,6 +103,7 @@ package struct ClusterCondition: Hashable, Sendable {
 
     /// So many members may be lost at the same time, whichever they are.
     package var survivableLosses: Int {
+        guard hasLease, unheld == 0 else { return 0 }
         let servers = living.count { !members[$0].isWitness } - 1
         let copies = (placements.map(\.count).min() ?? 1) - 1
         let votesLeft = mayGoOnAlone ? .max : living.count { members[$0].isVoter } - votes / 2 - 1
@@ -109,154 +117,173 @@ package struct ClusterCondition: Hashable, Sendable {
     }
 
     package var verdict: Verdict {
+        if isEnding { return Verdict(level: .changing, sentence: "this node has handed over, and ends") }
         if let seeking {
-            return Verdict(level: isYoung ? .changing : .down, sentence: "no cluster yet: \(seeking)", advice: nil)
-        }
-        if !hasLease { return isYoung ? Verdict(level: .changing, sentence: "the cluster starts") : lost }
-        if unheld > 0, !isYoung {
-            let seconds = "\(unheldMilliseconds / 1000).\(unheldMilliseconds % 1000 / 100)"
-            let duration = unheldMilliseconds > 0 ? " for \(seconds) s" : ""
+            let advice = isYoung ? nil : "start the seeds, or see 'henge doctor'"
             return Verdict(
-                level: .degraded,
-                sentence: "requests for \(unheld) of \(Slice.count) slices wait\(duration): nobody holds them",
-                advice: absent.isEmpty ? nil : "start \(Self.list(absent)) again"
+                level: isYoung ? .changing : .down,
+                sentence: "no cluster yet",
+                reason: seeking,
+                advice: advice
             )
         }
-        if let planned { return planned }
-        let losses = survivableLosses
-        if losses == 0 { return atRisk }
-        if unsettled > 0 || isYoung {
-            return Verdict(level: .changing, sentence: "\(unsettled) slices move or are being copied")
+        if isYoung, !hasLease || unheld > 0 { return Verdict(level: .changing, sentence: "the cluster starts") }
+        if !hasLease { return down }
+        if unheld > 0 { return degraded }
+        if failsRequests {
+            return Verdict(
+                level: .degraded,
+                sentence: "requests have timed out here in the last seconds",
+                reason: trouble
+                    ?? "all slices have a holder now: a node or the network is too slow, or has just come back",
+                advice: "see 'henge top' and 'henge doctor'"
+            )
         }
-        let zones = self.zones
-        let reserve =
-            !zones.isEmpty && zones.allSatisfy { survives(loss: $0) }
+        let isTight = survivableLosses == 0
+        // A plan is no excuse for a loss beside it.
+        if let plan, missing.isEmpty || !isTight { return changing(plan) }
+        if isTight { return atRisk }
+        if unsettled > 0 { return changing("\(Readable.count(unsettled)) slices move or are being copied") }
+        let sentence = (absent.isEmpty ? "all well; " : "all copies are there; ") + reserve
+        return Verdict(level: .ok, sentence: sentence, reason: trouble, advice: recall)
+    }
+
+    /// Who is away, and not by anybody's plan.
+    private var missing: [Member] { absent.filter { $0.expectedMilliseconds == nil } }
+
+    /// What has gone wrong with members.
+    private var trouble: String? {
+        let broken = members.filter(\.hasDiskFailed)
+        return Self.silence(of: missing) ?? (broken.isEmpty ? nil : "the disk of \(Self.list(broken)) has failed")
+    }
+
+    /// Whose loss alone would cost items or service.
+    private var critical: [Member] { living.filter { !survives(loss: [$0]) }.map { members[$0] } }
+
+    /// What may fail.
+    private var reserve: String {
+        let (losses, zones) = (survivableLosses, zones)
+        if losses == 0 {
+            let critical = critical
+            return critical.count == living.count
+                ? "no node may fail" : "any 1 node but \(Self.list(critical)) may fail"
+        }
+        return !zones.isEmpty && zones.allSatisfy { survives(loss: $0) }
             ? "any 1 of \(zones.count) zones may fail" : "any \(losses) of \(living.count) nodes may fail"
-        return Verdict(level: .ok, sentence: "all well; \(reserve)")
     }
 
     /// What is under way because somebody wants it.
-    private var planned: Verdict? {
-        func change(_ sentence: String) -> Verdict { Verdict(level: .changing, sentence: sentence) }
-        if let member = members.first(where: { $0.isLiving && $0.lifecycle == .draining }) {
-            return change("\(member.name) is draining" + (member.drainPercent.map { ": \($0) %" } ?? ""))
+    private var plan: String? {
+        let there = members.filter(\.isLiving)
+        if let member = there.first(where: { $0.lifecycle == .draining }) {
+            return "\(member.name) is draining" + (member.drain.map { ": " + $0 } ?? "")
         }
-        // Whoever else is away is no part of the plan.
-        if !absent.isEmpty, absent.allSatisfy({ $0.expectedMilliseconds != nil }) {
-            let seconds = (absent.compactMap(\.expectedMilliseconds).min() ?? 0) / 1000
-            return change("\(Self.list(absent)) stopped, expected back; copies are made elsewhere in \(seconds) s")
+        if let least = absent.compactMap(\.expectedMilliseconds).min() {
+            let names = Self.list(absent.filter { $0.expectedMilliseconds != nil })
+            return "\(names) stopped, expected back; copies are made elsewhere in \(least / 1000) s"
         }
-        if let member = members.first(where: { $0.isLiving && $0.lifecycle == .joining }) {
-            return change("\(member.name) joins, and learns its slices")
+        if let member = there.first(where: \.isStopping) { return "\(member.name) stops, and hands its slices over" }
+        if let member = there.first(where: { $0.lifecycle == .joining }) {
+            return "\(member.name) joins, and learns its slices"
         }
-        return isYoung ? change("the cluster starts") : nil
+        return isYoung ? "the cluster starts" : nil
     }
 
-    /// No majority answers.
-    private var lost: Verdict {
-        let answer = living.count == 1 ? "answers" : "answer"
+    /// What to do about who is missing.
+    private var recall: String? {
+        if missing.contains(where: \.isCutOff) { return "see 'henge doctor' for the way from this node to the others" }
+        return missing.first.map {
+            "start \(Self.list(missing)) again, or 'henge forget \($0.name)' if it will not return"
+        }
+    }
+
+    private func changing(_ sentence: String) -> Verdict {
+        Verdict(
+            level: .changing,
+            sentence: sentence,
+            reason: trouble,
+            advice: recall,
+            reserve: reserve
+        )
+    }
+
+    private var down: Verdict {
+        let votesLeft = living.count { members[$0].isVoter }
+        let count = "\(living.count) of \(members.count) nodes \(living.count == 1 ? "answers" : "answer")"
         return Verdict(
             level: .down,
-            sentence: "no majority: \(living.count) of \(members.count) nodes \(answer)",
-            advice: absent.isEmpty
+            sentence: "no majority: " + (absent.isEmpty ? "the voters do not answer this node" : count),
+            reason: "writes fail and reads miss here: \(votes / 2 + 1) of \(votes) voters must answer",
+            advice: votesLeft * 2 > votes || !absent.contains(where: \.isVoter)
                 ? "see 'henge doctor'"
-                : "start \(Self.list(absent, "or")), or see 'henge form --help' where they will not return"
+                : "start \(Self.list(absent.filter(\.isVoter), "or")), or see 'henge form --help'"
+        )
+    }
+
+    private var degraded: Verdict {
+        let duration = unheldMilliseconds > 0 ? " for \(Readable.tenths(Double(unheldMilliseconds) / 1000)) s" : ""
+        return Verdict(
+            level: .degraded,
+            sentence: "\(Readable.count(unheld)) slices have no holder\(duration)",
+            reason: (Self.silence(of: absent).map { $0 + ": " } ?? "")
+                + "requests for \(max(1, Readable.percent(unheld, of: Slice.count))) % of the keys wait",
+            advice: absent.isEmpty ? "see 'henge events'" : recall ?? "start \(Self.list(absent)) again"
         )
     }
 
     private var atRisk: Verdict {
-        func risk(_ sentence: String, _ advice: String?) -> Verdict {
-            Verdict(level: .atRisk, sentence: sentence, advice: advice)
+        func risk(_ sentence: String, _ advice: String) -> Verdict {
+            Verdict(
+                level: .atRisk,
+                sentence: sentence,
+                reason: trouble,
+                advice: recall ?? advice,
+                reserve: reserve
+            )
         }
-        let back =
-            absent.isEmpty
-            ? nil : "start \(Self.list(absent)) again, or say 'henge forget' where that will not happen"
-        if members.count == 1 {
-            return risk("one copy only: the loss of this node is the loss of all", "start a second node")
+        if members.count(where: { !$0.isWitness }) == 1 {
+            return risk("one copy only: start a second node", "'henge serve --seeds ADDRESS' on another machine")
         }
         if replicas == 0 {
             return risk("one copy only: each loss costs items", "set cluster.replicas to 1 on all nodes")
         }
-        let critical = living.filter { !survives(loss: [$0]) }
-        if critical.count == living.count {
-            let left = absent.isEmpty ? "" : "\(living.count) of \(members.count) nodes left: "
-            return risk(left + "the next loss costs items or stops all", back)
+        let voters = members.filter { $0.isLiving && $0.isVoter }
+        let lacksVotes = !mayGoOnAlone && (voters.count - 1) * 2 <= votes
+        let loss =
+            lacksVotes && voters.count < living.count ? "the loss of \(Self.list(voters, "or"))" : "the next loss"
+        let left =
+            absent.isEmpty ? "" : "\(living.count) \(living.count == 1 ? "node" : "nodes") left of \(members.count): "
+        guard lacksVotes else {
+            return risk(left + loss + " costs items", "'henge status --wait' until all copies are made")
         }
         return risk(
-            "\(Self.list(critical.map { members[$0] }, "or")) must not fail: that would cost items or stop all",
-            back ?? "add a node, or a witness (--witness)"
+            left + loss + " stops all",
+            living.count < 3 ? "add a node, or a witness (--witness)" : "see 'henge doctor'"
         )
     }
 
+    private static func silence(of members: [Member]) -> String? {
+        members.isEmpty ? nil : "\(list(members)) \(members.count == 1 ? "does" : "do") not answer"
+    }
+
+    /// `n1, n2 and n3`; of many, the first.
     private static func list(_ members: [Member], _ word: String = "and") -> String {
-        let names = members.map(\.name)
+        var names = members.map(\.name).sorted()
+        if names.count > 5 { names = names.prefix(4) + ["\(names.count - 4) more"] }
         guard let last = names.last, names.count > 1 else { return names.first ?? "nobody" }
         return names.dropLast().joined(separator: ", ") + " \(word) \(last)"
     }
 }
 
-extension Verdict {
-    fileprivate init(level: HealthLevel, sentence: String) {
-        self.init(level: level, sentence: sentence, advice: nil)
-    }
-}
-
-extension ControlPlane {
-    /// A cluster or a node that is younger than so many milliseconds may still be on its way.
-    private static let youthMilliseconds: UInt64 = 10_000
-
-    /// What this node knows of how the cluster stands. Looks at all slices.
-    package func condition(now: Now) -> ClusterCondition {
-        var members: [ClusterCondition.Member] = []
-        var places: [NodeSlot: Int] = [:]
-        let voters = log.appliedVoters
-        for index in peers.indices where index > 0 && !peers[index].isGone {
-            let isOwn = index == Int(Self.own.value)
-            guard let record = isOwn ? membership.ownRecord : peers[index].record, !record.isTombstone else { continue }
-            let peer = peers[index]
-            var member = ClusterCondition.Member(name: record.name)
-            member.zone = record.zone
-            member.lifecycle = record.lifecycle
-            member.isLiving = isOwn || record.isLiving
-            member.isWitness = record.isWitness
-            member.isVoter = voters.contains(record.id) && !peer.report.hasDiskFailed
-            if !member.isLiving, peer.isStopping, let since = peer.downSince {
-                let delay = configuration.changeable.fillDelayMilliseconds
-                let waited = now.instant.milliseconds(since: since)
-                if waited < delay { member.expectedMilliseconds = delay - waited }
-            }
-            if peer.report.drainTotal > 0 {
-                member.drainPercent = Int(100 - 100 * UInt64(peer.report.drainLeft) / UInt64(peer.report.drainTotal))
-            }
-            if member.isLiving, let slot = log.table.slot(of: peer.life) { places[slot] = members.count }
-            members.append(member)
-        }
-        var condition = ClusterCondition(members: members, votes: voters.current.count)
-        var known: Set<CopySet> = []
-        var last = CopySet()
-        for slice in 0..<Slice.count {
-            let copies = log.table[slice].copies
-            // Neighbours often have the same ones.
-            if copies == last { continue }
-            last = copies
-            if known.insert(copies).inserted { condition.placements.append(Set(copies.compactMap { places[$0] })) }
-        }
-        condition.placements.removeAll(where: \.isEmpty)
-        var since = now.instant
-        for holder in holders where holder == .none || isAway(Int(holder.value)) {
-            condition.unheld += 1
-            if holder != .none, let down = peers[Int(holder.value)].downSince { since = min(since, down) }
-        }
-        condition.unheldMilliseconds = now.instant.milliseconds(since: since)
-        for (index, peer) in peers.enumerated() where index > 0 && !peer.isGone {
-            guard index == Int(Self.own.value) || peer.record?.isLiving == true else { continue }
-            condition.unsettled += Int(peer.report.moving) + Int(peer.report.short)
-        }
-        condition.replicas = configuration.replication.replicas
-        condition.hasLease = leaseUntil > now.instant
-        condition.mayGoOnAlone = !isSafe
-        if case .seeking(let seeking) = membership.phase { condition.seeking = Self.text(of: seeking) }
-        condition.isYoung = !hadCopies && now.instant.milliseconds(since: startedAt) < Self.youthMilliseconds
-        return condition
+extension ClusterCondition.Member {
+    init(_ record: MemberRecord, isVoter: Bool) {
+        self.init(
+            name: record.name,
+            zone: record.zone,
+            lifecycle: record.lifecycle,
+            isLiving: record.isLiving,
+            isWitness: record.isWitness,
+            isVoter: isVoter
+        )
     }
 }

@@ -1,8 +1,13 @@
+import Accounts
 import AdminServer
+import ClusterCore
 private import FoundationEssentials
 
 /// Asks the admin port of one node.
 struct AdminClient: Sendable {
+    /// How long work on items may take, in milliseconds: values can be large, and a node waits for their holder.
+    private static let valueMilliseconds = 60_000
+
     let place: AdminPlace
     /// A file with who signed the certificates of nodes that are asked by TLS; nil: those that this system trusts.
     let authority: String?
@@ -18,31 +23,77 @@ struct AdminClient: Sendable {
         AdminClient(place: place, authority: authority, token: token, user: user, deadline: deadline)
     }
 
-    func status(
+    func get<Report: Decodable>(
+        _ path: String,
         milliseconds: Int = ClientOptions.requestMilliseconds
-    ) async throws(CommandError) -> ClusterStatus {
-        try await ask("GET", "/v1/status", milliseconds: milliseconds)
+    ) async throws(CommandError) -> Report {
+        try await ask("GET", path, milliseconds: milliseconds)
     }
 
-    func ring(key: String?, tenant: String?) async throws(CommandError) -> RingReport {
-        var query = key.map { "?key=" + Self.percentEncoded($0) } ?? ""
-        if let tenant { query += "&tenant=" + Self.percentEncoded(tenant) }
-        let report: RingReport = try await ask("GET", "/v1/ring" + query)
-        // Who holds the key knows who is in sync.
-        guard let placement = report.placement, placement.inSync == 0, let holder = placement.holder else {
-            return report
-        }
-        let other: RingReport? = try? await ask("GET", "/v1/ring" + query + "&node=" + Self.percentEncoded(holder))
-        return other ?? report
+    func status() async throws(CommandError) -> ClusterStatus {
+        try await get("/v1/status")
+    }
+
+    func ring(key: NamedKey?) async throws(CommandError) -> RingReport {
+        try await get("/v1/ring" + (key.map { "?" + $0.query } ?? ""))
     }
 
     /// What a member tells, by way of the node that is asked.
     func report<Report: Decodable>(_ path: String, of member: String) async throws(CommandError) -> Report {
-        try await ask("GET", path + "?node=" + Self.percentEncoded(member))
+        try await get(path + "?" + Query.text([("node", member)]))
+    }
+
+    func tasks() async throws(CommandError) -> TaskList {
+        try await get("/v1/tasks")
+    }
+
+    /// Throws where the node would refuse what needs that role.
+    func require(_ role: Role) async throws(CommandError) {
+        let access: AccessReport = try await get("/v1/access")
+        if let own = access.role.flatMap(Role.init), own >= role { return }
+        throw CommandError(
+            .refused,
+            "this needs a token of the role \(role.rawValue) in HENGE_TOKEN, or the admin socket"
+        )
+    }
+
+    func preview(_ act: Preview.Act, target: String?, force: Bool = false) async throws(CommandError) -> Preview {
+        try await get("/v1/preview?" + Query.text([("act", act.rawValue), ("target", target), ("force", "\(force)")]))
+    }
+
+    func inspect(_ key: NamedKey) async throws(CommandError) -> KeyReport {
+        try await get("/v1/key?" + key.query)
+    }
+
+    func value(of key: NamedKey) async throws(CommandError) -> [UInt8] {
+        try await send(.init(method: "GET", target: "/v1/value?" + key.query), milliseconds: Self.valueMilliseconds)
+    }
+
+    func set(_ key: NamedKey, to value: [UInt8], flags: UInt32, seconds: UInt32) async throws(CommandError) {
+        let request = HTTPClient.Request(
+            method: "POST",
+            target: "/v1/value/set?\(key.query)&flags=\(flags)&seconds=\(seconds)",
+            body: value,
+            headers: [("content-type", "application/octet-stream")]
+        )
+        _ = try await send(request, milliseconds: Self.valueMilliseconds)
+    }
+
+    func delete(_ key: NamedKey) async throws(CommandError) {
+        let _: Done = try await ask(
+            "POST",
+            "/v1/value/delete?" + key.query,
+            Change(),
+            milliseconds: Self.valueMilliseconds
+        )
+    }
+
+    func flush(tenant: String?) async throws(CommandError) -> Done {
+        try await ask("POST", "/v1/flush", Change(tenant: tenant), milliseconds: Self.valueMilliseconds)
     }
 
     func overview() async throws(CommandError) -> OverviewReport {
-        try await ask("GET", "/v1/overview")
+        try await get("/v1/overview")
     }
 
     func drain(node: String, force: Bool) async throws(CommandError) -> TaskReport {
@@ -70,11 +121,11 @@ struct AdminClient: Sendable {
     }
 
     func events() async throws(CommandError) -> EventList {
-        try await ask("GET", "/v1/events")
+        try await get("/v1/events")
     }
 
     func settings() async throws(CommandError) -> SettingsReport {
-        try await ask("GET", "/v1/settings")
+        try await get("/v1/settings")
     }
 
     func compareSettings() async throws(CommandError) -> SettingsComparison {
@@ -86,7 +137,7 @@ struct AdminClient: Sendable {
     }
 
     func keyRing() async throws(CommandError) -> KeyRingReport {
-        try await ask("GET", "/v1/keyring")
+        try await get("/v1/keyring")
     }
 
     /// `change` is `install`, `use` or `remove`.
@@ -99,11 +150,15 @@ struct AdminClient: Sendable {
         try await ask("POST", "/v1/keyring/" + change, Change(force: force, id: id, key: key))
     }
 
+    /// An answer that has nothing more to say.
+    struct Done: Codable {}
+
     private struct Change: Encodable {
         var node: String?
         var force: Bool?
         var id: String?
         var key: String?
+        var tenant: String?
     }
 
     private func ask<Answer: Decodable>(
@@ -116,14 +171,24 @@ struct AdminClient: Sendable {
         if let body {
             do { bytes = Array(try JSONEncoder().encode(body)) } catch { throw CommandError(.failed, "\(error)") }
         }
+        let answer = try await send(.init(method: method, target: path, body: bytes), milliseconds: milliseconds)
+        do {
+            return try JSONDecoder().decode(Answer.self, from: Data(answer))
+        } catch {
+            throw CommandError(.failed, "node \(place) answered something else to \(method) \(path): \(error)")
+        }
+    }
+
+    /// The body of an answer that tells of success.
+    private func send(_ request: HTTPClient.Request, milliseconds: Int) async throws(CommandError) -> [UInt8] {
+        var request = request
+        if let token { request.headers.append(("authorization", "Bearer " + token)) }
+        if let user { request.headers.append(("from", user)) }
         let left = deadline.millisecondsLeft
         let reply: HTTPClient.Reply
-        let headers = [("authorization", token.map { "Bearer " + $0 }), ("from", user)].compactMap { name, value in
-            value.map { (name, $0) }
-        }
         do {
             reply = try await HTTPClient.send(
-                HTTPClient.Request(method: method, target: path, body: bytes, headers: headers),
+                request,
                 to: place,
                 authority: authority,
                 milliseconds: min(milliseconds, left)
@@ -132,35 +197,24 @@ struct AdminClient: Sendable {
             if deadline.hasPassed || (error.isTimeout && left <= milliseconds) {
                 throw CommandError(.timedOut, "no answer from node \(place) within \(deadline.text)")
             }
-            throw CommandError(.unreachable, "node \(place) not reached: \(error)")
+            var failure = CommandError(.unreachable, "node \(place) not reached: \(error)")
+            if error.isRebuff, case .address(let address) = place { failure.doubtfulAddress = address }
+            throw failure
         }
-        let decoder = JSONDecoder()
-        guard (200..<300).contains(reply.status) else {
-            let problem = try? decoder.decode(ProblemDocument.self, from: Data(reply.body))
-            throw CommandError(
-                [401, 403, 409].contains(reply.status) ? .refused : .failed,
-                problem?.detail ?? "node \(place) answered \(reply.status) to \(method) \(path)"
-            )
-        }
-        do {
-            return try decoder.decode(Answer.self, from: Data(reply.body))
-        } catch {
-            throw CommandError(.failed, "node \(place) answered something else to \(method) \(path): \(error)")
-        }
+        guard (200..<300).contains(reply.status) else { throw failure(reply, to: request) }
+        return reply.body
     }
 
-    /// RFC 3986: all but unreserved characters as `%XX`.
-    static func percentEncoded(_ text: String) -> String {
-        var result = ""
-        for byte in text.utf8 {
-            switch byte {
-            case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
-                UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "-"), UInt8(ascii: "."), UInt8(ascii: "_"),
-                UInt8(ascii: "~"):
-                result.unicodeScalars.append(Unicode.Scalar(byte))
-            default: result += "%" + (byte < 16 ? "0" : "") + String(byte, radix: 16, uppercase: true)
-            }
+    private func failure(_ reply: HTTPClient.Reply, to request: HTTPClient.Request) -> CommandError {
+        if let problem = try? JSONDecoder().decode(ProblemDocument.self, from: Data(reply.body)) {
+            return CommandError([401, 403, 409].contains(reply.status) ? .refused : .failed, problem.detail)
         }
-        return result
+        guard reply.status == 413, let size = request.body.map({ Readable.count($0.count) }) else {
+            return CommandError(
+                .failed,
+                "node \(place) answered \(reply.status) to \(request.method) \(request.target)"
+            )
+        }
+        return CommandError(.failed, "the value is too large: \(size) bytes are more than the node's --max-item-size")
     }
 }

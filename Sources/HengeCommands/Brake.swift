@@ -35,9 +35,9 @@ struct Brake: ParsableCommand {
         }
 
         private func text(_ report: BrakeReport) -> String {
-            var text = "no brake is on any more at \(report.told.map(StatusText.safe).joined(separator: ", "))\n"
+            var text = "no brake is on any more at \(report.told.map(PlainText.safe).joined(separator: ", "))\n"
             if !report.unreachable.isEmpty {
-                let names = report.unreachable.map(StatusText.safe).joined(separator: ", ")
+                let names = report.unreachable.map(PlainText.safe).joined(separator: ", ")
                 text += "not reached from there: \(names); ask them\n"
             }
             return text

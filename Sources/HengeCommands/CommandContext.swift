@@ -1,3 +1,4 @@
+import ClusterCore
 package import Settings
 
 /// How a command ended, as an exit code.
@@ -6,7 +7,7 @@ package enum ExitStatus: Int32, CaseIterable, Hashable, Sendable {
     case failed = 1
     /// A wrong flag, an unreadable file, a port in use.
     case usage = 2
-    /// `status`: copies, slices or members are missing. `doctor`: something was found.
+    /// `status`: requests wait or fail. `doctor`: something was found.
     case degraded = 3
     /// A safety check said no.
     case refused = 4
@@ -23,9 +24,9 @@ package enum ExitStatus: Int32, CaseIterable, Hashable, Sendable {
     var meaning: String {
         switch self {
         case .done: "Done."
-        case .failed: "Failed."
+        case .failed: "Failed; 'get', 'del': there is no such item."
         case .usage: "Wrong usage: a flag, a setting, or a file that cannot be read."
-        case .degraded: "Something is missing or wrong in the cluster ('status', 'doctor')."
+        case .degraded: "The cluster is degraded or down ('status'), or something was found ('doctor')."
         case .refused: "Refused by a safety check, or for want of rights; nothing has changed."
         case .unreachable: "No node answered."
         case .portTaken: "'serve': a port is taken, perhaps only for a moment."
@@ -39,6 +40,8 @@ package enum ExitStatus: Int32, CaseIterable, Hashable, Sendable {
 package struct CommandError: Error, Hashable, Sendable, CustomStringConvertible {
     package var status: ExitStatus
     package var description: String
+    /// Where something listens that seems to be no admin port.
+    var doubtfulAddress: HostAndPort?
 
     package init(_ status: ExitStatus, _ description: String) {
         self.status = status
@@ -62,6 +65,7 @@ package struct CommandContext: Sendable {
     package var readAnswer: @Sendable () -> String?
     package var isInputTerminal: Bool
     package var isOutputTerminal: Bool
+    var isErrorTerminal = false
     /// Reads a text file of at most so many bytes.
     package var readFile: @Sendable (_ path: String, _ bytesMax: Int) throws -> String
     /// Reads a line that nobody is to see; asks for it where somebody sits there. Nil at the end.
@@ -77,7 +81,18 @@ package struct CommandContext: Sendable {
     /// The admin sockets of this machine where a node answers to this user.
     package var adminSockets: @Sendable () -> [String] = { [] }
     /// The terminal, for commands that draw on it; nil where there is none.
-    package var screen: Screen?
+    var screen: Screen?
+    /// What there is room for at standard output, just now.
+    var size: @Sendable () -> Screen.Size = { .usual }
+    /// False once standard output is a pipe that nobody reads any more.
+    var hasReader: @Sendable () -> Bool = { true }
+    /// Writes bytes to standard output; throws where not all of them arrive.
+    var outputBytes: @Sendable ([UInt8]) throws -> Void = { _ in throw CommandError(.failed, "cannot write bytes here")
+    }
+    /// Reads standard input to its end; throws where that is more than so many bytes.
+    var readInput: @Sendable (_ bytesMax: Int) throws -> [UInt8] = { _ in [] }
+    /// The time since 1970.
+    var unixMilliseconds: @Sendable () -> UInt64 = { 0 }
     /// Runs a node until it is stopped. Throws a `CommandError` where the exit code matters.
     package var start: @Sendable (ResolvedSettings) async throws -> Void
     /// Between two looks at something that is waited for, in milliseconds.

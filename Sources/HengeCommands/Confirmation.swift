@@ -1,10 +1,14 @@
 /// A question before what cannot be taken back.
 enum Confirmation {
     /// Asks on a terminal; throws where the answer is no yes.
-    static func ask(_ question: String, in context: CommandContext) throws(CommandError) {
-        context.output(question + " [y/N] ")
-        let answer = context.readAnswer()?.lowercased()
-        guard answer == "y" || answer == "yes" else { throw CommandError(.failed, "nothing was done") }
+    ///
+    /// - Parameter name: what is to be typed in the place of a yes, where items may be lost.
+    static func ask(_ question: String, typing name: String? = nil, in context: CommandContext) throws(CommandError) {
+        let prompt = question + (name.map { " Type '\($0)' to go on:" } ?? " [y/N]")
+        context.output(Line.sentence(prompt, columns: context.size().columns - 1).rendered().dropLast() + " ")
+        let answer = context.readAnswer()
+        let isYes = name.map { answer == $0 } ?? ["y", "yes"].contains(answer?.lowercased())
+        guard isYes else { throw CommandError(.failed, "nothing was done") }
     }
 }
 

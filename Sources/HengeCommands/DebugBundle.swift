@@ -5,9 +5,11 @@ import ArgumentParser
 struct DebugBundle: ContextCommand {
     static let configuration = CommandConfiguration(
         commandName: "debug-bundle",
-        abstract: "Write status, settings, events and figures of all nodes into one file, for somebody who is to help.",
-        discussion:
-            "JSON. It has names and addresses of nodes and files, and neither keys, values nor what is in those files."
+        abstract: "Write all that the nodes tell of themselves into one file, for somebody who is to help.",
+        discussion: """
+            JSON: the status, the tasks, and of each node settings, events, figures, the last hour and the end of its \
+            log. It has names and addresses of nodes and files, and neither keys, values nor what is in those files.
+            """
     )
 
     @Argument(help: "the file", completion: .file()) var file = "henge-bundle.json"
@@ -19,34 +21,58 @@ struct DebugBundle: ContextCommand {
             var events: EventList?
             var figures: FiguresReport?
             var history: HistoryReport?
+            var log: LogReport?
+            /// Why parts are missing, by their paths.
+            var missing: [String: String] = [:]
         }
 
         var version: String
+        var unixMilliseconds: UInt64
         var status: ClusterStatus
+        var tasks: [TaskReport]?
         var doctor: DoctorReport?
         var members: [String: Member] = [:]
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let asked = try client.admin(in: context)
-        var bundle = Bundle(version: context.version, status: try await asked.status())
-        bundle.doctor = try? await asked.doctor()
-        var silent: [String] = []
+        var bundle = Bundle(
+            version: context.version,
+            unixMilliseconds: context.unixMilliseconds(),
+            status: try await asked.status(),
+            tasks: try? await asked.tasks().tasks,
+            doctor: try? await asked.doctor()
+        )
         for member in bundle.status.members where member.lifecycle != .left {
-            let name = member.name
-            var part = Bundle.Member()
-            part.settings = try? await asked.report("/v1/settings", of: name)
-            part.events = try? await asked.report("/v1/events", of: name)
-            part.figures = try? await asked.report("/v1/figures", of: name)
-            // Keys are users' own.
-            part.figures?.hotKeys = []
-            part.history = try? await asked.report("/v1/history", of: name)
-            if part.settings == nil { silent.append(StatusText.safe(name)) }
-            bundle.members[name] = part
+            bundle.members[member.name] = await Self.member(member.name, by: asked)
         }
         try context.replaceFile(file, try JSONText.render(bundle))
-        context.output("\(file) has what \(bundle.members.count - silent.count) nodes tell\n")
-        if !silent.isEmpty { context.complain("henge: no answer from \(silent.joined(separator: ", "))\n") }
+        let silent = bundle.members.filter { !$0.value.missing.isEmpty }.keys.sorted()
+        context.output(
+            "\(file) has what \(bundle.members.count - silent.count) of \(bundle.members.count) nodes tell\n"
+        )
+        if !silent.isEmpty { context.remark("answers are missing from \(silent.joined(separator: ", "))") }
         return .done
+    }
+
+    /// Only what has no keys is asked for: not the traffic.
+    private static func member(_ name: String, by asked: AdminClient) async -> Bundle.Member {
+        var missing: [String: String] = [:]
+        func part<Part: Decodable>(_ path: String) async -> Part? {
+            do {
+                return try await asked.report(path, of: name) as Part
+            } catch {
+                missing[path] = error.description
+                return nil
+            }
+        }
+        return await Bundle.Member(
+            settings: part("/v1/settings"),
+            events: part("/v1/events"),
+            figures: part("/v1/figures"),
+            history: part("/v1/history"),
+            log: part("/v1/log"),
+            missing: missing
+        )
     }
 }

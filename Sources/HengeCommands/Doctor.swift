@@ -30,12 +30,12 @@ struct Doctor: ContextCommand {
 enum DoctorText {
     /// A table of the members, and a line for each finding.
     static func render(_ report: DoctorReport) -> String {
-        var text = "from node \(StatusText.safe(report.node))   settings \(StatusText.safe(report.settings))\n"
+        var text = "from node \(PlainText.safe(report.node))   settings \(PlainText.safe(report.settings))\n"
         if !report.members.isEmpty {
             var table = TextTable(["MEMBER", "ADDRESS", "STATE", "UDP", "TCP", "CLOCK", "SETTINGS"])
             for member in report.members {
                 table.add([
-                    StatusText.safe(member.name), StatusText.safe(member.cluster), member.liveness.rawValue,
+                    PlainText.safe(member.name), PlainText.safe(member.cluster), member.liveness.rawValue,
                     ways(member.udpOut, member.udpBack), ways(member.tcpOut, member.tcpBack),
                     member.clock.map(clock) ?? "?", member.settings.map { $0 ? "equal" : "differ" } ?? "?",
                 ])
@@ -43,7 +43,7 @@ enum DoctorText {
             text += table.rendered()
         }
         for finding in report.findings {
-            text += "\(StatusText.safe(finding.check)): \(StatusText.safe(finding.text))\n"
+            text += "\(PlainText.safe(finding.check)): \(PlainText.safe(finding.text))\n"
         }
         return text + (report.findings.isEmpty ? "all is well\n" : "")
     }

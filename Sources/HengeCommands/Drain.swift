@@ -1,5 +1,7 @@
+import Accounts
 import AdminServer
 import ArgumentParser
+import ClusterCore
 private import Glibc
 
 /// Moves everything that a node has elsewhere, and has it leave.
@@ -13,32 +15,21 @@ struct Drain: ContextCommand {
     @OptionGroup var client: ClientOptions
     @Flag(name: .long, help: "go on where too few copies or too little memory would remain") var force = false
     @Flag(name: .long, help: "return as soon as the drain has begun") var detach = false
-    @Flag(name: .long, help: "only say what would happen") var dryRun = false
-    @Flag(name: .shortAndLong, help: "do not ask") var yes = false
-    @Option(name: [.customShort("o"), .customLong("output")], help: "table or json") var output = OutputForm.table
+    @OptionGroup var act: ActOptions
 
     /// How long nobody may answer before the command gives up, in seconds.
     private static let silenceSecondsMax = 15
-    /// How long one node may take to say how the drain goes, in milliseconds; then the next one is asked.
-    private static let lookMilliseconds = 2000
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let asked = try client.admin(in: context)
         let deadline = asked.deadline
+        let isApproved = try await act.approve("Drain \(target)?", role: .operate, at: asked, in: context) {
+            try await asked.preview(.drain, target: target, force: force)
+        }
+        guard isApproved else { return .done }
         let status = try await asked.status()
-        let member = status.member(target)
-        if dryRun {
-            guard let member else { throw CommandError(.failed, "no member is called '\(target)' or has that address") }
-            context.output(Self.consequence(of: member, status) + "\n")
-            return .done
-        }
-        // A program that calls has decided already.
-        if !yes, output == .table, context.isTerminal {
-            if let member { context.output(Self.consequence(of: member, status) + "\n") }
-            try Confirmation.ask("Drain \(StatusText.safe(target))?", in: context)
-        }
         let task = try await asked.drain(node: target, force: force)
-        var progress = Progress(task: task, context: context, output: output)
+        var progress = Progress(task: task, context: context, output: act.output)
         if detach {
             try progress.detached()
             return .done
@@ -48,7 +39,7 @@ struct Drain: ContextCommand {
         var lastAnswer = ContinuousClock.now
         while true {
             var outcome = DrainFollower.Outcome.going
-            if let answer = await Self.ask(follower, by: asked) {
+            if let answer = try? await follower.contacts.status(by: asked) {
                 outcome = follower.observe(answer)
                 lastAnswer = .now
             } else {
@@ -74,41 +65,11 @@ struct Drain: ContextCommand {
                 progress.leave()
                 throw CommandError(
                     .unreachable,
-                    "no node has answered for \(Self.silenceSecondsMax) s; task \(task.id) goes on, see henge status"
+                    "no node has answered for \(Self.silenceSecondsMax) s; task \(task.id) goes on, see henge tasks"
                 )
             }
             try await Task.sleep(for: .milliseconds(context.pollMilliseconds))
         }
-    }
-
-    /// What a drain moves, and who is left to take it.
-    private static func consequence(of member: MemberStatus, _ status: ClusterStatus) -> String {
-        let others = status.members.filter {
-            $0.name != member.name && $0.lifecycle == .up && $0.liveness == .alive && $0.weight > 0
-        }
-        let free = others.reduce(0) { $0 + max(0, $1.memory - $1.bytes) }
-        let names = others.isEmpty ? "nobody" : others.map { StatusText.safe($0.name) }.joined(separator: ", ")
-        return "\(StatusText.safe(member.name)) has \(Readable.count(member.copies)) copies of slices with "
-            + "\(Readable.count(member.items)) items, \(Readable.bytes(member.bytes)). They go to \(names), with "
-            + "\(Readable.bytes(free)) free. Of \(status.replicas + 1) copies wanted, "
-            + "\(min(status.replicas + 1, others.count)) are left then."
-    }
-
-    /// The first answer that counts, nil where nobody gives one.
-    private static func ask(
-        _ follower: DrainFollower,
-        by client: AdminClient
-    ) async -> ClusterStatus? {
-        for candidate in follower.candidates {
-            let answer: ClusterStatus
-            do throws(CommandError) {
-                answer = try await client.at(candidate.place).status(milliseconds: lookMilliseconds)
-            } catch {
-                continue  // the next one may know; who is silent is not counted against the task
-            }
-            if follower.accepts(answer, from: candidate) { return answer }
-        }
-        return nil
     }
 
     /// Writes how a task goes: a line that changes on a terminal, a line now and then elsewhere, objects for programs.
@@ -139,9 +100,8 @@ struct Drain: ContextCommand {
             case .json: return
             case .table where context.isOutputTerminal:
                 // What does not fit would go on in the next line, and stay there.
-                let columns = context.screen?.size().columns ?? 80
-                let line = TaskText.live(task, since: first, seconds: seconds).prefix(columns - 1)
-                context.output("\r\u{1b}[K" + line)
+                let line = Line(TaskText.title(task) + "  " + TaskText.progress(task))
+                context.output("\r\u{1b}[K" + line.cut(to: context.size().columns - 1).text)
             case .table:
                 guard isDue else { return }
                 context.output(TaskText.logfmt(task) + "\n")
@@ -153,15 +113,16 @@ struct Drain: ContextCommand {
         mutating func end(_ task: TaskReport, _ state: TaskReport.State) throws(CommandError) {
             var final = task
             final.state = state
+            final.secondsLeft = nil
             switch output {
             case .json: context.output(try JSONText.render(final))
             case .table where context.isOutputTerminal:
                 context.output("\r\u{1b}[K")
                 guard state == .done else { return }
-                context.output(
-                    "✔ \(StatusText.safe(task.node)) drained in \(Readable.tenths(seconds)) s: "
-                        + "\(Readable.count(task.total)) copies, \(Readable.bytes(task.bytes))\n"
-                )
+                let text =
+                    "✔ \(task.node) drained in \(Readable.tenths(seconds)) s: "
+                    + "\(Readable.count(task.total)) copies, \(Readable.bytes(task.bytes))"
+                context.show(Line.sentence(text, columns: context.size().columns))
             case .table: context.output(TaskText.logfmt(final) + "\n")
             }
         }
@@ -175,7 +136,7 @@ struct Drain: ContextCommand {
             switch output {
             case .json: context.output(try JSONText.render(first))
             case .table where context.isOutputTerminal:
-                context.output("task \(StatusText.safe(first.id)) started; henge status shows it\n")
+                context.output("task \(PlainText.safe(first.id)) started; henge tasks shows it\n")
             case .table: context.output(TaskText.logfmt(first) + "\n")
             }
         }
@@ -203,7 +164,7 @@ private enum InterruptNotice {
     static func install() {
         _ = signal(SIGINT) { _ in
             // A signal handler may do little more than write and end.
-            let message: StaticString = "\nhenge: interrupted; the drain goes on, see henge status\n"
+            let message: StaticString = "\nhenge: interrupted; the drain goes on, see henge tasks\n"
             _ = write(2, message.utf8Start, message.utf8CodeUnitCount)
             _exit(ExitStatus.interrupted.rawValue)
         }

@@ -1,57 +1,47 @@
 import AdminServer
 import ArgumentParser
-private import FoundationEssentials
 
-/// Shows what happened to the membership.
+/// Shows what happened, and who did what.
 struct Events: ContextCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Show the last membership events of one node, and who changed what through it, the newest last.",
-        discussion: "A node keeps the last 256 of both since its start. Times are UTC, by that node's clock."
+        abstract: "Show what happened to the members, and who changed what from where, the newest last.",
+        discussion: """
+            Events are as the node that is asked saw them; changes are those made through any node. A node keeps the \
+            last 256 of both since its start. Times are UTC. With --follow, JSON is a line for each event (it has a \
+            'type') and each change (it has a 'what').
+            """
     )
 
     @OptionGroup var client: ClientOptions
+    @Flag(name: .shortAndLong, help: "go on with what happens, also after a restart of the node") var follow = false
     @Option(name: [.customShort("o"), .customLong("output")], help: "table or json") var output = OutputForm.table
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let list = try await client.admin(in: context)
-            .events()
-        context.output(output == .json ? try JSONText.render(list) : EventText.render(list))
+        let asked = try client.admin(in: context)
+        let list = try await asked.events()
+        if follow { return try await follow(list, asked, context) }
+        try context.show(list, as: output) { _ in EventText.lines(list, columns: columns(context)) }
         return .done
     }
-}
 
-/// `henge events` as text.
-enum EventText {
-    /// A headline with the count of dropped events, and a line for each that is kept.
-    static func render(_ list: EventList) -> String {
-        var table = TextTable(["TIME", "TYPE", "MEMBER", "DETAIL"])
-        var rows = list.events.map { event in
-            (event.unixMilliseconds, event.type, event.member ?? "-", event.detail ?? "")
+    private func follow(_ first: EventList, _ asked: AdminClient, _ context: CommandContext) async throws -> ExitStatus
+    {
+        var cursor = EventCursor()
+        if output == .table { context.show(EventText.growingTable([]).lines(columns: columns(context))) }
+        try write(cursor.advance(to: first), context)
+        return try await context.repeating(until: asked.deadline) {
+            try write(cursor.advance(to: try await asked.events()), context)
         }
-        for change in list.changes {
-            let times = change.times == 1 ? "" : ", \(Readable.count(change.times)) times"
-            let detail = "\(change.what) by \(change.who) from \(change.from)\(times): \(change.result)"
-            rows.append((change.unixMilliseconds, "admin", "-", detail))
-        }
-        for (time, type, member, detail) in rows.sorted(by: { $0.0 < $1.0 }) {
-            table.add([timestamp(time), StatusText.safe(type), StatusText.safe(member), StatusText.safe(detail)])
-        }
-        let head = [
-            "node \(StatusText.safe(list.node))", "events \(Readable.count(list.events.count))",
-            "dropped \(Readable.count(Int(clamping: list.dropped)))",
-        ]
-        return head.joined(separator: "   ") + "\n" + table.rendered()
     }
 
-    /// The last millisecond of the year 9999; what is later is shown as that.
-    private static let millisecondsMax: UInt64 = 253_402_300_799_999
-
-    /// `2026-01-02T03:04:05.678Z`.
-    static func timestamp(_ unixMilliseconds: UInt64) -> String {
-        let shown = min(unixMilliseconds, millisecondsMax)
-        // Whole seconds have an exact form as a `Date`, and the fraction none.
-        let whole = Date(timeIntervalSince1970: Double(shown / 1000)).formatted(.iso8601)
-        let fraction = String(shown % 1000)
-        return whole.dropLast() + "." + String(repeating: "0", count: 3 - fraction.count) + fraction + "Z"
+    private func write(_ news: EventList, _ context: CommandContext) throws(CommandError) {
+        for entry in EventText.entries(news) {
+            try context.show(entry.report, as: output) { _ in
+                EventText.growingTable([entry]).body(columns: columns(context))
+            }
+        }
     }
+
+    /// In a pipe an event stays one line, for grep.
+    private func columns(_ context: CommandContext) -> Int { context.isOutputTerminal ? context.size().columns : .max }
 }

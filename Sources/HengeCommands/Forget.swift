@@ -1,3 +1,4 @@
+import Accounts
 import AdminServer
 import ArgumentParser
 
@@ -18,26 +19,21 @@ struct Forget: ContextCommand {
 
     @Argument(help: "the node's name or address", completion: .node) var target: String
     @OptionGroup var client: ClientOptions
-    @Flag(name: .shortAndLong, help: "do not ask") var yes = false
-    @Option(name: [.customShort("o"), .customLong("output")], help: "table or json") var output = OutputForm.table
+    @OptionGroup var act: ActOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let asked = try client.admin(in: context)
-        // A program that calls has decided already.
-        if !yes, output == .table, context.isTerminal {
-            let name = StatusText.safe(target)
-            try Confirmation.ask(
-                "What only \(name) had is lost, and it has no vote any more. Forget \(name)?",
-                in: context
-            )
+        let isApproved = try await act.approve("Forget \(target)?", role: .admin, at: asked, in: context) {
+            try await asked.preview(.forget, target: target)
         }
+        guard isApproved else { return .done }
         let report = try await asked.forget(node: target)
-        context.output(output == .json ? try JSONText.render(report) : text(report))
+        context.output(act.output == .json ? try JSONText.render(report) : text(report))
         return .done
     }
 
     private func text(_ report: MembersReport) -> String {
-        let members = report.members.map(StatusText.safe).joined(separator: ", ")
-        return "\(StatusText.safe(report.node)) is forgotten; members are \(members)\n"
+        let members = report.members.map(PlainText.safe).joined(separator: ", ")
+        return "\(PlainText.safe(report.node)) is forgotten; members are \(members)\n"
     }
 }

@@ -1,3 +1,4 @@
+import Accounts
 import AdminServer
 import ArgumentParser
 
@@ -14,26 +15,24 @@ struct Form: ContextCommand {
     )
 
     @OptionGroup var client: ClientOptions
-    @Flag(name: .shortAndLong, help: "do not ask") var yes = false
-    @Option(name: [.customShort("o"), .customLong("output")], help: "table or json") var output = OutputForm.table
+    @OptionGroup var act: ActOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let asked = try client.admin(in: context)
-        if !yes {
-            guard context.isTerminal, output == .table else {
-                throw CommandError(.usage, "a second cluster could come of it, and nobody can be asked: say --yes")
-            }
-            try Confirmation.ask(
-                "If a cluster still lives elsewhere, there will be two. Form one at \(StatusText.safe("\(asked.place)"))?",
-                in: context
-            )
+        guard act.yes || act.dryRun || act.asks(in: context) else {
+            throw CommandError(.usage, "a second cluster could come of it, and nobody can be asked: say --yes")
         }
+        let question = "If a cluster still lives elsewhere, there will be two. Form one at \(asked.place)?"
+        let isApproved = try await act.approve(question, role: .admin, at: asked, in: context) {
+            try await asked.preview(.form, target: nil)
+        }
+        guard isApproved else { return .done }
         let report = try await asked.form()
-        let members = report.members.map(StatusText.safe).joined(separator: ", ")
+        let members = report.members.map(PlainText.safe).joined(separator: ", ")
         context.output(
-            output == .json
+            act.output == .json
                 ? try JSONText.render(report)
-                : "\(StatusText.safe(report.node)) formed a cluster; members are \(members)\n"
+                : "\(PlainText.safe(report.node)) formed a cluster; members are \(members)\n"
         )
         return .done
     }

@@ -12,7 +12,7 @@ package enum HTTPClient {
         package var method: String
         /// Path and query, percent-encoded.
         package var target: String
-        /// Sent as JSON.
+        /// Sent as JSON, unless a header says otherwise.
         package var body: [UInt8]?
         /// Added to, and replacing, what is sent anyway.
         package var headers: [(name: String, value: String)]
@@ -41,10 +41,12 @@ package enum HTTPClient {
         package var description: String
         /// Whether the time was up.
         package var isTimeout = false
+        /// Whether something listens there, and hung up or said what is no HTTP.
+        package var isRebuff = false
     }
 
-    /// The longest answer, in bytes.
-    package static let bodyBytesMax = 16 << 20
+    /// The longest answer, in bytes: the largest item that a node can be set to take.
+    package static let bodyBytesMax = 128 << 20
 
     /// Sends a request and waits for the answer; everything within `milliseconds`.
     ///
@@ -98,7 +100,8 @@ package enum HTTPClient {
         do {
             return try await answered.futureResult.get()
         } catch {
-            throw error as? Failure ?? Failure(description: reason(error))
+            let isRebuff = error is HTTPParserError || (error as? IOError)?.errnoCode == ECONNRESET
+            throw error as? Failure ?? Failure(description: reason(error), isRebuff: isRebuff)
         }
     }
 
@@ -133,9 +136,7 @@ package enum HTTPClient {
         case let error as NIOConnectionError:
             if let first = error.connectionErrors.first { return reason(first.error) }
             return "the name '\(error.host)' does not resolve"
-        case is HTTPParserError:
-            return
-                "what answers there does not speak HTTP: the admin port is 11213 unless told otherwise, not the clients'"
+        case is HTTPParserError: return "what answers there does not speak HTTP"
         default: return "\(error)"
         }
     }
@@ -168,6 +169,8 @@ private final class ReplyHandler: ChannelInboundHandler {
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        answered.fail(HTTPClient.Failure(description: "the connection was closed before an answer came"))
+        answered.fail(
+            HTTPClient.Failure(description: "the connection was closed before an answer came", isRebuff: true)
+        )
     }
 }

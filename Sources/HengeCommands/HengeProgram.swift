@@ -8,6 +8,7 @@ import Settings
 // well. Commands parse with swift-argument-parser and then run in a `CommandContext`, which is all they see of the
 // world, so that tests run them whole. Whoever waits for something asks the cluster, never the connection: a task ends
 // by what the cluster says of it (`DrainFollower`), and a command that is interrupted leaves it running.
+// No command judges: the verdict, previews and rates are the node's, and here they are only fitted to the terminal.
 
 /// The program `henge`, but for the node itself, which the context's `start` runs.
 package enum HengeProgram {
@@ -18,7 +19,7 @@ package enum HengeProgram {
     package static func run(_ arguments: [String], in context: CommandContext) async -> Int32 {
         let arguments = arguments == ["--version"] ? ["version"] : arguments
         do {
-            if let error = strangeCommand(arguments) { throw error }
+            if let error = strangeCommand(arguments[...], of: Henge.self) { throw error }
             var command = try Henge.parseAsRoot(arguments)
             if let command = command as? any ContextCommand {
                 return try await command.run(in: context).rawValue
@@ -26,23 +27,32 @@ package enum HengeProgram {
             try command.run()
             return ExitStatus.done.rawValue
         } catch {
-            return report(error, in: context).rawValue
+            return await report(error, in: context).rawValue
         }
     }
 
-    /// A first word that is no command, with a guess at the one that was meant.
-    private static func strangeCommand(_ arguments: [String]) -> CommandError? {
-        guard let word = arguments.first, !word.hasPrefix("-") else { return nil }
-        let names = Henge.configuration.subcommands.map { $0._commandName } + ["help"]
-        guard !names.contains(word) else { return nil }
-        let guess =
-            Spelling.nearest(to: word, among: names).map { "; did you mean '\($0)'?" } ?? "; 'henge help' names all"
-        return CommandError(.usage, "unknown command '\(word)'\(guess)")
+    /// A word in the place of a command that is none, with a guess at the one that was meant.
+    private static func strangeCommand(
+        _ words: ArraySlice<String>,
+        of parent: any ParsableCommand.Type
+    ) -> CommandError? {
+        let commands = parent.configuration.subcommands
+        guard !commands.isEmpty, let word = words.first, !word.hasPrefix("-"), word != "help" else { return nil }
+        if let command = commands.first(where: { $0._commandName == word || $0.configuration.aliases.contains(word) }) {
+            return strangeCommand(words.dropFirst(), of: command)
+        }
+        let names = commands.map { $0._commandName } + ["help"]
+        let nearest = names.first { word.count > 2 && $0.hasPrefix(word) } ?? Spelling.nearest(to: word, among: names)
+        let help = parent == Henge.self ? "henge help" : "henge help \(parent._commandName)"
+        let advice = nearest.map { "did you mean '\($0)'?" } ?? "'\(help)' names all"
+        return CommandError(.usage, "unknown command '\(word)'; \(advice)")
     }
 
-    private static func report(_ error: any Error, in context: CommandContext) -> ExitStatus {
+    private static func report(_ error: any Error, in context: CommandContext) async -> ExitStatus {
         switch error {
-        case let error as CommandError: return fail(error.status, error.description, context)
+        case let error as CommandError:
+            guard let address = error.doubtfulAddress else { return fail(error.status, error.description, context) }
+            return fail(error.status, "\(error); \(await PortGuess.advice(for: address))", context)
         case let error as SettingsError: return fail(.usage, error.description, context)
         case let error as ListenError: return fail(.usage, error.description, context)
         default:
@@ -58,7 +68,7 @@ package enum HengeProgram {
 
     private static func fail(_ status: ExitStatus, _ message: String, _ context: CommandContext) -> ExitStatus {
         let line = message.split(whereSeparator: \.isNewline).joined(separator: " ")
-        context.complain("henge: \(line.isEmpty ? "failed" : line)\n")
+        context.remark(line.isEmpty ? "failed" : line)
         return status
     }
 }
@@ -74,10 +84,9 @@ package struct Henge: ParsableCommand {
         commandName: "henge",
         abstract: "A memcached-compatible cache cluster.",
         subcommands: [
-            Serve.self, Status.self, Top.self, RingView.self, Drain.self, Undrain.self, Forget.self, Form.self,
-            Brake.self,
-            Doctor.self, Events.self, Reload.self, KeyRingCommand.self, UserCommand.self, TokenCommand.self,
-            Config.self,
+            Serve.self, Status.self, Top.self, Events.self, Tasks.self, RingView.self, KeyView.self, GetItem.self,
+            SetItem.self, DeleteItem.self, Flush.self, Drain.self, Undrain.self, Forget.self, Form.self, Brake.self,
+            Doctor.self, Reload.self, KeyRingCommand.self, UserCommand.self, TokenCommand.self, Config.self,
             DebugBundle.self, ManualCommand.self, Completion.self, VersionView.self,
         ]
     )
@@ -102,7 +111,7 @@ struct VersionView: ContextCommand {
         }
         guard strangers.isEmpty else {
             let names = strangers.map { member in
-                StatusText.safe(member.name) + " speaks " + (member.protocolVersion.map { "\($0)" } ?? "another one")
+                PlainText.safe(member.name) + " speaks " + (member.protocolVersion.map { "\($0)" } ?? "another one")
             }
             throw CommandError(
                 .refused,

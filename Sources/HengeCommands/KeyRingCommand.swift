@@ -138,7 +138,7 @@ struct KeyRingCommand: ParsableCommand {
                     report.members.filter { $0.keys?.contains(old) == true }.map(\.name)
                 }
             } else {
-                let names = away.map(StatusText.safe).joined(separator: ", ")
+                let names = away.map(PlainText.safe).joined(separator: ", ")
                 say("key \(old) stays: \(names) will need it to find back; remove it when all have key \(new)")
             }
             try KeyRingCommand.show(report, output, context)
@@ -175,7 +175,7 @@ struct KeyRingCommand: ParsableCommand {
         var text = ""
         for (index, key) in report.keys.enumerated() {
             let lacking = report.members.filter { $0.keys?.contains(key) != true }.map { member in
-                StatusText.safe(member.name) + (member.living ? "" : " (down)")
+                PlainText.safe(member.name) + (member.living ? "" : " (down)")
             }
             text += "key \(key)   \(index == 0 ? "seals" : "opens")   "
             text +=

@@ -53,6 +53,7 @@ struct ManualPage: Sendable {
             "\\fBHENGE_\\fIKEY\\fR",
             "A setting for 'henge serve', such as HENGE_CLUSTER_SEEDS; see henge.toml(5)."
         )
+        body.item("\\fBNO_COLOR\\fR", "Unless it is empty: no colours, which only terminals get anyway.")
         body.section("EXIT STATUS")
         for status in ExitStatus.allCases { body.item("\\fB\(status.rawValue)\\fR", status.meaning) }
         body.section("SIGNALS")

@@ -36,7 +36,19 @@ extension CommandContext {
                 throw CommandError(.failed, "\(error)")
             }
         }
-        if context.isInputTerminal, context.isOutputTerminal { context.screen = screen }
+        if context.isInputTerminal, context.isOutputTerminal { context.screen = .process }
+        context.isErrorTerminal = isatty(STDERR_FILENO) == 1
+        context.size = Screen.processSize
+        context.hasReader = {
+            // Errors and hang-ups are told without being asked for.
+            var output = pollfd(fd: STDOUT_FILENO, events: 0, revents: 0)
+            return poll(&output, 1, 0) <= 0
+        }
+        context.outputBytes = { bytes in
+            guard WholeFile.write(bytes, to: STDOUT_FILENO) || errno == EPIPE else { throw failure("write the value") }
+        }
+        context.readInput = { try readInput(bytesMax: $0) }
+        context.unixMilliseconds = { SystemClock.read().unixMilliseconds }
         context.adminSockets = { [host = context.host] in adminSockets(in: host.socketParents) }
         return context
     }
@@ -56,36 +68,22 @@ extension CommandContext {
         return found
     }
 
-    private static var screen: Screen {
-        let usual = Mutex<termios?>(nil)
-        return Screen(
-            begin: {
-                var settings = termios()
-                guard tcgetattr(STDIN_FILENO, &settings) == 0 else { return }
-                usual.withLock { $0 = settings }
-                cfmakeraw(&settings)
-                tcsetattr(STDIN_FILENO, TCSAFLUSH, &settings)
-                // A screen of its own, without the cursor.
-                write("\u{1b}[?1049h\u{1b}[?25l", to: STDOUT_FILENO)
-            },
-            end: {
-                write("\u{1b}[?25h\u{1b}[?1049l", to: STDOUT_FILENO)
-                if var settings = usual.withLock({ $0 }) { tcsetattr(STDIN_FILENO, TCSAFLUSH, &settings) }
-            },
-            size: {
-                var size = winsize()
-                guard ioctl(STDOUT_FILENO, UInt(TIOCGWINSZ), &size) == 0, size.ws_col > 0 else { return (80, 24) }
-                return (Int(size.ws_col), Int(size.ws_row))
-            },
-            key: { milliseconds in
-                var input = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
-                guard poll(&input, 1, Int32(milliseconds)) > 0 else { return nil }
-                var byte: UInt8 = 0
-                // An input that has ended is as good as a wish to leave.
-                guard read(STDIN_FILENO, &byte, 1) == 1 else { return "q" }
-                return Character(Unicode.Scalar(byte))
-            }
-        )
+    private static func readInput(bytesMax: Int) throws(CommandError) -> [UInt8] {
+        var bytes: [UInt8] = []
+        var part = [UInt8](repeating: 0, count: 64 << 10)
+        while bytes.count <= bytesMax {
+            let count = read(STDIN_FILENO, &part, part.count)
+            if count == 0 { return bytes }
+            guard count > 0 || errno == EINTR else { throw failure("read the value") }
+            bytes += part.prefix(max(0, count))
+        }
+        throw CommandError(.failed, "the value is too large: no node takes more than \(Units.text(bytes: bytesMax))")
+    }
+
+    /// Of the system call that has just failed.
+    private static func failure(_ attempt: String) -> CommandError {
+        let reason = String(cString: strerror(errno))
+        return CommandError(.failed, "cannot \(attempt): \(reason)")
     }
 
     private static func readSecret(_ question: String) -> String? {

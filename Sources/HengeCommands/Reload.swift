@@ -20,7 +20,7 @@ struct Reload: ContextCommand {
     func run(in context: CommandContext) async throws -> ExitStatus {
         let asked = try client.admin(in: context)
         let report = try await asked.reload(waitingIn: wait ? context : nil)
-        context.output(output == .json ? try JSONText.render(report) : StatusText.safe(report.text) + "\n")
+        context.output(output == .json ? try JSONText.render(report) : PlainText.safe(report.text) + "\n")
         return .done
     }
 }

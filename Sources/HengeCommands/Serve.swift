@@ -71,7 +71,7 @@ struct Config: ParsableCommand {
             if client.node != nil {
                 let report = try await client.admin(in: context).settings()
                 for entry in report.settings {
-                    context.output(StatusText.safe("\(entry.key) = \(entry.value)  # \(entry.origin)") + "\n")
+                    context.output(PlainText.safe("\(entry.key) = \(entry.value)  # \(entry.origin)") + "\n")
                 }
                 return .done
             }
@@ -103,18 +103,18 @@ struct Config: ParsableCommand {
         /// A row for each setting with more than one value.
         static func render(_ comparison: SettingsComparison) -> String {
             let known = comparison.members.filter { $0.settings != nil }
-            var table = TextTable(["SETTING"] + known.map { StatusText.safe($0.name) })
+            var table = TextTable(["SETTING"] + known.map { PlainText.safe($0.name) })
             var rows = 0
             let keys = Set(known.flatMap { $0.settings?.keys.map { $0 } ?? [] }).subtracting(["name"])
             for key in keys.sorted() {
                 let values = known.map { $0.settings?[key] ?? "-" }
                 guard Set(values).count > 1 else { continue }
-                table.add([StatusText.safe(key)] + values.map(StatusText.safe))
+                table.add([PlainText.safe(key)] + values.map(PlainText.safe))
                 rows += 1
             }
             var text = rows == 0 ? "\(known.count) members have the same settings\n" : table.rendered()
             for member in comparison.members where member.settings == nil {
-                text += "\(StatusText.safe(member.name)) has not told its settings\n"
+                text += "\(PlainText.safe(member.name)) has not told its settings\n"
             }
             return text
         }

@@ -57,6 +57,8 @@ struct SettingsFlags: ParsableArguments {
     @Option(name: .customLong("admin-tls-key"), help: help("admin.tls-key", "FILE"), completion: .file())
     var adminKey: String?
     @Option(name: .customLong("metrics-listen"), help: help("admin.metrics-listen", "ADDR")) var metricsListen: String?
+    @Option(name: .customLong("prefix-separator"), help: help("admin.prefix-separator", "CHARACTER"))
+    var prefixSeparator: String?
     @Flag(name: .customLong("admin-insecure"), help: help("admin.insecure", "")) var adminInsecure = false
     @Option(name: .customLong("log-level"), help: help("log.level", "LEVEL")) var logLevel: String?
 
@@ -159,6 +161,7 @@ struct SettingsFlags: ParsableArguments {
         add("admin.tls-certificate", "--admin-tls-certificate", adminCertificate)
         add("admin.tls-key", "--admin-tls-key", adminKey)
         add("admin.metrics-listen", "--metrics-listen", metricsListen)
+        add("admin.prefix-separator", "--prefix-separator", prefixSeparator)
         add("admin.insecure", "--admin-insecure", adminInsecure ? "true" : nil)
         add("log.level", "--log-level", logLevel)
         add("log.level", "-v", verbosity == 0 ? nil : verbosity == 1 ? "debug" : "trace")

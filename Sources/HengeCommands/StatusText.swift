@@ -1,63 +1,133 @@
 import AdminServer
+import ClusterCore
 import Settings
 
-/// `henge status` and `henge ring` as text.
-enum StatusText {
-    /// The cluster: how it stands, a line for each member, the slices, the tasks. Fits 80 columns where names are short.
-    ///
-    /// - Parameter isWide: also addresses, zones and weights.
-    static func render(_ status: ClusterStatus, isWide: Bool = false) -> String {
-        var text = ""
-        if let health = status.health {
-            text += "\(health.level.rawValue): \(safe(health.sentence))\n"
-            if let advice = health.advice { text += "to do: \(safe(advice))\n" }
-        }
-        let up = status.members.count { $0.lifecycle == .up && $0.liveness == .alive }
-        let head = [
-            "cluster \(status.cluster)", up == 1 ? "1 node up" : "\(up) nodes up", "replicas \(status.replicas)",
-            "partition \(status.partition)",
-            "ring \(status.ring.hash.description.prefix(8))",
+/// `henge status` as text.
+struct StatusText {
+    let status: ClusterStatus
+    /// Milliseconds since 1970.
+    let now: UInt64
+    let columns: Int
+    /// Also addresses, zones and weights; the table is whole then, however wide.
+    var isWide = false
+
+    /// The verdict, a line for each member, the slices, the tasks. Where rows are short, members that are up give way.
+    func lines(rowsMax: Int = .max) -> [Line] {
+        let (head, foot) = (head, foot)
+        let room = rowsMax - head.count - foot.count - 1
+        if status.members.count <= room { return head + table(status.members) + foot }
+        let shown = (status.members.filter { !$0.isUp } + status.members.filter(\.isUp)).prefix(max(0, room - 1))
+        return head + table(Array(shown)) + [Line("and \(status.members.count - shown.count) more")] + foot
+    }
+
+    private var head: [Line] {
+        let facts = [
+            "cluster \(status.cluster)", Self.nodesUp(status), "replicas \(status.replicas)",
+            "partition \(status.partition)", "ring \(status.ring.hash.description.prefix(8))",
         ]
-        text += head.joined(separator: "   ") + "\n"
+        return Self.verdict(status, columns: columns) + Line.facts(facts, columns: columns)
+    }
+
+    private func table(_ members: [MemberStatus]) -> [Line] {
         var table = TextTable(
             ["NODE", "STATE", "PRIMARY", "COPIES", "ITEMS", "MEMORY"]
                 + (isWide ? ["ADDRESS", "ADMIN", "ZONE", "WEIGHT"] : [])
         )
-        for member in status.members {
-            let row = [
-                safe(member.name) + (member.name == status.node ? " *" : ""), state(member),
-                Readable.count(member.primaries), Readable.count(member.copies), Readable.count(member.items),
-                "\(Readable.bytes(member.bytes))/\(Readable.bytes(member.memory))",
-            ]
+        for member in members {
+            let figures =
+                [member.primaries, member.copies, member.items].map(Readable.count) + [
+                    Figure.memory(member.bytes, of: member.memory)
+                ]
+            // What one that is down told last is with others by now.
+            let row =
+                [Self.name(member, in: status), Self.state(member)]
+                + figures.map { member.liveness == .down ? "-" : $0 }
             let places = [
-                member.weight == 0 ? "-" : safe(member.client), safe(member.admin),
-                member.zone.isEmpty ? "-" : safe(member.zone), weight(member.weight),
+                member.weight == 0 ? "-" : member.client, member.admin, member.zone.isEmpty ? "-" : member.zone,
+                Self.weight(member.weight),
             ]
-            table.add(row + (isWide ? places : []))
+            table.add(row + (isWide ? places : []), Self.tint(member))
         }
+        return table.lines(columns: isWide ? .max : columns)
+    }
+
+    private var foot: [Line] {
         let slices = status.ring.slices
-        let foot = [
+        let facts = [
             "slices \(Readable.count(slices.total))", "moving \(Readable.count(slices.moving))",
             "short of copies \(Readable.count(slices.short))", "unavailable \(Readable.count(slices.unavailable))",
         ]
-        text += table.rendered() + foot.joined(separator: "   ") + "\n"
-        if let brake = status.ring.brake { text += "brake on: \(brakeText(brake))\n" }
-        for member in status.members where member.diskFailed {
-            text += "\(safe(member.name)): its disk does not keep the cluster log; "
-            text += "it does not vote until it is started again\n"
+        var notes = status.ring.brake.map { ["brake on: " + Self.brakeText($0)] } ?? []
+        notes += status.members.filter(\.diskFailed).map {
+            "\($0.name): its disk does not keep the cluster log; it does not vote until it is started again"
         }
-        if !status.ready { text += "\(safe(status.node)) is not ready to serve\n" }
-        for task in status.tasks {
-            text += "task \(safe(task.id))   \(safe(task.kind)) \(safe(task.node))   \(task.state.rawValue)   "
-            text += "\(Readable.percent(task.done, of: task.total)) %"
-            if let blocked = task.blocked { text += "   BLOCKED \(safe(blocked))" }
-            text += "\n"
+        if !status.ready { notes.append("\(status.node) is not ready to serve") }
+        return Line.facts(facts, columns: columns) + notes.flatMap { Line.sentence($0, columns: columns) }
+            + status.tasks.flatMap { TaskText.summary($0, now: now, columns: columns) }
+    }
+
+    /// A head and a line for each member, with whole names and plain numbers.
+    static func tabSeparated(_ status: ClusterStatus) -> String {
+        var table = TextTable([
+            "node", "state", "primaries", "copies", "items", "bytes", "memory", "address", "admin", "zone", "weight",
+        ])
+        for member in status.members {
+            let numbers = [member.primaries, member.copies, member.items, member.bytes, member.memory].map { "\($0)" }
+            let places = [member.client, member.admin, member.zone.isEmpty ? "-" : member.zone, "\(member.weight)"]
+            table.add([member.name, state(member)] + numbers + places)
         }
-        return text
+        return table.tabSeparated()
+    }
+
+    // MARK: - Parts
+
+    /// How the node says that the cluster stands, why, what may fail, and what to do.
+    static func verdict(_ status: ClusterStatus, columns: Int) -> [Line] {
+        guard let health = status.health else {
+            let text = "\(status.node) has ended, or is of an older version; ask another node"
+            return Line.sentence(text, label: "no verdict: ", .yellow, columns: columns)
+        }
+        let parts: [(String, String?, Line.Tint?)] = [
+            (health.level.rawValue, health.sentence, tint(health.level)), ("why", health.reason, nil),
+            ("reserve", health.reserve, nil), ("to do", health.advice, .bold),
+        ]
+        return parts.flatMap { label, text, tint in
+            text.map { Line.sentence($0, label: label + ": ", tint, columns: columns) } ?? []
+        }
+    }
+
+    private static func tint(_ level: HealthReport.Level) -> Line.Tint {
+        switch level {
+        case .ok: .green
+        case .changing: .cyan
+        case .atRisk: .yellow
+        case .degraded, .down: .red
+        }
+    }
+
+    static func tint(_ member: MemberStatus) -> Line.Tint? {
+        if member.lifecycle == .left { return .faint }
+        if member.stopped == true { return .cyan }
+        switch member.liveness {
+        case .alive: return member.isUp ? nil : .cyan
+        case .suspect: return .yellow
+        case .down: return .red
+        }
+    }
+
+    static func nodesUp(_ status: ClusterStatus) -> String {
+        let up = status.members.count(where: \.isUp)
+        return up == 1 ? "1 node up" : "\(up) nodes up"
+    }
+
+    /// With a star for the node that answers.
+    static func name(_ member: MemberStatus, in status: ClusterStatus) -> String {
+        member.name + (member.name == status.node ? " *" : "")
     }
 
     /// What a member says of itself while it lives, else what others say of it.
     static func state(_ member: MemberStatus) -> String {
+        if member.stopped == true { return "stopped, expected back" }
         guard member.liveness == .alive || member.lifecycle == .left else { return member.liveness.rawValue }
         let state = member.weight == 0 && member.lifecycle == .up ? "witness" : member.lifecycle.rawValue
         return state + (member.damped ? " damped" : "")
@@ -67,33 +137,9 @@ enum StatusText {
         let reason =
             brake.lost.isEmpty
             ? "this node is not well"
-            : "\(brake.lost.map(safe).joined(separator: ", ")) of \(brake.members) went at once"
+            : "\(brake.lost.joined(separator: ", ")) of \(brake.members) went at once"
         guard let left = brake.left else { return reason + "; who goes stays in the ring for longer" }
         return reason + "; who is down leaves the ring in \((left + 999) / 1000) s, or by 'henge brake release'"
-    }
-
-    /// The ring: a key's place where one was asked for, then each member's part.
-    static func render(_ report: RingReport) -> String {
-        if let place = report.placement {
-            let successors = place.successors.map(safe).joined(separator: ", ")
-            let parts = [
-                "hash \(place.hash)", "slice \(Readable.count(place.slice))", "epoch \(place.epoch)",
-                "holder \(place.holder.map(safe) ?? "none")",
-                "successors \(successors.isEmpty ? "none" : successors)",
-                // Only the holder knows; another node says 0.
-                place.inSync == 0 && place.holder != nil
-                    ? "in sync: ask the holder" : "in sync \(place.inSync) of \(place.successors.count + 1)",
-            ]
-            return parts.joined(separator: "   ") + "\n"
-        }
-        var table = TextTable(["NODE", "PRIMARY", "COPIES"])
-        for member in report.members {
-            table.add([
-                safe(member.name), Readable.change(now: member.primaries.now, wanted: member.primaries.wanted),
-                Readable.change(now: member.copies.now, wanted: member.copies.wanted),
-            ])
-        }
-        return "ring \(report.hash)\n" + table.rendered()
     }
 
     /// `1.0`, `0.125`, `witness`; what is no weight at all is shown as 0.
@@ -101,15 +147,9 @@ enum StatusText {
         if value == 0 { return "witness" }
         return Units.decimal(thousandths: value > 0 && value <= 1e6 ? Int((value * 1000).rounded()) : 0)
     }
+}
 
-    /// Names come from other machines: what could steer a terminal is shown as `?`.
-    static func safe(_ text: String) -> String {
-        String(
-            String.UnicodeScalarView(
-                text.unicodeScalars.map { scalar in
-                    scalar.value < 0x20 || (0x7f...0x9f).contains(scalar.value) ? "?" : scalar
-                }
-            )
-        )
-    }
+extension MemberStatus {
+    /// Whether it has arrived, lives, and is to stay.
+    var isUp: Bool { lifecycle == .up && liveness == .alive && stopped != true }
 }

@@ -1,25 +1,94 @@
 import AdminServer
+import ClusterCore
 
-/// The progress of a task as text.
+/// Tasks as text.
 enum TaskText {
     /// Cells of the bar.
     private static let barCells = 12
+    /// A longer name of a node is shortened, so that the figures have room.
+    private static let nameColumnsMax = 16
 
-    /// One line for a terminal. `seconds` and `done`, `bytes` at its start tell the rate.
-    static func live(_ task: TaskReport, since start: TaskReport, seconds: Double) -> String {
-        let filled = task.total > 0 ? min(max(task.done, 0), task.total) * barCells / task.total : 0
-        let bar = String(repeating: "█", count: filled) + String(repeating: "░", count: barCells - filled)
-        var line = "\(StatusText.safe(task.kind)) \(StatusText.safe(task.node))  \(bar) "
-        line += "\(Readable.percent(task.done, of: task.total)) %  "
-        line += "\(Readable.count(task.done))/\(Readable.count(task.total)) copies  \(Readable.bytes(task.bytes))"
-        let moved = task.done - start.done
-        if seconds > 0, moved > 0, task.total > task.done {
-            let left = Double(task.total - task.done) * seconds / Double(moved)
-            line += "  \(Readable.bytes(Int(Double(max(task.bytes - start.bytes, 0)) / seconds)))/s"
-            line += left < 1e6 ? "  \(Int(left.rounded(.up))) s left" : ""
+    /// `drain n3`.
+    static func title(_ task: TaskReport) -> String {
+        task.kind + " " + PlainText.shortened(task.node, to: nameColumnsMax)
+    }
+
+    static func tint(_ task: TaskReport) -> Line.Tint? {
+        switch task.state {
+        case .running: task.blocked == nil ? .cyan : .yellow
+        case .failed: .red
+        case .done, .cancelled: nil
         }
-        if let blocked = task.blocked { line += "  BLOCKED \(StatusText.safe(blocked))" }
-        return line
+    }
+
+    /// A bar and figures; what matters most comes first, since the end may be cut.
+    static func progress(_ task: TaskReport) -> String {
+        let filled = min(max(Readable.percent(task.done, of: task.total), 0), 100) * barCells / 100
+        let bar = String(repeating: "█", count: filled) + String(repeating: "░", count: barCells - filled)
+        let parts = [
+            "\(bar) \(percent(task))", obstacle(task), timeLeft(task), rate(task), copies(task),
+            Readable.bytes(task.bytes),
+        ]
+        return parts.compactMap { $0 }.joined(separator: "  ")
+    }
+
+    /// How far it is; or how it ended and when, so that it is not taken for news.
+    static func state(_ task: TaskReport, now: UInt64) -> String {
+        let ended = task.endedUnixMilliseconds.map { " " + Figure.ago($0, now: now) } ?? ""
+        let parts = [
+            task.state.rawValue + ended, task.state == .done ? nil : percent(task), timeLeft(task), obstacle(task),
+        ]
+        return parts.compactMap { $0 }.joined(separator: "   ")
+    }
+
+    /// For `henge status`.
+    static func summary(_ task: TaskReport, now: UInt64, columns: Int) -> [Line] {
+        Line.sentence(state(task, now: now), label: "task \(task.id)   \(title(task))   ", tint(task), columns: columns)
+    }
+
+    /// For `henge tasks`.
+    static func table(_ tasks: [TaskReport], now: UInt64, columns: Int) -> [Line] {
+        if tasks.isEmpty { return [Line("no tasks")] }
+        var table = TextTable(["ID", "WHAT", "RESULT", "STARTED", "ENDED", "RATE", "BY"], fit: .sentences)
+        for task in tasks {
+            let times = [task.startedUnixMilliseconds, task.endedUnixMilliseconds].map { time in
+                time.map { Figure.ago($0, now: now) } ?? "-"
+            }
+            let result = task.state == .running ? "at \(percent(task))" : task.state.rawValue
+            let by = (task.by ?? "-") + (obstacle(task).map { "; " + $0 } ?? "")
+            table.add([task.id, title(task), result] + times + [rate(task) ?? "-", by], tint(task))
+        }
+        return table.lines(columns: columns)
+    }
+
+    /// For `henge tasks ID`.
+    static func details(_ task: TaskReport, now: UInt64, columns: Int) -> [Line] {
+        func moment(_ time: UInt64) -> String { "\(Figure.timestamp(time)), \(Figure.ago(time, now: now))" }
+        let result = [task.state.rawValue, timeLeft(task), obstacle(task)].compactMap { $0 }.joined(separator: ", ")
+        let entries: [(String, String?)] = [
+            ("task", task.id), ("what", "\(task.kind) \(task.node)"), ("by", task.by),
+            ("started", task.startedUnixMilliseconds.map(moment)), ("ended", task.endedUnixMilliseconds.map(moment)),
+            ("moved", "\(percent(task)), \(copies(task)), \(Readable.bytes(task.bytes))"), ("rate", rate(task)),
+            ("result", result),
+        ]
+        return Line.list(entries, columns: columns)
+    }
+
+    private static func percent(_ task: TaskReport) -> String { "\(Readable.percent(task.done, of: task.total)) %" }
+
+    private static func copies(_ task: TaskReport) -> String {
+        "\(Readable.count(task.done))/\(Readable.count(task.total)) copies"
+    }
+
+    private static func rate(_ task: TaskReport) -> String? { task.bytesPerSecond.map { Readable.bytes($0) + "/s" } }
+
+    private static func timeLeft(_ task: TaskReport) -> String? {
+        task.secondsLeft.map { Figure.span(seconds: $0) + " left" }
+    }
+
+    /// What holds it up, or why it failed.
+    private static func obstacle(_ task: TaskReport) -> String? {
+        task.blocked.map { task.state == .running ? "BLOCKED \($0)" : $0 }
     }
 
     /// One line of `key=value` for logs.
@@ -27,12 +96,14 @@ enum TaskText {
         var line = "task=\(word(task.id)) kind=\(word(task.kind)) node=\(word(task.node)) state=\(task.state.rawValue) "
         line += "done=\(task.done) total=\(task.total) percent=\(Readable.percent(task.done, of: task.total)) "
         line += "bytes=\(task.bytes)"
+        if let rate = task.bytesPerSecond { line += " bytes_per_second=\(rate)" }
+        if let left = task.secondsLeft { line += " seconds_left=\(left)" }
         if let blocked = task.blocked { line += " blocked=\(word(blocked, always: true))" }
         return line
     }
 
     private static func word(_ text: String, always: Bool = false) -> String {
-        let safe = StatusText.safe(text)
+        let safe = PlainText.safe(text)
         guard always || safe.isEmpty || safe.contains(where: { $0 == " " || $0 == "\"" || $0 == "=" }) else {
             return safe
         }

@@ -165,7 +165,7 @@ extension Membership {
             return
         }
         if known.isTombstone || !known.isLiving { scheduleProbe(of: record.id) }
-        if isRestart { effects.append(.event(.joined(record))) }
+        if isRestart { effects.append(.event(known.isTombstone ? .joined(record) : .restarted(record))) }
         if record.liveness == .suspect, isNewEvidence || known.liveness != .suspect {
             effects.append(.event(.suspected(record.id, name: record.name, by: sender)))
         } else if record.liveness == .down, isNewEvidence || known.liveness != .down {

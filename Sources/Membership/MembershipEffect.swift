@@ -55,6 +55,12 @@ package enum MembershipEvent: Hashable, Sendable {
     case stalled(milliseconds: UInt64)
     /// This node has other cluster keys than before: these, the one that seals first.
     case keysChanged(ids: String)
+    /// A member is there in a new life.
+    case restarted(MemberRecord)
+    /// A member is down that had said that it would stop.
+    case stopped(name: String)
+    case drainBegan(name: String, task: String, by: String)
+    case drainEnded(name: String, task: String, result: String)
 }
 
 extension MembershipEvent {
@@ -78,6 +84,10 @@ extension MembershipEvent {
         case datagramsBlocked = "udp-blocked"
         case datagramsPass = "udp-passes"
         case keysChanged = "keys-changed"
+        case restarted
+        case stopped
+        case drainBegan = "drain-began"
+        case drainEnded = "drain-ended"
     }
 
     package var kind: Kind {
@@ -100,6 +110,10 @@ extension MembershipEvent {
         case .datagramsBlocked: .datagramsBlocked
         case .datagramsPass: .datagramsPass
         case .keysChanged: .keysChanged
+        case .restarted: .restarted
+        case .stopped: .stopped
+        case .drainBegan: .drainBegan
+        case .drainEnded: .drainEnded
         }
     }
 }

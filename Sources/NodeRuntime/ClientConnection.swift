@@ -57,7 +57,7 @@ final class ClientConnection: EventHandler {
             guard let connection = TLSConnection(context) else { preconditionFailure("no memory for a TLS client") }
             tls = connection
             session.isSecured = true
-        case .local:
+        case .local, .administrator:
             tls = nil
             isLocal = true
         }

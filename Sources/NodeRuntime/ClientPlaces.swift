@@ -17,6 +17,8 @@ struct ArrivingClient: Sendable {
         case open
         case secured(TLSContext)
         case local
+        /// From this process, for somebody at the admin port.
+        case administrator(tenant: String?)
     }
 
     var descriptor: Int32

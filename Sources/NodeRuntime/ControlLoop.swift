@@ -125,7 +125,7 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
         for message in shared.control.mailbox.drain() {
             switch message {
             case .ask(let body): body(&plane, loop.now)
-            case .order(_, _, let reply), .forget(_, let reply), .form(let reply), .keys(_, let reply):
+            case .order(_, _, _, let reply), .forget(_, let reply), .form(let reply), .keys(_, let reply):
                 reply(.refused("the node has stopped"))
             case .releaseBrake(let reply): reply(BrakeRelease())
             case .examine(let reply): reply(nil)
@@ -202,9 +202,9 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
         case .interruption(let peer):
             tell { $0.interruption(from: peer, &$1) }
         case .ask(let body): body(&plane, loop.now)
-        case .order(let order, let node, let reply):
+        case .order(let order, let node, let caller, let reply):
             guard
-                let id = tell({ $0.order(order, node: node, &$1) })
+                let id = tell({ $0.order(order, node: node, by: caller, &$1) })
             else {
                 reply(.unknownNode)
                 return
@@ -292,7 +292,7 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
         switch stopAction {
         case .handOver: tell { $0.stop(&$1) }
         case .drain:
-            let refusal = tell { $0.carryOut(.drain, &$1) }
+            let refusal = tell { $0.carryOut(.drain, by: "a signal, with --on-stop drain", &$1) }
             if !refusal.isEmpty {
                 observer.log(.drainRefused(refusal))
                 tell { $0.stop(&$1) }

@@ -220,30 +220,53 @@ package final class Node: Sendable {
 
     // MARK: - For administrators
 
+    /// What the control plane says, on its thread; nil where the node has ended.
+    private func look<Answer: Sendable>(
+        _ body: @escaping @Sendable (inout ControlPlane, Now) -> Answer
+    ) async -> Answer? {
+        await withCheckedContinuation { continuation in
+            let isPosted = post(.ask { plane, now in continuation.resume(returning: body(&plane, now)) })
+            if !isPosted { continuation.resume(returning: nil) }
+        }
+    }
+
     /// The cluster as this node knows it, or knew it when it ended; nil where it ended before it began.
     package func snapshot() async -> ClusterSnapshot? {
-        await withCheckedContinuation { continuation in
-            let isPosted = post(.ask { plane, now in continuation.resume(returning: plane.snapshot(now: now)) })
-            if !isPosted { continuation.resume(returning: outcome.state.withLock { $0.last }) }
-        }
+        await look { $0.snapshot(now: $1) } ?? outcome.state.withLock { $0.last }
     }
 
-    /// How the cluster stands; nil where the node has ended.
-    package func condition() async -> ClusterCondition? {
-        await withCheckedContinuation { continuation in
-            let isPosted = post(.ask { plane, now in continuation.resume(returning: plane.condition(now: now)) })
-            if !isPosted { continuation.resume(returning: nil) }
-        }
+    /// The same with how the cluster stands at that very moment, which a node that has ended does not say.
+    package func judgedSnapshot() async -> (snapshot: ClusterSnapshot?, condition: ClusterCondition?) {
+        let gaveUpAt = shared.workers.compactMap { $0.counters.loadLatencies().gaveUpAt }.max()
+        return await look { ($0.snapshot(now: $1), $0.condition(now: $1, gaveUpAt: gaveUpAt)) } ?? (
+            outcome.state.withLock { $0.last }, nil
+        )
     }
 
-    /// Where a key lives, of a tenant's or of nobody's; nil where the node has ended.
-    package func placement(of key: String, tenant: String?) async -> KeyPlacement? {
-        await withCheckedContinuation { continuation in
-            let isPosted = post(
-                .ask { plane, _ in continuation.resume(returning: plane.placement(of: key, tenant: tenant)) }
-            )
-            if !isPosted { continuation.resume(returning: nil) }
-        }
+    /// By name, without a look at any slice; none where the node has ended.
+    package func members() async -> [MemberView] { await look { $0.memberViews($1) } ?? [] }
+
+    /// Where a key lives, as nodes know it (`StoredKey`); nil where the node has ended.
+    package func placement(of key: [UInt8]) async -> KeyPlacement? {
+        await look { plane, _ in plane.placement(of: key) }
+    }
+
+    /// What `forget` would answer.
+    package func outcomeOfForgetting(_ name: String) async -> OrderOutcome {
+        await look { $0.outcomeOfForgetting(name, now: $1) } ?? .refused("the node has stopped")
+    }
+
+    /// What `form` would answer.
+    package func outcomeOfForming() async -> OrderOutcome {
+        await look { $0.outcomeOfForming(now: $1) } ?? .refused("the node has stopped")
+    }
+
+    /// Serves a client of this process on a socket that does not block, with all rights to a tenant's keys or to nobody's, and
+    /// beyond the limit of connections. The socket is the node's from now on.
+    package func serve(_ descriptor: Int32, administrating tenant: String?) {
+        shared.connections.add(1, ordering: .relaxed)
+        shared.workers[0].connections.add(1, ordering: .relaxed)
+        shared.workers[0].post(.client(ArrivingClient(descriptor: descriptor, way: .administrator(tenant: tenant))))
     }
 
     /// From now on these hold.
@@ -261,9 +284,9 @@ package final class Node: Sendable {
     }
 
     /// Carries an operator's order to a member.
-    package func order(_ order: NodeOrder, node: String) async -> OrderOutcome {
+    package func order(_ order: NodeOrder, node: String, by caller: String) async -> OrderOutcome {
         await withCheckedContinuation { continuation in
-            let isPosted = post(.order(order, node: node) { continuation.resume(returning: $0) })
+            let isPosted = post(.order(order, node: node, by: caller) { continuation.resume(returning: $0) })
             if !isPosted { continuation.resume(returning: .refused("the node has stopped")) }
         }
     }

@@ -2,7 +2,7 @@ import Accounts
 package import CacheNode
 package import CacheStore
 import ClusterCore
-import Reactor
+package import Replication
 import Synchronization
 import TLS
 
@@ -12,9 +12,6 @@ package struct NodeFigures: Sendable {
     package var commands: CommandCounters
     /// How long this node's clients waited.
     package var latencies: Latencies
-    /// Keys that were asked for most, and for how many seconds that is.
-    package var hotKeys: [HotKey]
-    package var hotSeconds: Double
     package var store: StoreStatistics
     /// What each tenant's clients asked for, and what its items take, by name.
     package var tenants: [(name: String, commands: CommandCounters, share: TenantShare)]
@@ -27,6 +24,15 @@ package struct NodeFigures: Sendable {
     package var staleTurns: UInt64
     /// The longest that an answer has waited for copies.
     package var longestPauseNanoseconds: UInt64
+
+    /// Gets that found an item; 0 for writes.
+    package func hits(of kind: Latencies.Kind) -> UInt64 {
+        switch kind {
+        case .localRead: commands.getHits - min(commands.getHits, commands.forwardedHits)
+        case .forwardedRead: commands.forwardedHits
+        case .localWrite, .forwardedWrite: 0
+        }
+    }
 }
 
 extension SharedState {
@@ -45,15 +51,10 @@ extension SharedState {
             commands.add(worker.counters.load())
             latencies.add(worker.counters.loadLatencies())
         }
-        let now = SystemClock.monotonic()
-        let hot = workers.map { $0.counters.loadHotKeys().sum(now: now) }
-        let since = hot.compactMap(\.since).min()
         return NodeFigures(
             process: source.facts(),
             commands: commands,
             latencies: latencies,
-            hotKeys: HotKey.sum(hot.map(\.keys), atMost: 20),
-            hotSeconds: since.map { Double(now.milliseconds(since: $0)) / 1000 } ?? 0,
             store: store,
             tenants: tenants(),
             handshakes: handshakes.load(ordering: .relaxed),
@@ -71,6 +72,16 @@ extension SharedState {
             for worker in workers { commands.add(worker.counters.load(tenant: number)) }
             return (name, commands, shards.share(of: number))
         }
+    }
+
+    /// The requests that workers have sampled since the last call.
+    package func takeSamples() -> [RequestSamples] { workers.flatMap { $0.counters.takeSamples() } }
+
+    /// What passed between this node and each of these members.
+    package func figures(of peers: [PeerNumber]) -> [PeerFigures] {
+        var sums = peers.map { _ in PeerFigures() }
+        shards.withEach { for (place, peer) in peers.enumerated() { sums[place].add($0.figures(of: peer)) } }
+        return sums
     }
 
     /// What the shards have done since the start.

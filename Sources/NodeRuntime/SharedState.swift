@@ -269,7 +269,7 @@ final class ControlPort: Sendable {
         /// What this node's admin port says to another member.
         case answered(id: UInt64, PeerAnswer, to: PeerNumber)
         /// A drain, its way back, and the answer.
-        case order(NodeOrder, node: String, reply: @Sendable (OrderOutcome) -> Void)
+        case order(NodeOrder, node: String, by: String, reply: @Sendable (OrderOutcome) -> Void)
         /// The word that a member will not return, and the answer.
         case forget(node: String, reply: @Sendable (OrderOutcome) -> Void)
         /// The word to form a cluster without a majority of the seeds, and the answer.
@@ -313,37 +313,14 @@ final class ControlPort: Sendable {
     }
 }
 
-/// Hot keys of the last minute, in parts of ten seconds.
-struct HotKeyWindow: Sendable {
-    private static let partsMax = 6
-    private static let partMilliseconds: UInt64 = 10_000
-
-    private var parts: [(since: Instant, keys: [HotKey])] = []
-
-    mutating func add(_ keys: [HotKey], now: Instant) {
-        if let last = parts.last, now.milliseconds(since: last.since) < Self.partMilliseconds {
-            parts[parts.count - 1].keys = HotKey.sum([last.keys, keys], atMost: 64)
-        } else {
-            parts.append((now, keys))
-            if parts.count > Self.partsMax { parts.removeFirst() }
-        }
-    }
-
-    /// What was asked for, and since when. A worker without clients adds nothing, so what is older is left out here.
-    func sum(now: Instant) -> (since: Instant?, keys: [HotKey]) {
-        let recent = parts.filter {
-            now.milliseconds(since: $0.since) < UInt64(Self.partsMax + 1) * Self.partMilliseconds
-        }
-        return (recent.first?.since, HotKey.sum(recent.map(\.keys), atMost: 64))
-    }
-}
-
 /// One worker's counters behind a lock of their own.
 final class CounterSlot: Sendable {
     private let value = Mutex(CommandCounters())
     private let tenants = Mutex<[UInt32: CommandCounters]>([:])
     private let latencies = Mutex(Latencies())
-    private let hotKeys = Mutex(HotKeyWindow())
+    private let samples = Mutex<[RequestSamples]>([])
+    /// Seconds of samples that wait to be taken; the oldest goes.
+    private static let samplesMax = 16
 
     func store(_ counters: CommandCounters) {
         value.withLock { $0 = counters }
@@ -364,12 +341,14 @@ final class CounterSlot: Sendable {
     /// At most a second old.
     func loadLatencies() -> Latencies { latencies.withLock { $0 } }
 
-    /// Keys that were asked for since the last time.
-    func store(_ keys: [HotKey], now: Instant) {
-        hotKeys.withLock { $0.add(keys, now: now) }
+    func store(_ batch: RequestSamples) {
+        samples.withLock { samples in
+            if samples.count == Self.samplesMax { samples.removeFirst() }
+            samples.append(batch)
+        }
     }
 
-    func loadHotKeys() -> HotKeyWindow { hotKeys.withLock { $0 } }
+    func takeSamples() -> [RequestSamples] { samples.withLock { exchange(&$0, with: []) } }
 
     /// What tenants asked for, by number.
     func store(tenants counters: [UInt32: CommandCounters]) {

@@ -12,6 +12,8 @@ import Synchronization
 final class Worker: LinkOwner, ValueSender {
     /// How often connections are looked at that are silent.
     static let sweepMilliseconds: UInt64 = 1000
+    /// How often a busy worker tells its latencies: rates over a second or two are made of them.
+    static let tellMilliseconds: UInt64 = 20
     /// After how many seconds of silence a connection gives back what only a busy one needs.
     static let trimSeconds: UInt64 = 10
     /// How long a client may take to say who it is, where it must, and to shake hands where it speaks TLS.
@@ -48,6 +50,7 @@ final class Worker: LinkOwner, ValueSender {
     private let unfinished = ConnectionList()
     private let resumed = ConnectionList()
     private var sweepAt = Instant(nanoseconds: 0)
+    private var tellAt = Instant(nanoseconds: 0)
     private var messages: [WorkerPort.Message] = []
     /// Answers of this turn that are being given out.
     private var completions: [Turn.Completion] = []
@@ -158,6 +161,10 @@ final class Worker: LinkOwner, ValueSender {
             readBytes = 0
             writtenBytes = 0
             port.counters.store(plane.pointee.plainCounters)
+            if tellAt <= began {
+                tellAt = began.advanced(byMilliseconds: Self.tellMilliseconds)
+                port.counters.store(plane.pointee.latencyFigures)
+            }
         }
         if !departed.isEmpty { departed.removeAll(keepingCapacity: true) }
         if handshakesLeft != Self.handshakesPerTurnMax { handshakesLeft = Self.handshakesPerTurnMax }
@@ -285,7 +292,11 @@ final class Worker: LinkOwner, ValueSender {
                 try Socket.setNoDelay(client.descriptor)
                 try Socket.setKeepAlive(client.descriptor)
             }
-            plane.pointee.open(connection.session)
+            if case .administrator(let tenant) = client.way {
+                plane.pointee.open(connection.session, administrating: tenant)
+            } else {
+                plane.pointee.open(connection.session)
+            }
             connection.registration = try loop.add(
                 client.descriptor,
                 interest: [.readable, .writable, .peerClosed, .edges],
@@ -411,7 +422,7 @@ final class Worker: LinkOwner, ValueSender {
         func before(_ seconds: UInt64) -> UInt64 { now.nanoseconds - min(now.nanoseconds, seconds * 1_000_000_000) }
         port.counters.store(tenants: plane.pointee.tenantCounters)
         port.counters.store(plane.pointee.latencyFigures)
-        port.counters.store(plane.pointee.drainHotKeys(), now: now)
+        port.counters.store(plane.pointee.drainSamples(now: now))
         // Backwards, since whoever is closed makes place for the last one.
         for index in connections.indices.reversed() {
             let connection = connections[index]

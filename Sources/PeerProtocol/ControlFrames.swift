@@ -9,8 +9,8 @@ package enum ControlMessage: Hashable, Sendable {
     case log([UInt8])
     /// The sender is about to stop: nothing is given to it any more.
     case stopping
-    /// An operator's word for the receiver, given at another node.
-    case order(id: UInt64, NodeOrder)
+    /// An operator's word for the receiver, given at another node, and whose it is; earlier programs do not say.
+    case order(id: UInt64, NodeOrder, by: String = "")
     /// What came of it; an empty text is success.
     case orderReply(id: UInt64, refusal: String)
     /// The sender's cluster keys. Travels on sealed connections only.
@@ -105,6 +105,62 @@ package enum NodeOrder: UInt8, Hashable, Sendable {
     case releaseBrake = 4
 }
 
+/// What tells one drain from all others, and how it stands.
+package struct DrainStamp: Hashable, Sendable {
+    /// All but `running` are final.
+    package enum State: UInt8, Sendable {
+        case running
+        case done
+        case failed
+        case cancelled
+    }
+
+    /// Bytes of `by` that travel; what is longer is cut.
+    package static let byBytesMax = 120
+
+    /// Drawn by the node that is drained.
+    package var number: UInt32
+    package var state = State.running
+    /// When it began, by that node's clock, and how long it has lasted.
+    package var unixMilliseconds: UInt64
+    package var milliseconds: UInt32 = 0
+    /// Who began it.
+    package var by: String
+
+    package init(number: UInt32, unixMilliseconds: UInt64, by: String) {
+        self.number = number
+        self.unixMilliseconds = unixMilliseconds
+        self.by = by
+    }
+
+    func appendFields(to buffer: inout ByteBuffer) {
+        buffer.appendInteger(number)
+        buffer.append(state.rawValue)
+        buffer.appendInteger(unixMilliseconds)
+        buffer.appendInteger(milliseconds)
+        buffer.appendShortText(by.cut(toBytes: Self.byBytesMax))
+    }
+
+    init(_ fields: inout ByteReader) throws(MalformedBytes) {
+        number = try fields.integer()
+        guard let state = State(rawValue: try fields.integer()) else { throw MalformedBytes() }
+        self.state = state
+        unixMilliseconds = try fields.integer()
+        milliseconds = try fields.integer()
+        by = try fields.shortText()
+        guard by.utf8.count <= Self.byBytesMax else { throw MalformedBytes() }
+    }
+}
+
+extension String {
+    /// At most so many bytes of it, and still text.
+    fileprivate func cut(toBytes count: Int) -> String {
+        var text = self
+        while text.utf8.count > count { text.unicodeScalars.removeLast() }
+        return text
+    }
+}
+
 /// What a node tells the others about itself, so that any of them can answer an operator.
 package struct NodeReport: Hashable, Sendable {
     /// Slices that it holds, and slices of which it has an in-sync copy, held ones included.
@@ -116,7 +172,7 @@ package struct NodeReport: Hashable, Sendable {
     package var short: UInt32 = 0
     package var items: UInt64 = 0
     package var bytes: UInt64 = 0
-    /// A drain: slices that it was engaged in at the start, and is still; bytes sent to other nodes. 0 in all: none.
+    /// A drain: slices that it was engaged in at the start, and is still; bytes that have moved. 0 in all: none.
     package var drainTotal: UInt32 = 0
     package var drainLeft: UInt32 = 0
     package var sentBytes: UInt64 = 0
@@ -126,6 +182,8 @@ package struct NodeReport: Hashable, Sendable {
     package var readsCopies = true
     /// Why a drain does not go on; empty where it does.
     package var blocked = ""
+    /// Its last drain; nil where it has had none, and from earlier programs.
+    package var drain: DrainStamp?
 
     /// Bytes of `blocked` that travel; what is longer is cut.
     package static let blockedBytesMax = 200
@@ -136,12 +194,12 @@ package struct NodeReport: Hashable, Sendable {
         for count in [primaries, copies, settled, moving, short, drainTotal, drainLeft] { buffer.appendInteger(count) }
         for count in [items, bytes, sentBytes] { buffer.appendInteger(count) }
         buffer.append((hasDiskFailed ? 1 : 0) | (readsCopies ? 2 : 0))
+        buffer.append(drain == nil ? 0 : 1)
+        drain?.appendFields(to: &buffer)
     }
 
     func appendText(to buffer: inout ByteBuffer) {
-        var text = blocked
-        while text.utf8.count > Self.blockedBytesMax { text.unicodeScalars.removeLast() }
-        buffer.appendShortText(text)
+        buffer.appendShortText(blocked.cut(toBytes: Self.blockedBytesMax))
     }
 
     init(_ fields: inout ByteReader, text: inout ByteReader) throws(MalformedBytes) {
@@ -159,6 +217,7 @@ package struct NodeReport: Hashable, Sendable {
         guard flags < 4 else { throw MalformedBytes() }
         hasDiskFailed = flags & 1 != 0
         readsCopies = flags & 2 != 0
+        if fields.remaining > 0, try fields.integer(UInt8.self) != 0 { drain = try DrainStamp(&fields) }
         blocked = try text.shortText()
     }
 }
@@ -240,9 +299,10 @@ extension ControlMessage {
     private func appendFields(to buffer: inout ByteBuffer) {
         switch self {
         case .report(let report): report.appendFields(to: &buffer)
-        case .order(let id, let order):
+        case .order(let id, let order, let by):
             buffer.appendInteger(id)
             buffer.append(order.rawValue)
+            buffer.appendShortText(by.cut(toBytes: DrainStamp.byBytesMax))
         case .orderReply(let id, _): buffer.appendInteger(id)
         case .examine(let number, let round):
             buffer.appendInteger(number)
@@ -287,7 +347,7 @@ extension ControlMessage {
         case .order:
             let id = try fields.integer(UInt64.self)
             guard let order = NodeOrder(rawValue: try fields.integer()) else { throw MalformedBytes() }
-            self = .order(id: id, order)
+            self = .order(id: id, order, by: fields.remaining > 0 ? try fields.shortText() : "")
         case .orderReply:
             let id = try fields.integer(UInt64.self)
             guard let refusal = String(validating: try reader.rest(), as: UTF8.self) else { throw MalformedBytes() }

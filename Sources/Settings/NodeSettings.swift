@@ -72,6 +72,9 @@ package struct NodeSettings: Hashable, Sendable {
     /// Another port beside `adminListen`, for probes and scrapers only, who need no token there.
     package var metricsListen: HostAndPort?
 
+    /// What stands before the first of these in a key is its prefix, by which requests are counted. ASCII.
+    package var prefixSeparator = UInt8(ascii: ":")
+
     /// The address or name, without a port, by which other nodes reach this one. Nil: the local end of the route to
     /// the first seed.
     package var advertise: String?

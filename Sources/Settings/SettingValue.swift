@@ -32,6 +32,13 @@ package enum SettingValue: Hashable, Sendable {
     }
 
     /// Any text.
+    /// One that a key of the text protocol may have.
+    func asCharacter() throws(SettingsError) -> UInt8 {
+        let bytes = Array(try asString().utf8)
+        guard bytes.count == 1, (0x21...0x7e).contains(bytes[0]) else { throw mismatch("one visible ASCII character") }
+        return bytes[0]
+    }
+
     func asString() throws(SettingsError) -> String {
         guard let words else { throw mismatch("a string") }
         return words

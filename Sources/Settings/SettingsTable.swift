@@ -376,6 +376,14 @@ package enum SettingsTable {
             }
         ),
         Setting(
+            "admin.prefix-separator",
+            "--prefix-separator",
+            .text,
+            help: "the character that ends a key's prefix, by which 'henge top' and the page count requests",
+            show: { quoted(String(Unicode.Scalar($0.prefixSeparator))) },
+            apply: { value, settings throws(SettingsError) in settings.prefixSeparator = try value.asCharacter() }
+        ),
+        Setting(
             "admin.insecure",
             "--admin-insecure",
             .boolean,

@@ -22,7 +22,11 @@ package final class LogWriter: Sendable {
 
     /// How many messages may wait by default.
     package static let queuedMax = 4096
+    /// So many of the last messages are kept for `tail`, and so many bytes of each.
+    package static let tailMax = 200
+    private static let tailLineBytesMax = 1024
 
+    private let kept = Mutex<[String]>([])
     private let destination: Destination
     /// Its place in `allCases`.
     private let levelPlace: Atomic<Int>
@@ -48,6 +52,9 @@ package final class LogWriter: Sendable {
     /// Messages that found the queue full.
     package var droppedCount: Int { dropped.load(ordering: .relaxed) }
 
+    /// The last messages in logfmt, the newest last, wherever they went.
+    package var tail: [String] { kept.withLock { $0 } }
+
     /// Queues a message.
     package func write(_ record: LogRecord) {
         guard queued.add(1, ordering: .relaxed).newValue <= limit else {
@@ -67,9 +74,14 @@ package final class LogWriter: Sendable {
     }
 
     private func send(_ record: LogRecord) {
+        let line = LogLine.logfmt(record)
+        kept.withLock { kept in
+            if kept.count == Self.tailMax { kept.removeFirst() }
+            kept.append(String(decoding: line.dropLast().prefix(Self.tailLineBytesMax), as: UTF8.self))
+        }
         switch destination {
         case .journal: Self.sendToJournal(JournalFields.encode(record))
-        case .descriptor(let descriptor, .logfmt): Self.write(LogLine.logfmt(record), to: descriptor)
+        case .descriptor(let descriptor, .logfmt): Self.write(line, to: descriptor)
         case .descriptor(let descriptor, .readable(let colour)):
             Self.write(LogLine.readable(record, colour: colour), to: descriptor)
         }

@@ -5,35 +5,46 @@ import ClusterCore
 import Membership
 import NodeRuntime
 import PeerProtocol
+import Reactor
 import Replication
 import Sealing
 import Settings
 import Synchronization
+import SystemdSupport
 
 /// The admin port's view of a node.
 final class Administration: NodeAdministration {
-    private let node: Node
-    private let nodeSettings: NodeSettings
+    /// For so long the status names a task that has ended.
+    private static let newsMilliseconds: UInt64 = 60_000
+
+    let node: Node
+    let nodeSettings: NodeSettings
+    let others: MemberReports
+    private let writer: LogWriter
+    private let allowedBytes = HostFacts.current(environment: [:]).memoryBytes
     private let running: RunningSettings
-    private let clusterFigures: ClusterFigures
+    private let recorder: FiguresRecorder
     private let state = Mutex(State())
 
     private struct State {
         var hasEnded = false
         var wasSeenSince = false
+        /// What the other members told last, for when they are silent.
+        var figures: [String: (report: FiguresReport, at: Instant)] = [:]
     }
 
-    init(node: Node, settings: NodeSettings, running: RunningSettings) {
+    init(node: Node, settings: NodeSettings, running: RunningSettings, writer: LogWriter) {
         self.node = node
         self.nodeSettings = settings
         self.running = running
-        clusterFigures = ClusterFigures(node: node, name: settings.name)
+        self.writer = writer
+        others = MemberReports(node: node)
+        recorder = FiguresRecorder(node: node, name: settings.name, separator: settings.prefixSeparator)
     }
 
     /// After a drain, whoever follows it gets the last status; waits at most 3 s for that.
     func waitForLastLook() async {
-        let wasDrained = await node.snapshot()?.drains.contains { $0.state == .done } ?? false
-        guard wasDrained else { return }
+        guard await node.snapshot()?.ownDrain?.state == .done else { return }
         state.withLock { $0.hasEnded = true }
         for _ in 0..<60 {
             if state.withLock({ $0.wasSeenSince }) { return }
@@ -42,8 +53,8 @@ final class Administration: NodeAdministration {
     }
 
     func status() async -> ClusterStatus {
-        let condition = await node.condition()
-        let snapshot = await node.snapshot()
+        let (snapshot, condition) = await node.judgedSnapshot()
+        let newsSince = SystemClock.read().unixMilliseconds - Self.newsMilliseconds
         state.withLock { if $0.hasEnded { $0.wasSeenSince = true } }
         let members = snapshot?.members.map { MemberStatus($0) } ?? []
         return ClusterStatus(
@@ -64,7 +75,7 @@ final class Administration: NodeAdministration {
                     settled: snapshot?.settled ?? 0,
                     moving: snapshot?.moving ?? 0,
                     short: snapshot?.short ?? 0,
-                    unavailable: snapshot?.unavailable ?? 0
+                    unavailable: condition?.unserved ?? 0
                 ),
                 brake: snapshot?.brake.map { brake in
                     BrakeStatus(
@@ -75,51 +86,35 @@ final class Administration: NodeAdministration {
                 }
             ),
             members: members,
-            tasks: snapshot.map { tasks($0) } ?? []
+            tasks: (snapshot?.drains ?? []).map(TaskReport.init).filter { $0.endedUnixMilliseconds ?? .max > newsSince }
         )
     }
 
-    private func tasks(_ snapshot: ClusterSnapshot) -> [TaskReport] {
-        var tasks: [TaskReport] = []
-        let ownBytes = snapshot.members.first { $0.isOwn }?.report.sentBytes ?? 0
-        for drain in snapshot.drains {
-            tasks.append(
-                TaskReport(
-                    id: drain.id,
-                    kind: "drain",
-                    node: drain.node,
-                    state: TaskReport.State(drain.state),
-                    done: drain.total - drain.left,
-                    total: drain.total,
-                    bytes: drain.state == .running ? Int(ownBytes) : Int(drain.sentBytesBefore),
-                    blocked: drain.blocked.isEmpty ? nil : drain.blocked
-                )
-            )
-        }
-        for member in snapshot.members
-        where !member.isOwn && member.record.lifecycle == .draining && member.report.drainTotal > 0 {
-            tasks.append(
-                TaskReport(
-                    id: "drain-" + member.record.name,
-                    kind: "drain",
-                    node: member.record.name,
-                    state: .running,
-                    done: Int(member.report.drainTotal) - Int(member.report.drainLeft),
-                    total: Int(member.report.drainTotal),
-                    bytes: Int(member.report.sentBytes),
-                    blocked: member.report.blocked.isEmpty ? nil : member.report.blocked
-                )
-            )
-        }
-        return tasks
+    /// This node's part, and behind it those of the other members where the cluster is asked about.
+    private func parts<Report: Decodable>(
+        _ own: Report,
+        _ target: String,
+        _ reach: Reach,
+        isPatient: Bool = false
+    ) async -> [Report] {
+        guard reach == .cluster else { return [own] }
+        let names = await node.members().filter { !$0.isOwn && $0.record.isLiving }.map(\.record.name)
+        let reports: [String: Report] = await others.ask(target, of: names, isPatient: isPatient)
+        return [own] + names.compactMap { reports[$0] }
     }
 
-    func ring(key: String?, tenant: String?) async -> RingReport {
+    /// A node knows those since its own start only, so the others are asked.
+    func tasks(_ reach: Reach) async -> TaskList {
+        let own = TaskList(tasks: await node.snapshot()?.drains.map(TaskReport.init) ?? [])
+        return TaskList(sum: await parts(own, "/v1/tasks", reach))
+    }
+
+    func ring(key: NamedKey?) async -> RingReport {
         let snapshot = await node.snapshot()
         var placement: RingReport.Placement?
-        if let key, let found = await node.placement(of: key, tenant: tenant) {
+        if let key, let found = await node.placement(of: key.stored) {
             placement = RingReport.Placement(
-                key: key,
+                key: key.key,
                 hash: HexHash(found.hash),
                 slice: found.slice,
                 epoch: UInt64(found.epoch),
@@ -141,25 +136,28 @@ final class Administration: NodeAdministration {
         )
     }
 
-    func drain(node name: String, force: Bool) async throws(AdministrationError) -> TaskReport {
-        try await order(force ? .drainByForce : .drain, name)
-        return await task(of: name)
+    func drain(node name: String, force: Bool, by caller: String) async throws(AdministrationError) -> TaskReport {
+        try await order(force ? .drainByForce : .drain, name, by: "\(caller) at \(nodeSettings.name)")
     }
 
-    func undrain(node name: String) async throws(AdministrationError) -> TaskReport {
-        let before = await task(of: name)
-        try await order(.undrain, name)
-        var task = before
-        task.state = .cancelled
-        return task
-    }
+    func undrain(node name: String) async throws(AdministrationError) -> TaskReport { try await order(.undrain, name) }
 
-    private func order(_ order: NodeOrder, _ name: String) async throws(AdministrationError) {
-        switch await node.order(order, node: name) {
-        case .accepted: return
+    /// Returns the task that the order has begun or ended.
+    private func order(
+        _ order: NodeOrder,
+        _ target: String,
+        by caller: String = ""
+    ) async throws(AdministrationError) -> TaskReport {
+        let name = await node.members().first { $0.record.isCalled(target) }?.record.name ?? target
+        switch await node.order(order, node: name, by: caller) {
+        case .accepted: break
         case .unknownNode: throw .unknownNode(name, members: await memberNames())
         case .refused(let reason): throw .refused(check: order == .undrain ? "state" : "copies", detail: reason)
         }
+        guard let task = await node.snapshot()?.drains.last(where: { $0.node == name }) else {
+            throw .unavailable("\(name) has taken the order, and runs an earlier program: ask that node how it goes")
+        }
+        return TaskReport(task)
     }
 
     func forget(node name: String) async throws(AdministrationError) -> MembersReport {
@@ -265,17 +263,7 @@ final class Administration: NodeAdministration {
             + "cluster one key, or none, and one --cluster-name"
     }
 
-    private func memberNames() async -> [String] {
-        await node.snapshot()?.members.map(\.record.name) ?? []
-    }
-
-    /// The running drain of a node. Its figures arrive with the node's next ping; until then nothing is done.
-    private func task(of name: String) async -> TaskReport {
-        let all = await node.snapshot().map { tasks($0) } ?? []
-        let known = all.last { $0.node == name && $0.state == .running }
-        return known
-            ?? TaskReport(id: "drain-" + name, kind: "drain", node: name, state: .running, done: 0, total: 0, bytes: 0)
-    }
+    private func memberNames() async -> [String] { await node.members().map(\.record.name) }
 
     func settings() async -> SettingsReport {
         let entries = running.entries.map {
@@ -285,15 +273,47 @@ final class Administration: NodeAdministration {
     }
 
     /// Takes samples of the node's figures until it is cancelled.
-    func keepHistory() async { await clusterFigures.run() }
+    func keepHistory() async { await recorder.run() }
 
-    func figures() async -> FiguresReport { clusterFigures.own() }
-    func history() async -> HistoryReport { clusterFigures.history }
+    func figures() async -> FiguresReport { await recorder.figures() }
+
+    func log() async -> LogReport { LogReport(node: nodeSettings.name, lines: writer.tail) }
+
+    func history(_ reach: Reach, since: UInt64) async -> HistoryReport {
+        let own = recorder.history(since: since)
+        guard reach == .cluster else { return own }
+        return HistoryReport(
+            node: own.node,
+            sum: await parts(own, "/v1/history?since=\(since)", reach, isPatient: since == 0)
+        )
+    }
+
+    func traffic(_ reach: Reach) async -> TrafficReport {
+        TrafficReport(sum: await parts(recorder.traffic(), "/v1/traffic", reach))
+    }
 
     func overview() async -> OverviewReport {
+        let living = await node.members().filter { !$0.isOwn && $0.record.isLiving }.map(\.record.name)
+        var fresh: [String: FiguresReport] = await others.ask("/v1/figures", of: living)
+        fresh[nodeSettings.name] = await figures()
         let status = await status()
-        let names = status.members.filter { $0.lifecycle != .left }.map(\.name)
-        return OverviewReport(status: status, nodes: await clusterFigures.all(names))
+        let (names, now) = (status.members.map(\.name), SystemClock.read())
+        let known = state.withLock { [fresh] state in
+            for (name, report) in fresh { state.figures[name] = (report, now.instant) }
+            state.figures = state.figures.filter { names.contains($0.key) }
+            return state.figures
+        }
+        let nodes = names.map { name in
+            let age = fresh[name] == nil ? known[name].map { now.instant.milliseconds(since: $0.at) } : nil
+            return OverviewReport.Node(name: name, figures: known[name]?.report, ageMilliseconds: age)
+        }
+        let transfers = names.flatMap { fresh[$0]?.transfers ?? [] }
+        return OverviewReport(
+            unixMilliseconds: now.unixMilliseconds,
+            status: status,
+            nodes: nodes,
+            transfers: transfers
+        )
     }
 
     func ask(node name: String, _ target: String) async throws(AdministrationError) -> (status: Int, body: [UInt8])? {
@@ -331,19 +351,35 @@ final class Administration: NodeAdministration {
         }
     }
 
-    func events() async -> EventList {
+    func events(_ reach: Reach, changes: [ChangeReport]) async -> EventList {
         let snapshot = await node.snapshot()
         // The accuser of a suspect is known by its id; names are for people.
         let names = snapshot?.members.map { ($0.record.id, $0.record.name) } ?? []
         let reports = snapshot?.journal.entries.map { entry in
             EventReport(entry) { id in names.first { $0.0 == id }?.1 ?? "\(id)" }
         }
-        return EventList(node: nodeSettings.name, events: reports ?? [], dropped: snapshot?.journal.dropped ?? 0)
+        var list = EventList(
+            node: nodeSettings.name,
+            events: reports ?? [],
+            dropped: snapshot?.journal.dropped ?? 0,
+            changes: changes
+        )
+        for index in changes.indices { list.changes[index].node = nodeSettings.name }
+        list.changes = await parts(list, "/v1/events?changes", reach).flatMap(\.changes).sorted {
+            $0.unixMilliseconds < $1.unixMilliseconds
+        }
+        return list
     }
 
     func metrics() async -> String {
-        guard let snapshot = await node.snapshot() else { return "" }
-        return Metrics.text(snapshot, await node.condition(), node.shared)
+        guard case (let snapshot?, let condition) = await node.judgedSnapshot() else { return "" }
+        return Metrics.text(
+            snapshot,
+            condition,
+            node.shared,
+            settingsHash: running.comparedHash,
+            allowedBytes: allowedBytes
+        )
     }
 
     func liveness() async -> Bool { await node.isLively() }
@@ -351,139 +387,5 @@ final class Administration: NodeAdministration {
     func readiness() async -> Readiness {
         guard let snapshot = await node.snapshot() else { return Readiness(ready: false, reasons: ["stopped"]) }
         return Readiness(ready: snapshot.isReady, reasons: snapshot.notReadyBecause)
-    }
-}
-
-extension DoctorReport.Way {
-    init(_ way: ExaminedWay) {
-        self =
-            switch way {
-            case .passes: .passes
-            case .fails: .fails
-            case .unknown: .unknown
-            case .unused: .unused
-            }
-    }
-}
-
-extension HealthReport {
-    init(_ condition: ClusterCondition) {
-        let verdict = condition.verdict
-        let level: Level =
-            switch verdict.level {
-            case .ok: .ok
-            case .changing: .changing
-            case .atRisk: .atRisk
-            case .degraded: .degraded
-            case .down: .down
-            }
-        self.init(
-            level: level,
-            sentence: verdict.sentence,
-            advice: verdict.advice,
-            losses: condition.survivableLosses
-        )
-    }
-}
-
-extension MemberStatus {
-    static func liveness(of record: MemberRecord) -> Liveness {
-        switch record.liveness {
-        case .alive: .alive
-        case .suspect: .suspect
-        case .down, .forgotten: .down
-        }
-    }
-
-    init(_ member: MemberView) {
-        let record = member.record
-        let lifecycle: Lifecycle =
-            switch record.lifecycle {
-            case .joining: .joining
-            case .up: .up
-            case .draining: .draining
-            case .left: .left
-            }
-        let liveness = Self.liveness(of: record)
-        self.init(
-            name: record.name,
-            id: record.id,
-            generation: record.generation,
-            lifecycle: lifecycle,
-            liveness: member.isOwn ? .alive : liveness,
-            damped: record.isDamped,
-            diskFailed: member.report.hasDiskFailed,
-            client: record.clientText,
-            cluster: record.cluster.description,
-            admin: record.admin.description,
-            zone: record.zone,
-            weight: Double(record.weight) / 1000,
-            primaries: Int(member.report.primaries),
-            copies: Int(member.report.copies),
-            items: Int(member.report.items),
-            bytes: Int(member.report.bytes),
-            memory: Int(record.memoryBytes),
-            protocolVersion: Int(record.protocolVersion)
-        )
-    }
-}
-
-extension EventReport {
-    init(_ entry: MembershipJournal.Entry, nameOf: (NodeID) -> String) {
-        var member: String?
-        var detail: String?
-        switch entry.event {
-        case .joined(let record):
-            member = record.name
-            detail = "generation \(record.generation) at \(record.cluster)"
-        case .suspected(_, let name, let accuser):
-            member = name
-            detail = accuser.map { "by \(nameOf($0))" }
-        case .refuted(_, let name), .down(_, let name), .left(_, let name), .forgotten(_, let name),
-            .damped(_, let name), .undamped(_, let name):
-            member = name
-        case .braked(let lost, let ringSize):
-            detail =
-                lost.isEmpty ? "this node is not well" : "\(lost.joined(separator: ", ")) of \(ringSize) went at once"
-        case .brakeEnded(let end): detail = "\(end)"
-        case .refutedOwn(let liveness): detail = "this node was called \(liveness)"
-        case .rejectedCluster(let name, let endpoint): detail = "cluster \(name) at \(endpoint)"
-        case .rejectedName(let name, let endpoint): detail = "name \(name) at \(endpoint) is taken"
-        case .configurationDiffers(let name, let endpoint, let difference):
-            detail = "\(name) at \(endpoint): \(difference)"
-        case .datagramsBlocked(let name, let endpoint), .datagramsPass(let name, let endpoint):
-            member = name
-            detail = "at \(endpoint)"
-        case .stalled(let milliseconds): detail = "stood still for \(milliseconds) ms"
-        case .keysChanged(let ids):
-            detail = "seals with " + ids.replacing(" ", with: ", opens with ", maxReplacements: 1)
-        }
-        self.init(
-            number: entry.number,
-            unixMilliseconds: entry.unixMilliseconds,
-            type: entry.event.kind.rawValue,
-            member: member,
-            detail: detail
-        )
-    }
-}
-
-extension TaskReport.State {
-    init(_ state: DrainTask.State) {
-        self =
-            switch state {
-            case .running: .running
-            case .done: .done
-            case .failed: .failed
-            case .cancelled: .cancelled
-            }
-    }
-}
-
-extension MemberRecord {
-    /// Where memcache clients connect, as people read it.
-    var clientText: String {
-        if client.port != 0 { return "\(client)" }
-        return securedClient.map { "tls:\($0)" } ?? "-"
     }
 }

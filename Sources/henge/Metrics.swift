@@ -3,18 +3,31 @@ import CacheNode
 import CacheStore
 import ClusterControl
 import ClusterCore
+import Glibc
 import Membership
 import NodeRuntime
 import PeerProtocol
+import Reactor
 import Replication
 import Sealing
 
 /// `/metrics` in Prometheus' text format: what memcached's exporter would make of `stats`, under its names, so that
 /// existing dashboards work; and Henge's own with the prefix `henge_`.
 enum Metrics {
-    static func text(_ snapshot: ClusterSnapshot, _ condition: ClusterCondition?, _ shared: SharedState) -> String {
+    /// - Parameters:
+    ///   - settingsHash: of the settings that should be equal on all nodes.
+    ///   - allowedBytes: the memory that the process may have.
+    static func text(
+        _ snapshot: ClusterSnapshot,
+        _ condition: ClusterCondition?,
+        _ shared: SharedState,
+        settingsHash: UInt64,
+        allowedBytes: Int
+    ) -> String {
+        var snapshot = snapshot
         var page = Page()
         if let condition {
+            snapshot.unavailable = condition.unserved
             let level = condition.verdict.level
             page.family("henge_health", "gauge", "How the cluster stands, as this node judges it: 1 for the level.")
             for other in HealthLevel.allCases {
@@ -29,6 +42,24 @@ enum Metrics {
         let facts = shared.facts()
         memcached(facts, &page)
         cluster(snapshot, facts, shared.shardCounters(), shared.sealingFigures, &page)
+        peers(snapshot.members.filter { !$0.isOwn }, shared, &page)
+        task(snapshot.ownDrain, &page)
+        process(allowedBytes: allowedBytes, &page)
+        page.family("henge_node_info", "gauge", "Always 1; the labels name the node.")
+        page.sample(
+            "henge_node_info",
+            [("cluster", shared.configuration.clusterName), ("node", shared.configuration.name)],
+            1
+        )
+        // A witness has no users file, and would always differ.
+        if !shared.configuration.own.isWitness {
+            page.family(
+                "henge_settings_info",
+                "gauge",
+                "Always 1; the label is of the settings that should be equal on all nodes."
+            )
+            page.sample("henge_settings_info", [("hash", hexadecimal(settingsHash))], 1)
+        }
         page.family("henge_build_info", "gauge", "Always 1; the labels tell the program.")
         page.sample("henge_build_info", [("version", Main.version)], 1)
         return page.text
@@ -68,7 +99,8 @@ enum Metrics {
         for (command, status, count) in counts(commands) {
             page.sample("memcached_commands_total", [("command", command), ("status", status)], count)
         }
-        latencies(facts.latencies, &page)
+        requests(facts, &page)
+        evictions(facts.store, &page)
         clients(facts, &page)
         page.counter("henge_forwarded_requests_total", "Requests sent to other nodes.", commands.forwarded)
         page.counter("henge_served_requests_total", "Requests of other nodes' clients.", commands.served)
@@ -121,37 +153,105 @@ enum Metrics {
     }
 
     /// How long clients waited, by what they asked for and where the answer came from.
-    private static func latencies(_ latencies: Latencies, _ page: inout Page) {
+    private static func requests(_ facts: NodeFigures, _ page: inout Page) {
         let name = "henge_request_duration_seconds"
         page.family(
             name,
             "histogram",
             "From the reading of a request to its answer, by operation, and by whether another node had the key."
         )
-        for kind in Latencies.Kind.allCases {
-            let labels =
-                switch kind {
-                case .localRead: [("operation", "read"), ("place", "local")]
-                case .localWrite: [("operation", "write"), ("place", "local")]
-                case .forwardedRead: [("operation", "read"), ("place", "forwarded")]
-                case .forwardedWrite: [("operation", "write"), ("place", "forwarded")]
-                }
-            let histogram = latencies[kind]
-            var sum: UInt64 = 0
-            for (place, bound) in LatencyHistogram.bounds.enumerated() {
-                sum += histogram.counts[place]
-                page.sample(name + "_bucket", labels + [("le", seconds(microseconds: bound))], sum)
-            }
-            page.sample(name + "_bucket", labels + [("le", "+Inf")], histogram.count)
-            page.sample(name + "_sum", labels, seconds(microseconds: histogram.nanoseconds / 1000))
-            page.sample(name + "_count", labels, histogram.count)
+        let kinds = Latencies.Kind.allCases.map { ($0, [("operation", $0.operation), ("place", $0.place)]) }
+        for (kind, labels) in kinds { page.histogram(name, labels, facts.latencies[kind]) }
+        page.family(
+            "henge_request_errors_total",
+            "counter",
+            "Requests that the cluster could not carry out; reads are misses then."
+        )
+        for (kind, labels) in kinds {
+            page.sample("henge_request_errors_total", labels, facts.latencies.errors(of: kind))
         }
+        page.family("henge_request_hits_total", "counter", "Gets that found an item, by where.")
+        for kind in [Latencies.Kind.localRead, .forwardedRead] {
+            page.sample("henge_request_hits_total", [("place", kind.place)], facts.hits(of: kind))
+        }
+    }
+
+    private static func evictions(_ store: StoreStatistics, _ page: inout Page) {
+        let (name, bounds) = ("henge_evicted_age_seconds", StoreStatistics.evictedAgeBounds)
+        page.family(name, "histogram", "How long ago evicted items had been written.")
+        page.histogram(
+            name,
+            [],
+            bounds: bounds.indices.dropLast().map { bounds[$0] * 1000 },
+            counts: bounds.indices.map { store.evictedAges[$0] },
+            sum: "\(store.evictedMilliseconds / 1000)"
+        )
+    }
+
+    /// What passed between this node and each other member.
+    private static func peers(_ members: [MemberView], _ shared: SharedState, _ page: inout Page) {
+        // One that has lost its disk comes back under the name of a member that is down.
+        var names: Set<String> = []
+        let members = (members.filter(\.record.isLiving) + members).filter { names.insert($0.record.name).inserted }
+        let peers = Array(zip(members.map { [("peer", $0.record.name)] }, shared.figures(of: members.map(\.number))))
+        page.family(
+            "henge_copy_wait_seconds",
+            "histogram",
+            "How long writes waited for their last copy, by who has it."
+        )
+        for (labels, figures) in peers { page.histogram("henge_copy_wait_seconds", labels, figures.waits) }
+        page.family(
+            "henge_peer_transfer_bytes_total",
+            "counter",
+            "Bytes of slices that a member learned from this node."
+        )
+        for (labels, figures) in peers { page.sample("henge_peer_transfer_bytes_total", labels, figures.sentBytes) }
+        page.family("henge_copy_late_total", "counter", "Times that writes went on without a member's copy.")
+        for member in members { page.sample("henge_copy_late_total", [("peer", member.record.name)], member.lateCount) }
+        page.gauge(
+            "henge_members_stopped",
+            "Of the members that are down, those that were stopped on purpose and are expected back.",
+            UInt64(members.count(where: \.isExpectedBack))
+        )
+    }
+
+    private static func task(_ last: DrainTask?, _ page: inout Page) {
+        let task = last?.state == .running ? last : nil
+        page.gauge("henge_task_running", "Whether this node is being drained.", task == nil ? 0 : 1)
+        page.gauge(
+            "henge_task_stalled",
+            "Whether nothing of that has moved for 10 s.",
+            task?.blocked.isEmpty == false ? 1 : 0
+        )
+        page.family("henge_task_progress_ratio", "gauge", "How far this node's drain is; 0 without one.")
+        page.sample("henge_task_progress_ratio", [], task.map { Double($0.done) / Double(max(1, $0.total)) } ?? 0)
+    }
+
+    private static func process(allowedBytes: Int, _ page: inout Page) {
+        page.family("henge_clock_seconds", "gauge", "This node's wall clock, in Unix time.")
+        page.sample("henge_clock_seconds", [], seconds(microseconds: SystemClock.read().unixMilliseconds * 1000))
+        page.gauge(
+            "henge_memory_allowed_bytes",
+            "The machine's memory, or the control group's limit.",
+            UInt64(allowedBytes)
+        )
+        // proc_pid_statm(5): the second number, in pages.
+        let numbers = String(decoding: (try? WholeFile.read("/proc/self/statm")) ?? [], as: UTF8.self).split(
+            separator: " "
+        )
+        guard let pages = numbers.dropFirst().first.flatMap({ UInt64($0) }) else { return }
+        page.gauge(
+            "process_resident_memory_bytes",
+            "Memory that the process has.",
+            pages * UInt64(sysconf(Int32(_SC_PAGESIZE)))
+        )
     }
 
     /// `0.00025`, `1`.
     private static func seconds(microseconds: UInt64) -> String {
         let digits = String(microseconds % 1_000_000)
-        let fraction = (String(repeating: "0", count: 6 - digits.count) + digits).replacing(/0+$/, with: "")
+        var fraction = String(repeating: "0", count: 6 - digits.count) + digits
+        while fraction.last == "0" { fraction.removeLast() }
         return "\(microseconds / 1_000_000)" + (fraction.isEmpty ? "" : "." + fraction)
     }
 
@@ -179,7 +279,7 @@ enum Metrics {
         guard !facts.tenants.isEmpty else { return }
         page.family("henge_tenant_commands_total", "counter", "Commands of a tenant's clients at this node.")
         for tenant in facts.tenants {
-            for (command, status, count) in counts(tenant.commands) where count > 0 {
+            for (command, status, count) in counts(tenant.commands) {
                 page.sample(
                     "henge_tenant_commands_total",
                     [("tenant", tenant.name), ("command", command), ("status", status)],
@@ -422,6 +522,27 @@ enum Metrics {
         mutating func sample(_ name: String, _ labels: [(String, String)], _ value: some CustomStringConvertible) {
             let list = labels.map { "\($0.0)=\"\($0.1)\"" }.joined(separator: ",")
             text += list.isEmpty ? "\(name) \(value)\n" : "\(name){\(list)} \(value)\n"
+        }
+
+        /// `bounds` in microseconds; `counts` up to each of them and, last, of all; `sum` in seconds.
+        mutating func histogram(
+            _ name: String,
+            _ labels: [(String, String)],
+            bounds: [UInt64],
+            counts: [UInt64],
+            sum: String
+        ) {
+            for (bound, count) in zip(bounds.map(seconds) + ["+Inf"], counts) {
+                sample(name + "_bucket", labels + [("le", bound)], count)
+            }
+            sample(name + "_sum", labels, sum)
+            sample(name + "_count", labels, counts.last ?? 0)
+        }
+
+        mutating func histogram(_ name: String, _ labels: [(String, String)], _ latency: LatencyHistogram) {
+            let counts = latency.buckets.reduce(into: [UInt64]()) { $0.append(($0.last ?? 0) + $1) }
+            let sum = seconds(microseconds: latency.nanoseconds / 1000)
+            histogram(name, labels, bounds: LatencyHistogram.bounds, counts: counts, sum: sum)
         }
 
         mutating func gauge(_ name: String, _ help: String, _ value: UInt64) {

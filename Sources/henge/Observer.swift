@@ -228,6 +228,22 @@ final class Observer: NodeObserver {
                 "member \(record.name) joined",
                 metadata: ["member": "\(record.name)", "id": "\(record.id)", "cluster": "\(record.cluster)"]
             )
+        case .restarted(let record):
+            logger.notice(
+                "member \(record.name) restarted",
+                metadata: ["member": "\(record.name)", "cluster": "\(record.cluster)"]
+            )
+        case .stopped(let name): logger.notice("member \(name) stopped", metadata: ["member": "\(name)"])
+        case .drainBegan(let name, let task, let caller):
+            logger.notice(
+                "drain of \(name) began",
+                metadata: ["member": "\(name)", "task": "\(task)", "by": "\(caller)"]
+            )
+        case .drainEnded(let name, let task, let result):
+            logger.notice(
+                "drain of \(name) ended",
+                metadata: ["member": "\(name)", "task": "\(task)", "result": "\(result)"]
+            )
         case .suspected(_, let name, _): logger.info("member \(name) suspected", metadata: ["member": "\(name)"])
         case .refuted(_, let name): logger.info("member \(name) is alive", metadata: ["member": "\(name)"])
         case .down(_, let name): logger.warning("member \(name) is down", metadata: ["member": "\(name)"])

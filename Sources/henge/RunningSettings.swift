@@ -1,6 +1,7 @@
 import Accounts
 import AdminServer
 import ClusterControl
+import ClusterCore
 import Dispatch
 import HengeCommands
 import Logging
@@ -17,6 +18,8 @@ final class RunningSettings: Sendable {
         var resolved: ResolvedSettings
         /// What the node made of them at its start.
         var settings: NodeSettings
+        /// See `ChangeableSettings`.
+        var compared: String
     }
 
     /// What came of reading again.
@@ -36,12 +39,13 @@ final class RunningSettings: Sendable {
     init(
         _ resolved: ResolvedSettings,
         as settings: NodeSettings,
+        compared: String,
         gate: AdminGate,
         writer: LogWriter,
         notifier: ServiceNotifier,
         logger: Logger
     ) {
-        state = Mutex(State(resolved: resolved, settings: settings))
+        state = Mutex(State(resolved: resolved, settings: settings, compared: compared))
         self.gate = gate
         self.writer = writer
         self.notifier = notifier
@@ -51,6 +55,12 @@ final class RunningSettings: Sendable {
     /// Each setting with its value and its origin, as they are now.
     var entries: [(key: String, value: String, origin: String)] {
         state.withLock { $0.resolved.values(in: $0.settings) }
+    }
+
+    /// Of what should be equal on all nodes, but the program's version, which differs during an upgrade.
+    var comparedHash: UInt64 {
+        let words = state.withLock { $0.compared }.split(separator: " ").filter { !$0.hasPrefix("version=") }
+        return KeyHash.hash(Array(words.joined(separator: " ").utf8))
     }
 
     /// Reads the settings file again, and what it names; the log and the service manager hear of it.
@@ -81,6 +91,8 @@ final class RunningSettings: Sendable {
         // Nothing can fail from here on.
         gate.adopt(access.tokens, certificates: access.adminCertificates)
         writer.level = next.settings.logLevel.level
+        let live = Self.live(next.settings, next.resolved, access)
+        next.compared = live.control.compared
         state.withLock { $0 = next }
         let report = ReloadReport(
             node: next.settings.name,
@@ -88,7 +100,7 @@ final class RunningSettings: Sendable {
             read: access.names,
             restart: waiting
         )
-        return Change(live: Self.live(next.settings, next.resolved, access), report: report)
+        return Change(live: live, report: report)
     }
 
     /// What the node's threads are told.

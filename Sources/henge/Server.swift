@@ -48,6 +48,7 @@ enum Server {
         let running = RunningSettings(
             resolved,
             as: settings,
+            compared: live.control.compared,
             gate: gate,
             writer: writer,
             notifier: notifier,
@@ -68,7 +69,7 @@ enum Server {
         } catch {
             throw refusal(error)
         }
-        let administration = Administration(node: node, settings: settings, running: running)
+        let administration = Administration(node: node, settings: settings, running: running, writer: writer)
         observer.answers(
             by: AdminRouter(administration: administration, gate: gate, version: Main.version, hostNames: [])
         )
@@ -111,6 +112,8 @@ enum Server {
         if let metrics = settings.metricsListen { places.append((.address(metrics), .probes)) }
         var servers: [AdminServer] = []
         for (place, scope) in places {
+            var limits = AdminLimits()
+            if scope == .everything { limits.valueBytesMax = min(settings.itemBytesMax, HTTPClient.bodyBytesMax) }
             servers.append(
                 try await AdminServer.start(
                     on: place,
@@ -120,7 +123,8 @@ enum Server {
                     administration: administration,
                     gate: gate,
                     scope: scope,
-                    logger: logger
+                    logger: logger,
+                    limits: limits
                 )
             )
         }
@@ -164,15 +168,11 @@ enum Server {
         guard notifier.isActive else { return }
         let interval = min(notifier.watchdogMicroseconds.map { $0 / 2 } ?? 2_000_000, 2_000_000)
         var movedBefore: UInt64 = 0
-        var pace: StatusLine.Pace?
         while !Task.isCancelled {
             if await node.isLively() { notifier.watchdog() }
             if let snapshot = await node.snapshot() {
-                if pace == nil, let drain = snapshot.drains.last, drain.state == .running, drain.total > 0 {
-                    pace = StatusLine.Pace(since: SystemClock.monotonic(), left: drain.left)
-                }
-                let text = StatusLine.text(snapshot, pace, now: SystemClock.monotonic())
-                let moved = snapshot.members.first { $0.isOwn }?.report.sentBytes ?? 0
+                let text = StatusLine.text(snapshot)
+                let moved = node.shared.shardCounters().snapshotBytes + (snapshot.ownDrain?.movedBytes ?? 0)
                 if snapshot.lifecycle == .draining, moved != movedBefore {
                     notifier.extendTimeout(microseconds: 30_000_000, status: text)
                 } else {
@@ -384,21 +384,11 @@ extension LogLevel {
 
 /// The node's state in one line, for the service manager.
 enum StatusLine {
-    /// What a drain had left when it was seen first.
-    struct Pace {
-        var since: Instant
-        var left: Int
-    }
-
-    static func text(_ snapshot: ClusterSnapshot, _ pace: Pace?, now: Instant) -> String {
+    static func text(_ snapshot: ClusterSnapshot) -> String {
         let up = snapshot.members.count { $0.record.lifecycle == .up && $0.record.isLiving }
         let text = "\(up)/\(snapshot.members.count) nodes"
-        if let drain = snapshot.drains.last, drain.state == .running, drain.total > 0 {
-            var progress = "draining, \(100 * (drain.total - drain.left) / drain.total) %"
-            if let pace, pace.left > drain.left {
-                let seconds = Int(now.milliseconds(since: pace.since)) / 1000
-                progress += ", \(seconds * drain.left / (pace.left - drain.left) + 1) s left"
-            }
+        if let drain = snapshot.ownDrain, drain.state == .running {
+            var progress = "draining, " + drain.progress
             if !drain.blocked.isEmpty { progress += ", BLOCKED: \(drain.blocked)" }
             return "\(progress); \(text)"
         }

@@ -110,9 +110,48 @@ private let operating = changes.prefix(3)
         for index in 0...AdminGate.changesMax {
             var attempt = found[1]
             attempt.what = "\(index)"
-            visitor.gate.note(refused: attempt)
+            visitor.gate.note(attempt, as: .refusal)
         }
         #expect(visitor.gate.changes.count == AdminGate.changesMax + 1)
         #expect(visitor.gate.changes.contains(found[0]))
+    }
+
+    @Test func `keys are shown on loopback or for a token, and values to administrators alone`() async throws {
+        let visitor = try Visitor(isOpenToReaders: true)
+        for path in ["/v1/traffic", "/v1/traffic?node=n2", "/v1/key?key=a"] {
+            #expect(await visitor.ask("GET", path, from: elsewhere) == 401)
+            #expect(await visitor.ask("GET", path, from: loopback) == 200)
+            #expect(await visitor.ask("GET", path, from: elsewhere, token: Visitor.tokens[0].1) == 200)
+        }
+        for (method, path) in [("GET", "/v1/value?key=a"), ("POST", "/v1/value/delete?key=a")] {
+            #expect(await visitor.ask(method, path, from: loopback) == 401)
+            for (role, token) in Visitor.tokens {
+                #expect(await visitor.ask(method, path, from: loopback, token: token) == (role == .admin ? 200 : 403))
+            }
+        }
+    }
+
+    @Test(.timeLimit(.minutes(1)))
+    func `a feed has no keys for a stranger, and ends with its token`() async throws {
+        let gate = try Visitor(isOpenToReaders: true).gate
+        func names(token: String?, afterRound: () throws -> Void) async -> [Substring] {
+            let request = AdminRequest(
+                method: "GET",
+                target: "",
+                host: nil,
+                origin: elsewhere,
+                authorization: token.map { "Bearer " + $0 }
+            )
+            var names: [Substring] = []
+            await LiveFeed(administration: FakeNode(), gate: gate, request: request).run { bytes in
+                names.append(String(decoding: bytes, as: UTF8.self).split(whereSeparator: \.isWhitespace)[1])
+                if names.last == "history" { try afterRound() }
+            }
+            return names
+        }
+        let open = await names(token: nil) { throw CancellationError() }
+        #expect(open == ["overview", "events", "history"])
+        let revoked = await names(token: Visitor.tokens[0].1) { gate.adopt(nil, certificates: nil) }
+        #expect(revoked == ["overview", "events", "traffic", "history"])
     }
 }

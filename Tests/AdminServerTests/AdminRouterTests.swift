@@ -66,7 +66,7 @@ private func text(_ response: AdminResponse) -> String { String(decoding: respon
 
     @Test func `metrics, version and tasks`() async {
         let metrics = await ask("GET", "/metrics")
-        #expect(text(metrics).hasPrefix("henge_up 1\n") && text(metrics).hasSuffix("henge_admin_refused_total 0\n"))
+        #expect(text(metrics).hasPrefix("henge_up 1\n") && text(metrics).contains("henge_admin_refused_total 0\n"))
         #expect(metrics.contentType.hasPrefix("text/plain; version=0.0.4"))
         #expect(text(await ask("GET", "/version")) == "{\"name\":\"henge\",\"version\":\"9.9\"}\n")
         #expect(text(await ask("GET", "/v1/tasks")).hasPrefix("{\"tasks\":[{\"bytes\":99"))
@@ -234,9 +234,19 @@ private func text(_ response: AdminResponse) -> String { String(decoding: respon
         #expect(await ask("GET", "/v1/drain").status == 405)
         let post = await ask("POST", "/v1/status")
         #expect(post.status == 405 && post.allow == "GET")
+        for target in ["preview", "preview?act=drain", "key", "key?key=a&tenant=%ff", "history?since=-1"] {
+            #expect(await ask("GET", "/v1/" + target).status == 400, "\(target)")
+        }
         for body in ["", "{}", "[]", "{\"node\":3}", "\u{0}"] {
             #expect(await ask("POST", "/v1/drain", type: "application/json", body: body).status == 400, "\(body)")
         }
+    }
+
+    @Test func `a tenant that is named in a wrong way has nobody flushed`() async {
+        for (query, body) in [("", #"{"tennant":"a"}"#), ("", #"{"tenant":null}"#), ("?tenant=a", "{}")] {
+            #expect(await ask("POST", "/v1/flush" + query, type: "application/json", body: body).status == 400)
+        }
+        #expect(await ask("POST", "/v1/flush", type: "application/json", body: "{}").status == 200)
     }
 
     @Test func `degraded and settled`() {
@@ -268,7 +278,9 @@ private func text(_ response: AdminResponse) -> String { String(decoding: respon
         #expect(await ask("GET", "/v1/status?node=n9").status == 404)
         let router = AdminRouter(administration: FakeNode(), gate: AdminGate(nil), version: "9.9", hostNames: [])
         #expect(await router.answer(member: "/v1/figures").status == 200)
-        for target in ["/v1/drain", "/v1/doctor", "/page.js"] {
+        let part = await router.answer(member: "/v1/history")
+        #expect(String(decoding: part.body, as: UTF8.self).contains(#""node":"node""#))
+        for target in ["/v1/drain", "/v1/doctor", "/page.js", "/v1/value?key=a", "/v1/live", "/v1/status?node=n2"] {
             #expect(await router.answer(member: target).status == 404, "\(target)")
         }
     }

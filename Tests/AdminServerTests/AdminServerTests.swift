@@ -51,6 +51,20 @@ private func get(
         await server.stop()
     }
 
+    @Test func `feeds beyond the limit are refused and counted, and only a value may be a long body`() async throws {
+        var limits = AdminLimits()
+        (limits.feedsMax, limits.bodyBytesMax, limits.valueBytesMax) = (0, 10, 100)
+        let (server, address) = try await start(limits)
+        #expect(try await get("/v1/live", from: address).status == 503)
+        let metrics = String(decoding: try await get("/metrics", from: address).body, as: UTF8.self)
+        #expect(metrics.contains("henge_admin_feeds_refused_total 1\n"))
+        for (path, status) in [("/v1/drain", 413), ("/v1/value/set", 401)] {
+            let request = HTTPClient.Request(method: "POST", target: path, body: [UInt8](repeating: 32, count: 50))
+            #expect(try await HTTPClient.send(request, to: address, milliseconds: 5000).status == status)
+        }
+        await server.stop()
+    }
+
     @Test func `whoever may write to the socket's file may drain, and is remembered`() async throws {
         let path = "/tmp/henge-admin-\(UInt64.random(in: 0 ... .max)).sock"
         let gate = AdminGate(nil)
@@ -102,7 +116,8 @@ private func get(
     }
 
     @Test func `a request under way is answered while the server stops`() async throws {
-        let node = GatedNode()
+        let barrier = Barrier()
+        let node = FakeNode(beforeMetrics: { await barrier.wait() })
         let server = try await AdminServer.start(
             on: anywhere,
             hostNames: [],
@@ -113,10 +128,10 @@ private func get(
         )
         let address = AdminPlace.address(HostAndPort(host: "127.0.0.1", port: server.port))
         async let reply = get("/metrics", from: address)
-        while await !node.isAsked { await Task.yield() }
+        while await !barrier.isAsked { await Task.yield() }
         async let stopped: Void = server.stop(graceSeconds: 60)
         while (try? await get("/livez", from: address)) != nil {}
-        await node.open()
+        await barrier.open()
         #expect(try await reply.status == 200)
         await stopped
     }
@@ -140,50 +155,13 @@ private func get(
     }
 }
 
-/// A node whose metrics wait until it is told to go on.
-private actor GatedNode: NodeAdministration {
+/// Where an answer waits until it is told to go on.
+private actor Barrier {
     private var waiting: CheckedContinuation<Void, Never>?
 
     var isAsked: Bool { waiting != nil }
 
     func open() { waiting?.resume() }
 
-    func metrics() async -> String {
-        await withCheckedContinuation { waiting = $0 }
-        return "henge_up 1\n"
-    }
-
-    func status() async -> ClusterStatus { FakeNode.status() }
-    func ring(key: String?, tenant: String?) async -> RingReport { RingReport(hash: HexHash(0), members: []) }
-    func drain(node: String, force: Bool) async throws(AdministrationError) -> TaskReport { throw .unknownNode(node) }
-    func undrain(node: String) async throws(AdministrationError) -> TaskReport { throw .unknownNode(node) }
-    func forget(node: String) async throws(AdministrationError) -> MembersReport { throw .unknownNode(node) }
-    func form() async throws(AdministrationError) -> MembersReport { throw .unavailable("not now") }
-    func keyRing() async throws(AdministrationError) -> KeyRingReport { throw .unavailable("not now") }
-    func change(_ request: KeyRingRequest) async throws(AdministrationError) -> KeyRingReport {
-        throw .unavailable("not now")
-    }
-    func releaseBrake() async throws(AdministrationError) -> BrakeReport { throw .unavailable("not now") }
-    func examine() async throws(AdministrationError) -> DoctorReport { throw .unavailable("not now") }
-    func reload() async throws(AdministrationError) -> ReloadReport { throw .unavailable("not now") }
-    func compareSettings() async throws(AdministrationError) -> SettingsComparison { throw .unavailable("not now") }
-    func figures() async -> FiguresReport { sampleFigures() }
-    func history() async -> HistoryReport {
-        HistoryReport(node: "n1", unixMilliseconds: 0, intervalSeconds: 10, samples: [])
-    }
-    func overview() async -> OverviewReport {
-        let status = await status()
-        return OverviewReport(
-            status: status,
-            nodes: status.members.map { .init(name: $0.name, figures: sampleFigures($0.name), ageMilliseconds: 0) }
-        )
-    }
-    func ask(node: String, _ target: String) async throws(AdministrationError) -> (status: Int, body: [UInt8])? {
-        if node != "n2" { throw .unknownNode(node) }
-        return (200, Array("{\"asked\":\"\(target)\"}".utf8))
-    }
-    func settings() async -> SettingsReport { SettingsReport(node: "n1", settings: []) }
-    func events() async -> EventList { EventList(node: "n1", events: [], dropped: 0) }
-    func liveness() async -> Bool { true }
-    func readiness() async -> Readiness { Readiness(ready: true) }
+    func wait() async { await withCheckedContinuation { waiting = $0 } }
 }

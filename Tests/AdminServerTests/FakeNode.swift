@@ -7,6 +7,7 @@ struct FakeNode: NodeAdministration {
     var isLive = true
     var ready = Readiness(ready: true)
     var refusal: AdministrationError?
+    var beforeMetrics: @Sendable () async -> Void = {}
 
     static func status() -> ClusterStatus {
         ClusterStatus(
@@ -46,17 +47,17 @@ struct FakeNode: NodeAdministration {
 
     func status() async -> ClusterStatus { report }
 
-    func ring(key: String?, tenant: String?) async -> RingReport {
+    func ring(key: NamedKey?) async -> RingReport {
         RingReport(
             hash: HexHash(3),
             members: [.init(name: "n1", primaries: .init(now: 1, wanted: 2), copies: .init(now: 3, wanted: 4))],
             placement: key.map {
-                .init(key: $0, hash: HexHash(.max), slice: 9, epoch: 4, holder: "n1", successors: ["n2"], inSync: 2)
+                .init(key: $0.key, hash: HexHash(.max), slice: 9, epoch: 4, holder: "n1", successors: ["n2"], inSync: 2)
             }
         )
     }
 
-    func drain(node: String, force: Bool) async throws(AdministrationError) -> TaskReport {
+    func drain(node: String, force: Bool, by caller: String) async throws(AdministrationError) -> TaskReport {
         if node != "n3" { throw .unknownNode(node) }
         if let refusal, !force { throw refusal }
         return TaskReport(id: "8c1f", kind: "drain", node: node, state: .running, done: 0, total: 10, bytes: 0)
@@ -117,30 +118,31 @@ struct FakeNode: NodeAdministration {
         )
     }
 
-    func figures() async -> FiguresReport { sampleFigures() }
-    func history() async -> HistoryReport {
-        HistoryReport(node: "n1", unixMilliseconds: 0, intervalSeconds: 10, samples: [])
+    func figures() async -> FiguresReport { FiguresReport(node: "n1", unixMilliseconds: 0) }
+    func history(_ reach: Reach, since: UInt64) async -> HistoryReport { HistoryReport(node: "\(reach)", samples: []) }
+    func overview() async -> OverviewReport { OverviewReport(unixMilliseconds: 0, status: report, nodes: []) }
+    func traffic(_ reach: Reach) async -> TrafficReport { TrafficReport() }
+    func tasks(_ reach: Reach) async -> TaskList { TaskList(tasks: report.tasks) }
+    func log() async -> LogReport { LogReport(node: "n1", lines: []) }
+    func preview(_ act: Preview.Act, target: String?, force: Bool) async -> Preview { Preview(command: "\(act)") }
+    func inspect(_ key: NamedKey, _ reach: Reach) async -> KeyReport {
+        KeyReport(key, slice: 9, epoch: 4, holder: nil, owners: [])
     }
-    func overview() async -> OverviewReport {
-        let status = await status()
-        return OverviewReport(
-            status: status,
-            nodes: status.members.map { .init(name: $0.name, figures: sampleFigures($0.name), ageMilliseconds: 0) }
-        )
-    }
+    func run(_ request: ItemRequest) async -> [UInt8] { [] }
     func ask(node: String, _ target: String) async throws(AdministrationError) -> (status: Int, body: [UInt8])? {
         if node != "n2" { throw .unknownNode(node) }
         return (200, Array("{\"asked\":\"\(target)\"}".utf8))
     }
     func settings() async -> SettingsReport { SettingsReport(node: "n1", settings: []) }
-    func events() async -> EventList {
+    func events(_ reach: Reach, changes: [ChangeReport]) async -> EventList {
         EventList(
             node: "n1",
             events: [
                 EventReport(number: 8, unixMilliseconds: 1_764_403_200_007, type: "down", member: "n3"),
                 EventReport(number: 9, unixMilliseconds: 1_764_403_201_000, type: "stalled", detail: "for 9 ms"),
             ],
-            dropped: 7
+            dropped: 7,
+            changes: changes
         )
     }
 
@@ -158,31 +160,10 @@ struct FakeNode: NodeAdministration {
             ]
         )
     }
-    func metrics() async -> String { "henge_up 1\n" }
+    func metrics() async -> String {
+        await beforeMetrics()
+        return "henge_up 1\n"
+    }
     func liveness() async -> Bool { isLive }
     func readiness() async -> Readiness { ready }
-}
-
-/// Figures of a node that has answered that many gets, of which one of ten was a miss.
-func sampleFigures(_ node: String = "n1", reads: UInt64 = 1000, milliseconds: UInt64 = 0) -> FiguresReport {
-    FiguresReport(
-        node: node,
-        unixMilliseconds: 1_764_403_200_000 + milliseconds,
-        uptimeSeconds: 3600,
-        processorMicroseconds: 5_000_000,
-        connections: 212,
-        items: 158_214,
-        bytes: 883_000_000,
-        memory: 2 << 30,
-        evictions: 12,
-        hits: reads * 9 / 10,
-        misses: reads / 10,
-        errors: 0,
-        bounds: [100, 1000],
-        latencies: [
-            .init(operation: "read", place: "local", counts: [reads, 0, 0]),
-            .init(operation: "write", place: "forwarded", counts: [0, 10, 0]),
-        ],
-        hotKeys: [.init(key: "session:8f", tenant: nil, readsPerSecond: 2140, writesPerSecond: 3)]
-    )
 }

@@ -1,3 +1,4 @@
+import PeerProtocol
 import Testing
 
 @testable import CacheNode
@@ -11,8 +12,6 @@ import Testing
         #expect(histogram.counts[0] == 7 && histogram.counts[1] == 2)
         #expect(histogram.counts[LatencyHistogram.bounds.count] == 1 && histogram.count == 10)
         #expect(histogram.nanoseconds == 7 * 50_000 + 2 * 50_001 + 9_000_000_000)
-        #expect(histogram.bound(share: 0.7) == 50 && histogram.bound(share: 0.9) == 100)
-        #expect(histogram.bound(share: 0.99) == nil && LatencyHistogram().bound(share: 0.5) == nil)
     }
 
     @Test func `what is answered at once takes what its turn takes, and the rest what it takes`() {
@@ -27,5 +26,18 @@ import Testing
         #expect(latencies[.localRead].count == 2 && latencies[.localRead].counts[1] == 2)
         #expect(latencies[.localWrite].count == 1 && latencies[.forwardedRead].counts[3] == 1)
         #expect(latencies[.forwardedWrite].count == 0)
+    }
+
+    @Test func `a write's wait counts for the copy that came last`() throws {
+        let cluster = try TestCluster.inSync(3)
+        cluster.request(0, .set, Keys.all[0], "a")
+        let late = cluster.take(to: 2)
+        try cluster.run()
+        cluster.pass(7)
+        for entry in late { try cluster.deliver(entry) }
+        try cluster.run()
+        let peers = cluster.nodes[1...].map(\.number)
+        let waits = peers.map { peer in cluster.look(0) { $0.figures(of: peer).waits.nanoseconds } }
+        #expect(waits == [0, 7_000_000])
     }
 }

@@ -19,6 +19,17 @@ import Testing
         #expect(bench.shard.faults().isEmpty)
     }
 
+    @Test func `evictions are counted by the age of what went`() {
+        var bench = Bench(configuration: StoreConfiguration(memoryBytes: 256 << 10))
+        for index in 0..<8000 {
+            _ = bench.run(Request(.set, "k\(index)", "value"), at: index < 100 ? 1_000_000 : 1_030_000)
+        }
+        let statistics = bench.shard.statistics
+        #expect(statistics.evictedAges[2] == statistics.evictions && statistics.evictedAges[7] == statistics.evictions)
+        let old = statistics.evictedAges[2] - statistics.evictedAges[1]
+        #expect(old >= 100 && statistics.evictedMilliseconds == old * 30_000)
+    }
+
     @Test func `an evicted key that comes back enters the main queue`() {
         var bench = Bench(configuration: StoreConfiguration(memoryBytes: 256 << 10))
         for index in 0..<8000 { _ = bench.run(Request(.set, "k\(index)", "value")) }

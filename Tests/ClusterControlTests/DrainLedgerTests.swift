@@ -1,4 +1,5 @@
 import ClusterCore
+import PeerProtocol
 import Testing
 
 @testable import ClusterControl
@@ -8,38 +9,50 @@ import Testing
 
     private func at(_ milliseconds: UInt64) -> Instant { Self.start.advanced(byMilliseconds: milliseconds) }
 
-    private func task(_ id: String) -> DrainTask {
-        DrainTask(id: id, node: "n1", total: 100, sentBytesBefore: 0, progressAt: Self.start)
+    private func begin(_ number: UInt32, _ ledger: inout DrainLedger) {
+        let stamp = DrainStamp(number: number, unixMilliseconds: 0, by: "ann")
+        ledger.begin(DrainTask(node: "n1", stamp: stamp, total: 100, left: 100), bytes: 1000, now: Self.start)
+    }
+
+    private func report(_ number: UInt32) -> NodeReport {
+        var report = NodeReport()
+        (report.drainTotal, report.drainLeft) = (100, 60)
+        report.drain = DrainStamp(number: number, unixMilliseconds: 0, by: "ann")
+        return report
     }
 
     @Test func `a drain runs until it is done`() {
         var ledger = DrainLedger()
         #expect(!ledger.isRunning)
-        ledger.begin(task("a"))
+        begin(1, &ledger)
         #expect(ledger.isRunning)
-        ledger.end()
+        _ = ledger.note(left: 38, unreachable: [], now: at(12_000))
+        #expect(ledger.own?.progress == "62 %, 8 s left" && ledger.own?.movedBytes == 620)
+        ledger.end(.done)
         #expect(!ledger.isRunning)
         #expect(ledger.all.map(\.state) == [.done])
     }
 
     @Test func `a cancelled drain is kept, and another may begin`() {
         var ledger = DrainLedger()
-        ledger.begin(task("a"))
-        ledger.cancel()
+        begin(1, &ledger)
+        ledger.end(.cancelled)
         #expect(!ledger.isRunning)
-        ledger.begin(task("b"))
-        #expect(ledger.all.map(\.id) == ["a", "b"])
+        begin(2, &ledger)
+        #expect(ledger.all.map(\.id) == ["00000001", "00000002"])
         #expect(ledger.all.map(\.state) == [.cancelled, .running])
     }
 
     @Test func `a drain in which nothing moves says why, until something does`() {
         var ledger = DrainLedger()
-        ledger.begin(task("a"))
+        begin(1, &ledger)
         #expect(ledger.note(left: 90, unreachable: [], now: at(1000)) == nil)
         let stuck = 1000 + DrainLedger.stuckMilliseconds
         #expect(ledger.note(left: 90, unreachable: ["n2"], now: at(stuck - 1)) == nil)
         #expect(ledger.own?.blocked == "")
-        #expect(ledger.note(left: 90, unreachable: ["n2", "n3"], now: at(stuck)) == "cannot reach n2, n3")
+        #expect(
+            ledger.note(left: 90, unreachable: ["n2", "n3"], now: at(stuck)) == "cannot reach n2, n3"
+        )
         #expect(ledger.own?.blocked == "cannot reach n2, n3")
         // Said once, shown for as long as it is so.
         #expect(ledger.note(left: 90, unreachable: [], now: at(stuck)) == nil)
@@ -51,8 +64,19 @@ import Testing
 
     @Test func `the oldest of many that have ended goes`() {
         var ledger = DrainLedger()
-        for number in 0...DrainLedger.finishedMax { ledger.keep(task("\(number)")) }
+        for number in 0...UInt32(DrainLedger.finishedMax) {
+            begin(number, &ledger)
+            ledger.end(.cancelled)
+        }
         #expect(ledger.all.count == DrainLedger.finishedMax)
-        #expect(ledger.all.first?.id == "1")
+        #expect(ledger.all.first?.id == "00000001")
+    }
+
+    @Test func `another node's drain is news when it begins and when it ends, also without a word`() {
+        var ledger = DrainLedger()
+        for number in [1, 1, 2] as [UInt32] { ledger.hear(report(number), from: "n2") }
+        ledger.lose("n2", hasLeft: false)
+        #expect(ledger.takeNews().map(\.state) == [.running, .cancelled, .running, .failed])
+        #expect(ledger.all.map(\.blocked) == ["", "n2 was lost at 40 %"] && !ledger.isRunning)
     }
 }

@@ -49,37 +49,54 @@ import Testing
         (
             changed(cluster(3)) {
                 $0.members[2].lifecycle = .draining
-                $0.members[2].drainPercent = 62
-            }, .changing, "n3 is draining: 62 %"
+                $0.members[2].drain = "62 %, 8 s left"
+            }, .changing, "n3 is draining: 62 %, 8 s left"
+        ),
+        (
+            changed(cluster(3)) { ($0.members[2].lifecycle, $0.failsRequests) = (.draining, true) }, .degraded,
+            "requests have timed out here in the last seconds"
+        ),
+        // A plan hides no loss.
+        (
+            changed(lost(1, of: cluster(5))) { $0.members[3].lifecycle = .draining }, .atRisk,
+            "4 nodes left of 5: the next loss costs items"
+        ),
+        (
+            changed(cluster(3, copies: 1)) { $0.members[0].isStopping = true }, .changing,
+            "n1 stops, and hands its slices over"
+        ),
+        (
+            changed(cluster(3)) { ($0.isEnding, $0.hasLease) = (true, false) }, .changing,
+            "this node has handed over, and ends"
         ),
         // Stopped by somebody: nobody is woken, whatever the next loss would do.
         (
             changed(lost(2, of: cluster(3))) { $0.members[2].expectedMilliseconds = 24_000 }, .changing,
             "n3 stopped, expected back; copies are made elsewhere in 24 s"
         ),
-        (cluster(1, copies: 1), .atRisk, "one copy only: the loss of this node is the loss of all"),
+        (cluster(1, copies: 1), .atRisk, "one copy only: start a second node"),
         (changed(cluster(3, copies: 1)) { $0.replicas = 0 }, .atRisk, "one copy only: each loss costs items"),
         // All copies are there again, and yet two of three votes are left.
         (
             changed(lost(2, of: cluster(3))) { $0.placements = [[0, 1]] }, .atRisk,
-            "2 of 3 nodes left: the next loss costs items or stops all"
+            "2 nodes left of 3: the next loss stops all"
         ),
         (
             changed(cluster(2, votes: 1)) { $0.members[1].isVoter = false }, .atRisk,
-            "n1 must not fail: that would cost items or stop all"
+            "the loss of n1 stops all"
         ),
         (changed(cluster(2, votes: 1)) { $0.mayGoOnAlone = true }, .ok, "all well; any 1 of 2 nodes may fail"),
         (
             changed(lost(1, of: cluster(3))) {
                 $0.unheld = 341
                 $0.unheldMilliseconds = 1234
-            }, .degraded, "requests for 341 of 16384 slices wait for 1.2 s: nobody holds them"
+            }, .degraded, "341 slices have no holder for 1.2 s"
         ),
         (
             changed(lost(1, 2, of: cluster(3))) { $0.hasLease = false }, .down,
             "no majority: 1 of 3 nodes answers"
         ),
-        (changed(cluster(1)) { $0.seeking = "waiting for seeds" }, .down, "no cluster yet: waiting for seeds"),
+        (changed(cluster(1)) { $0.seeking = "waiting for seeds" }, .down, "no cluster yet"),
     ]
 
     @Test(arguments: states.indices)
@@ -88,7 +105,7 @@ import Testing
         let verdict = condition.verdict
         #expect(verdict.sentence == sentence)
         #expect(verdict.level == level)
-        #expect((verdict.level >= .atRisk && condition.seeking == nil) == (verdict.advice != nil), "\(verdict)")
+        #expect((verdict.level >= .atRisk) == (verdict.advice != nil), "\(verdict)")
     }
 
     @Test func `who is missing is named in what to do`() {

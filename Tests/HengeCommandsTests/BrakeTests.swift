@@ -23,32 +23,32 @@ import Testing
 
     @Test func `status shows the brake, and who is damped`() {
         var status = cluster("n1", [member("n1"), member("n2")])
-        #expect(!StatusText.render(status).contains("brake"))
+        #expect(!status.text().contains("brake"))
         status.ring.brake = BrakeStatus(lost: ["n3", "n4"], members: 5, left: nil)
         #expect(
-            StatusText.render(status)
+            status.text()
                 .contains("\nbrake on: n3, n4 of 5 went at once; who goes stays in the ring for longer\n")
         )
         status.ring.brake = BrakeStatus(lost: [], members: 5, left: 1001)
         #expect(
-            StatusText.render(status).contains(
-                "\nbrake on: this node is not well; who is down leaves the ring in 2 s, or by 'henge brake release'\n"
+            status.text().contains(
+                "\nbrake on: this node is not well; who is down leaves the ring in 2 s, or by\n'henge brake release'\n"
             )
         )
         #expect(status.isSettled)
         status.members[1].damped = true
         #expect(!status.isSettled)
-        #expect(StatusText.render(status).contains("up damped"))
+        #expect(status.text().contains("up damped"))
     }
 
     @Test func `status names a disk that has failed`() {
         var status = cluster("n1", [member("n1"), member("n2")])
-        #expect(!StatusText.render(status).contains("disk"))
+        #expect(!status.text().contains("disk"))
         status.members[1].diskFailed = true
         #expect(status.isIncomplete)
         #expect(
-            StatusText.render(status).contains(
-                "\nn2: its disk does not keep the cluster log; it does not vote until it is started again\n"
+            status.text().contains(
+                "\nn2: its disk does not keep the cluster log; it does not vote until it is started\nagain\n"
             )
         )
     }

@@ -67,7 +67,7 @@ private func follower(_ task: TaskReport = drainTask(0)) -> DrainFollower {
     }
 
     @Test func `living members are asked, the drained one last, strangers never`() {
-        let subject = follower()
+        let subject = follower().contacts
         #expect(subject.candidates.map { $0.name } == ["n1", "n2", "n3"])
         #expect(subject.candidates[1].place == .address(HostAndPort(host: "10.0.0.2", port: 11213)))
         let second = subject.candidates[1]
@@ -91,18 +91,15 @@ private func follower(_ task: TaskReport = drainTask(0)) -> DrainFollower {
 }
 
 @Suite struct ClientCommandTests {
-    @Test func `status shows the cluster, and its exit code tells whether something is missing`() async throws {
+    @Test func `status shows the cluster, also to programs`() async throws {
         try await serving(ScriptedNode([cluster("n1", [member("n1")])])) { address, _ in
             let recorder = Recorder()
             #expect(await run("status -n \(address)", recorder.context()) == 0)
-            #expect(recorder.output.hasPrefix("cluster prod   1 node up"))
+            #expect(recorder.output.hasPrefix("ok: all well\ncluster prod   1 node up"))
             let json = Recorder()
             #expect(await run("status -o json", json.context(environment: ["HENGE_NODE": address])) == 0)
             let decoded = try JSONDecoder().decode(ClusterStatus.self, from: Data(json.output.utf8))
             #expect(decoded == cluster("n1", [member("n1")]))
-        }
-        try await serving(ScriptedNode([cluster("n1", [member("n1"), member("n2", .up, .down)])])) { address, _ in
-            #expect(await run("status -n \(address)", Recorder().context()) == 3)
         }
     }
 
@@ -115,7 +112,7 @@ private func follower(_ task: TaskReport = drainTask(0)) -> DrainFollower {
             #expect(await run("status --wait=self -n \(address)", Recorder().context()) == 0)
             let recorder = Recorder()
             #expect(await run("status --wait=all --timeout 1s -n \(address)", recorder.context()) == 124)
-            #expect(recorder.complaints == "henge: not reached within 1s: 5 of 16,384 slices are settled\n")
+            #expect(recorder.complaints.hasSuffix("henge: not reached within 1s: 5 of 16,384 slices are settled\n"))
         }
     }
 
@@ -184,6 +181,18 @@ private func follower(_ task: TaskReport = drainTask(0)) -> DrainFollower {
         }
     }
 
+    @Test func `the line of a drain never reaches the terminal's edge`() async throws {
+        let tasks = [
+            drainTask(0), drainTask(50, blocked: String(repeating: "n2 is slow ", count: 9)), drainTask(100, .done),
+        ]
+        try await serving(ScriptedNode(tasks.map { cluster("n1", three, tasks: [$0]) })) { address, _ in
+            let recorder = Recorder()
+            #expect(await run("drain n3 -y -n \(address)", recorder.context(terminal: true)) == 0)
+            let line = try #require(recorder.output.split(separator: "\r\u{1b}[K").first)
+            #expect(line.hasPrefix("drain n3  ██████░░░░░░ 50 %  BLOCKED n2 is slow") && line.count == 79)
+        }
+    }
+
     @Test func `without a yes nothing begins, and a detached drain is not waited for`() async throws {
         try await serving(ScriptedNode([cluster("n1", three)])) { address, _ in
             for answer in ["n", "", nil] as [String?] {
@@ -193,21 +202,7 @@ private func follower(_ task: TaskReport = drainTask(0)) -> DrainFollower {
             }
             let recorder = Recorder()
             #expect(await run("drain n3 -y --detach -n \(address)", recorder.context(terminal: true)) == 0)
-            #expect(recorder.output == "task 8c1f started; henge status shows it\n")
-        }
-    }
-
-    @Test func `what a drain moves can be seen before`() async throws {
-        let node = ScriptedNode([cluster("n1", [member("n1"), member("n2"), member("n3")])])
-        try await serving(node) { address, _ in
-            let recorder = Recorder()
-            #expect(await run("drain n3 --dry-run -n \(address)", recorder.context(terminal: true)) == 0)
-            #expect(
-                recorder.output
-                    == "n3 has 16,384 copies of slices with 158,214 items, 842M. They go to n1, n2, with 2.4G free. "
-                    + "Of 2 copies wanted, 2 are left then.\n"
-            )
-            #expect(await run("drain n9 --dry-run -n \(address)", Recorder().context()) == 1)
+            #expect(recorder.output == "task 8c1f started; henge tasks shows it\n")
         }
     }
 

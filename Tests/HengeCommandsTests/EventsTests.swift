@@ -1,5 +1,6 @@
 import AdminServer
 import Foundation
+import Synchronization
 import Testing
 
 @testable import HengeCommands
@@ -26,6 +27,20 @@ import Testing
         }
     }
 
+    @Test func `who follows is told each event once, until nobody reads`() async throws {
+        try await serving(ScriptedNode([cluster("n1", [])])) { address, _ in
+            let recorder = Recorder()
+            let looks = Atomic(0)
+            var context = recorder.context()
+            context.hasReader = { looks.add(1, ordering: .relaxed).newValue < 4 }
+            #expect(await run("events -f -o json -n \(address)", context) == 0)
+            let events = try recorder.output.split(separator: "\n").map {
+                try JSONDecoder().decode(EventReport.self, from: Data($0.utf8))
+            }
+            #expect(events == sampleEvents.events)
+        }
+    }
+
     @Test func `changes stand among events, by their time`() {
         var list = sampleEvents
         var change = ChangeReport(
@@ -37,7 +52,7 @@ import Testing
         )
         change.times = 2
         list.changes = [change]
-        let lines = EventText.render(list).split(separator: "\n")
+        let lines = EventText.lines(list, columns: .max).rendered().split(separator: "\n")
         let detail = "drain n3 by token oncall from 10.0.0.9, 2 times: done"
         #expect(lines[3] == "2025-11-29T08:00:01.000Z  admin      -       \(detail)")
     }
@@ -47,6 +62,6 @@ import Testing
         (253_402_300_799_999, "9999-12-31T23:59:59.999Z"), (.max, "9999-12-31T23:59:59.999Z"),
     ])
     func `times are in UTC, to the millisecond`(_ unixMilliseconds: UInt64, _ text: String) {
-        #expect(EventText.timestamp(unixMilliseconds) == text)
+        #expect(Figure.timestamp(unixMilliseconds) == text)
     }
 }

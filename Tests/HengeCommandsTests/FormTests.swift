@@ -12,7 +12,7 @@ import Testing
             #expect(await run("form -o json -n \(address)", Recorder().context(terminal: true)) == 2)
             let refused = Recorder()
             #expect(await run("form -n \(address)", refused.context(answer: "n", terminal: true)) == 1)
-            #expect(refused.output.contains("there will be two. Form one at \(address)? [y/N] "))
+            #expect(refused.output.contains("there will be two. Form one at\n\(address)? [y/N] "))
             #expect(await node.formations == 0)
             let asked = Recorder()
             #expect(await run("form -n \(address)", asked.context(answer: "y", terminal: true)) == 0)
@@ -33,6 +33,9 @@ import Testing
             let recorder = Recorder()
             #expect(await run("form --yes -n \(address)", recorder.context()) == 4)
             #expect(recorder.complaints == "henge: n1 is part of a cluster already\n")
+            let asked = Recorder()
+            #expect(await run("form -n \(address)", asked.context(answer: "y", terminal: true)) == 4)
+            #expect(!asked.output.contains("[y/N]"))
         }
     }
 }

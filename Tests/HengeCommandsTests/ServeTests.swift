@@ -6,7 +6,8 @@ import Testing
 
 @testable import HengeCommands
 
-@Suite struct ServeTests {
+// One at a time: together they keep all threads busy, while other tests wait for answers.
+@Suite(.serialized) struct ServeTests {
     /// The long flags of a command, as the parser itself knows them.
     private func longFlags(of command: any ParsableCommand.Type) throws -> Set<String> {
         struct Dump: Decodable {
@@ -45,7 +46,7 @@ import Testing
             "store.max-item-size": "2M", "stop.on-stop": "none", "admin.listen": "[::1]", "log.level": "debug",
             "admin.socket": "/run/a.sock", "admin.tokens-file": "/etc/tokens", "admin.metrics-listen": "0.0.0.0:9",
             "admin.insecure": "", "admin.tls-certificate": "c.pem --admin-tls-key k.pem",
-            "admin.tls-key": "k.pem --admin-tls-certificate c.pem",
+            "admin.tls-key": "k.pem --admin-tls-certificate c.pem", "admin.prefix-separator": "/",
         ]
         let value = try #require(values[key])
         let recorder = Recorder()

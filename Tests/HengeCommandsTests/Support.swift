@@ -45,6 +45,7 @@ final class Recorder: Sendable {
                 self.state.withLock { $0.started = resolved.settings }
             }
         )
+        context.unixMilliseconds = { sampleNow }
         context.pollMilliseconds = 1
         context.reportMilliseconds = 0
         return context
@@ -113,6 +114,7 @@ func cluster(
         ready: true,
         replicas: 1,
         partition: "safe",
+        health: HealthReport(level: .ok, sentence: "all well", advice: nil, losses: 1),
         ring: RingSummary(
             hash: HexHash(0x7f3c_9a41_0000_0001),
             members: 3,
@@ -121,6 +123,22 @@ func cluster(
         members: members,
         tasks: tasks
     )
+}
+
+/// The time of all tests, in milliseconds since 1970.
+let sampleNow: UInt64 = 1_764_403_210_000
+
+extension ClusterStatus {
+    /// As `henge status` writes it into a pipe.
+    func text(isWide: Bool = false) -> String {
+        StatusText(status: self, now: sampleNow, columns: 80, isWide: isWide).lines().rendered()
+    }
+
+    func judged(_ level: HealthReport.Level, _ sentence: String = "so it is") -> ClusterStatus {
+        var status = self
+        status.health = HealthReport(level: level, sentence: sentence, advice: nil, losses: 1)
+        return status
+    }
 }
 
 let sampleEvents = EventList(
@@ -141,6 +159,8 @@ actor ScriptedNode: NodeAdministration {
     private let objection: AdministrationError?
     /// Whom it was told to forget.
     private(set) var forgotten: [String] = []
+    /// What it was told to do with items.
+    private(set) var requests: [ItemRequest] = []
     /// How often it was told to form a cluster.
     private(set) var formations = 0
     /// The cluster's keys; changes reach all members at once.
@@ -170,17 +190,27 @@ actor ScriptedNode: NodeAdministration {
 
     func status() async -> ClusterStatus { script.count > 1 ? script.removeFirst() : script[0] }
 
-    func ring(key: String?, tenant: String?) async -> RingReport {
+    func ring(key: NamedKey?) async -> RingReport {
         RingReport(
             hash: HexHash(1),
             members: [.init(name: "n1", primaries: .init(now: 7157, wanted: 8192), copies: .init(now: 3, wanted: 3))],
             placement: key.map {
-                .init(key: $0, hash: HexHash(2), slice: 9731, epoch: 41, holder: "n2", successors: ["n3"], inSync: 2)
+                .init(
+                    key: $0.key,
+                    hash: HexHash(2),
+                    slice: 9731,
+                    epoch: 41,
+                    holder: "n2",
+                    successors: ["n3"],
+                    inSync: 2
+                )
             }
         )
     }
 
-    func drain(node: String, force: Bool) async throws(AdministrationError) -> TaskReport { try answer.get() }
+    func drain(node: String, force: Bool, by caller: String) async throws(AdministrationError) -> TaskReport {
+        try answer.get()
+    }
     func undrain(node: String) async throws(AdministrationError) -> TaskReport { drainTask(5, .cancelled) }
     func forget(node: String) async throws(AdministrationError) -> MembersReport {
         if let objection { throw objection }
@@ -222,22 +252,42 @@ actor ScriptedNode: NodeAdministration {
         return examination
     }
 
-    func figures() async -> FiguresReport { sampleFigures() }
-    func history() async -> HistoryReport {
-        HistoryReport(node: "n1", unixMilliseconds: 0, intervalSeconds: 10, samples: [])
-    }
-    func overview() async -> OverviewReport {
-        let status = await status()
-        return OverviewReport(
-            status: status,
-            nodes: status.members.map { .init(name: $0.name, figures: sampleFigures($0.name), ageMilliseconds: 0) }
+    func preview(_ act: Preview.Act, target: String?, force: Bool) async throws(AdministrationError) -> Preview {
+        if case .refused(_, let detail) = objection, !force { return Preview(refusal: detail, command: "") }
+        return Preview(
+            lines: [.init("does", "\(act) \(target ?? "all")"), .init("after", "any 1 of 3 nodes may fail")],
+            command: "",
+            confirmation: act == .flush ? target ?? "prod" : nil
         )
     }
+
+    func inspect(_ key: NamedKey, _ reach: Reach) async throws(AdministrationError) -> KeyReport {
+        let version = (sampleNow - 5000) << 16
+        let owners: [KeyReport.Owner] = [
+            .init(name: "n2", inSync: true, item: .init(version: version, bytes: 1234, flags: 7, secondsLeft: 300)),
+            .init(name: "n3", inSync: false, item: .init(version: version, deleted: true, bytes: 0)),
+            .init(name: "n4", inSync: true, silent: true), .init(name: "n5", inSync: false),
+        ]
+        return KeyReport(key, slice: 9731, epoch: 41, holder: "n2", owners: owners)
+    }
+
+    func run(_ request: ItemRequest) async throws(AdministrationError) -> [UInt8] {
+        if let objection { throw objection }
+        requests.append(request)
+        return Array("one\u{1b}[2J\ntwo".utf8)
+    }
+
+    func figures() async -> FiguresReport { sampleFigures("n1") }
+    func history(_ reach: Reach, since: UInt64) async -> HistoryReport { HistoryReport(node: "n1", samples: []) }
+    func traffic(_ reach: Reach) async -> TrafficReport { TrafficReport() }
+    func tasks(_ reach: Reach) async -> TaskList { TaskList(tasks: script[0].tasks) }
+    func log() async -> LogReport { LogReport(node: "n1", lines: []) }
+    func overview() async -> OverviewReport { sampleOverview(await status()) }
     func ask(node: String, _ target: String) async throws(AdministrationError) -> (status: Int, body: [UInt8])? {
         if node != "n2" { throw .unknownNode(node) }
         return (200, Array("{\"asked\":\"\(target)\"}".utf8))
     }
-    func events() async -> EventList { sampleEvents }
+    func events(_ reach: Reach, changes: [ChangeReport]) async -> EventList { sampleEvents }
     func settings() async -> SettingsReport {
         SettingsReport(node: "n1", settings: [.init(key: "cluster.replicas", value: "2", origin: "--replicas")])
     }
@@ -279,26 +329,22 @@ func serving<Result>(
     return result
 }
 
-/// Figures of a node that has answered that many gets, of which one of ten was a miss.
-func sampleFigures(_ node: String = "n1", reads: UInt64 = 1000, milliseconds: UInt64 = 0) -> FiguresReport {
-    FiguresReport(
-        node: node,
-        unixMilliseconds: 1_764_403_200_000 + milliseconds,
-        uptimeSeconds: 3600,
-        processorMicroseconds: 5_000_000,
-        connections: 212,
-        items: 158_214,
-        bytes: 883_000_000,
-        memory: 2 << 30,
-        evictions: 12,
-        hits: reads * 9 / 10,
-        misses: reads / 10,
-        errors: 0,
-        bounds: [100, 1000],
-        latencies: [
-            .init(operation: "read", place: "local", counts: [reads, 0, 0]),
-            .init(operation: "write", place: "forwarded", counts: [0, 10, 0]),
-        ],
-        hotKeys: [.init(key: "session:8f", tenant: nil, readsPerSecond: 2140, writesPerSecond: 3)]
-    )
+func sampleFigures(_ node: String, reads: Double = 1000) -> FiguresReport {
+    var rates = Rates()
+    (rates.reads, rates.hitRatio, rates.p99) = (reads, 0.9, 250)
+    var figures = FiguresReport(node: node, unixMilliseconds: sampleNow)
+    (figures.connections, figures.rates) = (212, rates)
+    return figures
+}
+
+/// Each member reads more than the one before; one that is down has been silent for 12 s.
+func sampleOverview(_ status: ClusterStatus) -> OverviewReport {
+    let nodes = status.members.enumerated().map { index, member in
+        OverviewReport.Node(
+            name: member.name,
+            figures: sampleFigures(member.name, reads: 1000 * Double(index + 1)),
+            ageMilliseconds: member.liveness == .down ? 12_000 : nil
+        )
+    }
+    return OverviewReport(unixMilliseconds: sampleNow, status: status, nodes: nodes)
 }

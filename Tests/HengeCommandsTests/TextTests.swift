@@ -1,4 +1,5 @@
 import AdminServer
+import ClusterCore
 import Testing
 
 @testable import HengeCommands
@@ -13,14 +14,14 @@ import Testing
         )
         status.members[1].zone = "rack2"
         status.health = HealthReport(level: .changing, sentence: "n3 is draining: 62 %", advice: nil, losses: 1)
-        let wide = StatusText.render(status, isWide: true)
+        let wide = status.text(isWide: true)
         #expect(
             wide.contains(
                 "n2    up        8,192    16,384  158,214  842M/2.0G  10.0.0.1:11211  127.0.0.1:1  rack2  1.0\n"
             )
         )
         #expect(
-            StatusText.render(status) == """
+            status.text() == """
                 changing: n3 is draining: 62 %
                 cluster prod   2 nodes up   replicas 1   partition safe   ring 7f3c9a41
                 NODE  STATE     PRIMARY  COPIES  ITEMS    MEMORY
@@ -37,8 +38,8 @@ import Testing
     @Test func `names cannot steer the terminal`() {
         var status = cluster("n1", [member("n1")])
         status.members[0].zone = "\u{1b}[2J\u{9b}x"
-        #expect(StatusText.render(status, isWide: true).contains("?[2J?x"))
-        #expect(!StatusText.render(status, isWide: true).unicodeScalars.contains("\u{1b}"))
+        #expect(status.text(isWide: true).contains("?[2J?x"))
+        #expect(!status.text(isWide: true).unicodeScalars.contains("\u{1b}"))
     }
 
     @Test func `a ring reads like this`() {
@@ -50,7 +51,7 @@ import Testing
             ]
         )
         #expect(
-            StatusText.render(report) == """
+            RingText.lines(report, columns: 100).rendered() == """
                 ring 00000000000000ab
                 NODE   PRIMARY        COPIES
                 n1     7,157 → 8,192  3
@@ -69,7 +70,7 @@ import Testing
             inSync: 2
         )
         #expect(
-            StatusText.render(placed)
+            RingText.lines(placed, columns: 100).rendered()
                 == "hash 0000000000000002   slice 9,731   epoch 41   holder n2   successors n3   in sync 2 of 2\n"
         )
         placed.placement = .init(
@@ -81,49 +82,38 @@ import Testing
             successors: [],
             inSync: 0
         )
-        #expect(StatusText.render(placed).contains("holder none   successors none   in sync 0 of 1"))
+        #expect(
+            RingText.lines(placed, columns: 100).rendered().contains("holder none   successors none   in sync 0 of 1")
+        )
     }
 
-    @Test func `top reads like this, within its terminal`() {
-        func overview(_ reads: UInt64, _ milliseconds: UInt64) -> OverviewReport {
-            var status = cluster("n1", [member("n1"), member("n2")])
-            status.health = HealthReport(level: .ok, sentence: "all well", advice: nil, losses: 1)
-            return OverviewReport(
-                status: status,
-                nodes: [
-                    .init(
-                        name: "n1",
-                        figures: sampleFigures("n1", reads: reads, milliseconds: milliseconds),
-                        ageMilliseconds: 0
-                    ),
-                    .init(name: "n2", figures: nil, ageMilliseconds: 0),
-                ]
-            )
-        }
-        let text = TopText(overview(37_400, 2000), since: overview(1000, 0))
+    @Test func `sentences are wrapped at words, but not within a command`() {
         #expect(
-            text.lines(columns: 80, rows: 24).joined(separator: "\n") == """
-                ok: all well
-                prod   18.2k requests/s   hits 90.0%   evictions 0/s
-                NODE  STATE  REQS/S  HITS   P99    MEMORY     CLIENTS  CPU
-                n1 *  up     18.2k   90.0%  100us  842M/2.0G  212      0.0%
-                n2    up     -       -      -      -          -        -
-
-                READS/S  WRITES/S  HOT KEY
-                2.1k     3         session:8f
-                """
+            PlainText.wrapped("start n2's host, or see 'henge form --help'.", to: 32)
+                == ["start n2's host, or see", "'henge form --help'."]
         )
-        for line in text.lines(columns: 20, rows: 4, order: .requests) { #expect(line.count <= 20) }
-        #expect(text.lines(columns: 20, rows: 4).count == 4)
+        #expect(PlainText.wrapped("'a b c' abcdefg", to: 4) == ["'a b", "c'", "abcd", "efg"])
+    }
+
+    @Test func `text is measured in columns`() {
+        #expect(["abc", "e\u{301}", "鍵鍵", "🔥", "█→"].map(PlainText.width) == [3, 1, 4, 2, 2])
+        #expect(PlainText.cut("鍵鍵鍵", to: 4) == "鍵…")
+        #expect(PlainText.shortened("cache-frankfurt-17", to: 9) == "cach…t-17")
+        #expect(PlainText.safe("a\u{202e}b\tc") == "a?b?c")
+    }
+
+    @Test func `figures are short, and wild ones do not trap`() {
+        let rates: [Double?] = [0, 0.3, 999.6, 2e6, nil, -1, .nan, 1e300]
+        #expect(rates.map(Figure.rate) == ["0", "0.3", "1.0k", "2.0M", "-", "-", "-", "-"])
+        #expect([119, 120, 7200, 200_000].map(Figure.span) == ["119 s", "2 min", "2 h", "2 d"])
+        #expect(Figure.ago(.max, now: 5) == "0 s ago")
     }
 
     @Test func `progress reads like this`() {
-        let line = TaskText.live(drainTask(62), since: drainTask(0), seconds: 4)
-        #expect(
-            line == "drain n3  ███████░░░░░ 62 %  62/100 copies  62M  16M/s  3 s left"
-        )
-        #expect(TaskText.live(drainTask(0), since: drainTask(0), seconds: 0).hasSuffix("0 %  0/100 copies  0B"))
-        #expect(TaskText.live(drainTask(0, of: 0), since: drainTask(0, of: 0), seconds: 1).contains("0 %  0/0"))
+        var task = drainTask(62)
+        (task.bytesPerSecond, task.secondsLeft) = (16 << 20, 3)
+        #expect(TaskText.progress(task) == "███████░░░░░ 62 %  3 s left  16M/s  62/100 copies  62M")
+        #expect(TaskText.progress(drainTask(0, of: 0)) == "░░░░░░░░░░░░ 0 %  0/0 copies  0B")
         #expect(
             TaskText.logfmt(drainTask(62, blocked: "a \"b\""))
                 == "task=8c1f kind=drain node=n3 state=running done=62 total=100 percent=62 bytes=65011712 "
@@ -144,9 +134,5 @@ import Testing
         #expect([0, 999, 1000, 1_234_567, -1234].map(Readable.count) == ["0", "999", "1,000", "1,234,567", "-1,234"])
         #expect(Readable.percent(10_922, of: 10_923) == 99 && Readable.percent(5, of: 5) == 100)
         #expect(Readable.percent(5, of: 0) == 0)
-    }
-
-    @Test func `keys are percent-encoded`() {
-        #expect(AdminClient.percentEncoded("user:42 é+~") == "user%3A42%20%C3%A9%2B~")
     }
 }

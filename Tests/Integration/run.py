@@ -75,6 +75,10 @@ def tests_of(suite: unittest.TestSuite):
             yield part
 
 
+def is_long(test: unittest.TestCase) -> bool:
+    return getattr(getattr(test, test._testMethodName), "is_long", False)
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     tested = parser.add_mutually_exclusive_group(required=True)
@@ -83,6 +87,7 @@ def main() -> int:
     parser.add_argument("--library", default="", help="only real clients with this in their name")
     parser.add_argument("--seed", type=int, default=None, help="repeats the load of an earlier run")
     parser.add_argument("--repeat", type=int, default=1, metavar="N", help="runs each test N times in a row")
+    parser.add_argument("--long", action="store_true", help="runs the tests that take long, instead of the others")
     parser.add_argument("names", nargs="*", help="parts of test names; all tests without")
     options = parser.parse_args()
     support.henge = options.henge
@@ -96,6 +101,8 @@ def main() -> int:
     chosen = [
         test for test in tests_of(found) if not names or any(name in test.id().replace("_", " ") for name in names)
     ]
+    if options.long or not names:
+        chosen = [test for test in chosen if is_long(test) == options.long]
     if options.memcached:
         chosen = [test for test in chosen if getattr(test, "against_memcached", False)]
     again = [type(test)(test._testMethodName) for test in chosen for _ in range(options.repeat)]

@@ -29,6 +29,12 @@ def deadline(seconds: float) -> Callable[[], bool]:
     return lambda: time.monotonic() >= end
 
 
+def long(test):
+    """Marks a test that takes too long for every change: it runs with `--long`, or when it is named."""
+    test.is_long = True
+    return test
+
+
 class ClusterTest(unittest.TestCase):
     def cluster(self, count: int = 3, *, start: bool = True, **options) -> Cluster:
         """A cluster that ends with the test; started, ready and settled unless `start` is false."""

@@ -44,7 +44,7 @@ class OperatorTest(ClusterTest):
             self.assertIn(f'henge_membership_events_total{{type="{kind}"}} {count}\n', metrics)
         table = cluster.run("events", via=via).stdout.splitlines()
         # What people changed stands among them.
-        changes = [line for line in table if re.search(r"Z  admin +-  +\S+ .*by user \d+", line)]
+        changes = [line for line in table if re.search(r"Z  admin +n\d  +\S+ .*by user \d+", line)]
         self.assertEqual(len(table), len(events) + len(changes) + 2)
         self.assertRegex(table[-1], r"^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z  ")
 
@@ -212,8 +212,8 @@ class OperatorTest(ClusterTest):
         cluster.wait_settled()
         # The log had ended its life: it came back as a new one, and may have spoken for the old one before it knew.
         types = [event["type"] for event in self.events(cluster, "n1") if event.get("member") == "n3"]
-        story = [kind for kind in types if kind in ("suspected", "down", "joined")]
-        self.assertEqual(story[-3:], ["suspected", "down", "joined"])
+        story = [kind for kind in types if kind in ("suspected", "down", "restarted")]
+        self.assertEqual(story[-3:], ["suspected", "down", "restarted"])
 
     def wanted(self, cluster: nodes.Cluster, name: str, via: str) -> int:
         report = json.loads(cluster.run("ring", "-o", "json", via=via).stdout)

@@ -52,6 +52,15 @@ enum FrameSamples {
         report.sentBytes = random.next()
         report.hasDiskFailed = Bool.random(using: &random)
         report.blocked = text(90, &random)
+        if Bool.random(using: &random) {
+            report.drain = DrainStamp(
+                number: .random(in: 0 ... .max, using: &random),
+                unixMilliseconds: random.next(),
+                by: text(30, &random)
+            )
+            report.drain?.state = .cancelled
+            report.drain?.milliseconds = .random(in: 0 ... .max, using: &random)
+        }
         return report
     }
 
@@ -109,7 +118,7 @@ enum FrameSamples {
                     unixMilliseconds: random.next()
                 )
             ),
-        ] + orders.map { .order(id: random.next(), $0) }
+        ] + orders.map { .order(id: random.next(), $0, by: text(30, &random)) }
     }
 
     static func mark(_ random: inout Xoshiro256) -> SliceMark {

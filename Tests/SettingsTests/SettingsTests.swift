@@ -53,6 +53,7 @@ private let others: [(key: String, text: String, toml: String)] = [
     ("admin.listen", "[::1]", "\"[::1]\""), ("log.level", "debug", "\"debug\""),
     ("admin.socket", "/run/a.sock", "\"/run/a.sock\""), ("admin.tokens-file", "/etc/tokens", "\"/etc/tokens\""),
     ("admin.metrics-listen", "10.0.0.7:9100", "\"10.0.0.7:9100\""), ("admin.insecure", "true", "true"),
+    ("admin.prefix-separator", "/", "\"/\""),
     ("admin.tls-certificate", "a.pem", "\"a.pem\""), ("admin.tls-key", "b.pem", "\"b.pem\""),
 ]
 

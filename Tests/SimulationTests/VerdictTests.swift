@@ -1,3 +1,6 @@
+import ClusterCore
+import Membership
+import PeerProtocol
 import Testing
 
 @testable import ClusterControl
@@ -14,18 +17,90 @@ import Testing
         world.run(atMostMilliseconds: 60_000) { (try? self.level(world, index)) == level }
     }
 
-    @Test func `a cluster is well, then at risk, then down, and well again`() throws {
+    /// A cluster that was young, and is well.
+    private func cluster(_ count: Int) throws -> World {
         var options = WorldOptions(seed: 81)
-        options.nodes = 3
+        options.nodes = count
         options.clients = 0
         let world = World(options)
-        for index in 0..<3 { world.start(index) }
+        for index in 0..<count { world.start(index) }
         world.run(milliseconds: 300)
         #expect(try level(world, 0) == .changing)
         world.settle(within: 30_000)
-        for index in 0..<3 { #expect(reaches(.ok, world, at: index)) }
+        for index in 0..<count { #expect(reaches(.ok, world, at: index)) }
+        return world
+    }
+
+    /// Lets time pass, in which no node may see a reason to wake anybody.
+    private func expectCalm(_ world: World, milliseconds: Int) {
+        var alarms: Set<String> = []
+        for _ in 0..<(milliseconds / 20) {
+            world.run(milliseconds: 20)
+            for process in world.nodes.compactMap(\.process) where process.isAlive {
+                let verdict = process.control.condition(now: world.now(process)).verdict
+                if verdict.level > .changing { alarms.insert("\(process.node.name): \(verdict.sentence)") }
+            }
+        }
+        #expect(alarms == [])
+    }
+
+    @Test(arguments: [3, 4])
+    func `a rolling restart is a change at every node and every moment`(count: Int) throws {
+        let world = try cluster(count)
+        for index in 0..<count {
+            world.stop(index)
+            expectCalm(world, milliseconds: 3000)
+            try #require(!world.isAlive(index))
+            world.start(index)
+            expectCalm(world, milliseconds: 5000)
+            #expect(reaches(.ok, world, at: index))
+        }
+    }
+
+    @Test(arguments: [3, 4])
+    func `a drain ends as its plan says, and is one task for all`(count: Int) throws {
+        let world = try cluster(count)
+        func snapshot(_ index: Int) throws -> ClusterSnapshot {
+            let process = try #require(world.nodes[index].process)
+            return process.control.snapshot(now: world.now(process))
+        }
+        // Until all have told what they have.
+        world.run(milliseconds: 1000)
+        let before = try snapshot(0)
+        let plan = DrainPlan(of: before.members[2], before, replicas: 1)
+        #expect(plan.copies == Int(before.members[2].report.copies))
+        #expect(plan.after.level == (count == 3 ? .atRisk : .ok))
+        world.order(.drain, 2)
+        let id = try snapshot(2).ownDrain?.id
+        if count > 3 { expectCalm(world, milliseconds: 8000) }
+        #expect(world.run(atMostMilliseconds: 60_000) { !world.isAlive(2) })
+        world.run(milliseconds: 5000)
+        for index in 0..<2 {
+            let process = try #require(world.nodes[index].process)
+            let verdict = process.control.condition(now: world.now(process)).verdict
+            #expect(verdict == plan.after)
+            let kinds = try snapshot(index).journal.entries.map(\.event.kind)
+            #expect(kinds.count { $0 == .drainBegan || $0 == .drainEnded || $0 == .left } == 3)
+            let drains = try snapshot(index).drains
+            #expect(drains.map(\.id) == [id] && drains.map(\.state) == [.done])
+        }
+    }
+
+    @Test func `a request that was given up counts for five seconds`() throws {
+        let world = try cluster(3)
+        let process = try #require(world.nodes[0].process)
+        let moment = world.now(process).instant
+        let levels = [4000, 2000].map { (milliseconds: UInt64) in
+            world.run(milliseconds: milliseconds)
+            return process.control.condition(now: world.now(process), gaveUpAt: moment).verdict.level
+        }
+        #expect(levels == [.degraded, .ok])
+    }
+
+    @Test func `a cluster is well, degraded, at risk, down, and well again`() throws {
+        let world = try cluster(3)
         world.crash(2)
-        #expect(reaches(.degraded, world, at: 0) || reaches(.atRisk, world, at: 0))
+        #expect(reaches(.degraded, world, at: 0))
         #expect(reaches(.atRisk, world, at: 0))
         world.run(milliseconds: 30_000)
         #expect(try level(world, 0) == .atRisk)

@@ -1,65 +1,52 @@
 // The page at `/` of the admin port.
 //
-// It is made of three texts in the program, asks the node that it came from, and nobody else: no framework, no font, no picture
-// from outside, and a policy that forbids all of that. What it shows of keys and names is others' bytes, so its script makes text of
-// them, never markup.
+// It is made of texts in the program, which browsers get as they stand here. It asks the node that it came from and
+// nobody else: no framework, no font, no picture from outside, and a policy that forbids all of that. Verdict, rates
+// and previews are the node's; the page judges nothing.
+//
+//     /v1/live ──▶ live.js ──▶ state.js ──▶ views: verdict.js, ring.js, nodes.js, … ──▶ dom.js ──▶ the document
+//
+// At every change each view makes its elements anew. To put those in the place of the old ones would take focus and
+// selection from the reader every two seconds, so `dom.js` changes only what differs. It is also the one way into the
+// document, and makes text of every string: keys, names and values are strangers' bytes.
 
 /// A file of the page.
 struct Page {
     var contentType: String
     var text: String
 
-    /// What browsers may load for it, and from where.
+    /// What browsers may load for it, and from where. Those that know trusted types read no string as markup.
     static let policy =
-        "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self' data:; "
-        + "base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+        "default-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; object-src 'none'; "
+        + "require-trusted-types-for 'script'"
 
-    /// By path.
+    /// By path; 100 KB at most, all together.
     static let files: [String: Page] = [
         "/": Page(contentType: "text/html; charset=utf-8", text: document),
-        "/page.css": Page(contentType: "text/css; charset=utf-8", text: style + "\n" + colours),
-        "/page.js": Page(contentType: "text/javascript; charset=utf-8", text: script),
+        "/icon.svg": Page(contentType: "image/svg+xml", text: icon),
+        "/page.css": Page(contentType: "text/css; charset=utf-8", text: style),
+        "/page.js": module(script),
+        "/state.js": module(stateModule),
+        "/api.js": module(apiModule),
+        "/live.js": module(liveModule),
+        "/dom.js": module(domModule),
+        "/parts.js": module(partsModule),
+        "/words.js": module(wordsModule),
+        "/members.js": module(membersModule),
+        "/verdict.js": module(verdictModule),
+        "/ring.js": module(ringModule),
+        "/key.js": module(keyModule),
+        "/nodes.js": module(nodesModule),
+        "/tasks.js": module(tasksModule),
+        "/events.js": module(eventsModule),
+        "/history.js": module(historyModule),
+        "/chart.js": module(chartModule),
+        "/traffic.js": module(trafficModule),
+        "/access.js": module(accessModule),
+        "/acts.js": module(actsModule),
     ]
 
-    private static let document = #"""
-        <!doctype html>
-        <html lang="en">
-        <head>
-        <meta charset="utf-8">
-        <title>Henge</title>
-        <meta name="viewport" content="width=device-width, initial-scale=1">
-        <link rel="icon" href="data:,">
-        <link rel="stylesheet" href="page.css">
-        <script src="page.js" defer></script>
-        </head>
-        <body>
-        <header><h1 id="cluster">Henge</h1><span id="about" class="soft"></span></header>
-        <main>
-        <section id="verdict" class="verdict" role="status" aria-live="polite"><p>asking the node …</p><p></p></section>
-        <section>
-          <h2>Ring</h2>
-          <svg id="ring" viewBox="-180 -180 360 360" role="img"></svg>
-          <form id="find"><label for="key">Where does a key live?</label><input id="key" autocomplete="off" maxlength="250"></form>
-          <p id="found" role="status"></p>
-        </section>
-        <section class="scroll">
-          <h2>Nodes</h2>
-          <table><thead><tr><th>node<th class="left">state<th class="wide">share<th class="left wide">memory<th>requests/s<th>hits<th>p99<th
-            class="wide">clients<th class="wide">up</tr></thead><tbody id="nodes"></tbody></table>
-          <h2>Tasks</h2>
-          <table><tbody id="tasks"></tbody></table>
-          <h2>Events</h2>
-          <ul id="events"></ul>
-        </section>
-        <div id="charts" class="charts"></div>
-        <div class="half">
-        <section class="scroll"><h2>Hot keys, last minute</h2><table><tbody id="hot"></tbody></table></section>
-        <section><h2>From the command line</h2><ul class="soft"><li><code>henge top</code> shows the same there
-          <li><code>henge drain NODE</code> moves all that a node has elsewhere, then ends it
-          <li><code>henge doctor</code> tests what the nodes need from each other</ul></section>
-        </div>
-        </main>
-        </body>
-        </html>
-        """#
+    private static func module(_ text: String) -> Page {
+        Page(contentType: "text/javascript; charset=utf-8", text: text)
+    }
 }

@@ -1,0 +1,89 @@
+/// A key as an operator names it.
+package struct NamedKey: Hashable, Sendable {
+    /// The longest key that memcache clients can name, in bytes.
+    package static let bytesMax = 250
+
+    package var key: String
+    /// Whose it is; nil: nobody's.
+    package var tenant: String?
+
+    package init(_ key: String, tenant: String? = nil) {
+        self.key = key
+        self.tenant = tenant
+    }
+
+    /// `key=KEY&tenant=TENANT`.
+    package var query: String { Query.text([("key", key), ("tenant", tenant)]) }
+}
+
+/// Where a key lives, and what each owner has of it but the value: the answer to `GET /v1/key`.
+package struct KeyReport: Codable, Hashable, Sendable {
+    /// An item or a tombstone.
+    package struct Item: Codable, Hashable, Sendable {
+        package var version: HexHash
+        /// When it was written, by its version.
+        package var unixMilliseconds: UInt64
+        /// It is a tombstone.
+        package var deleted: Bool
+        /// Of the value.
+        package var bytes: Int
+        package var flags: UInt32
+        /// Seconds until it expires; nil: never.
+        package var secondsLeft: Int?
+
+        package init(version: UInt64, deleted: Bool = false, bytes: Int, flags: UInt32 = 0, secondsLeft: Int? = nil) {
+            self.version = HexHash(version)
+            unixMilliseconds = version >> 16
+            self.deleted = deleted
+            self.bytes = bytes
+            self.flags = flags
+            self.secondsLeft = secondsLeft
+        }
+    }
+
+    /// A node that has the key's slice, or is to have it.
+    package struct Owner: Codable, Hashable, Sendable {
+        package var name: String
+        /// The cluster log names it: it has every acknowledged write, unless it has evicted the item.
+        package var inSync: Bool
+        /// It has not said what it has.
+        package var silent: Bool
+        /// Nil where it has nothing, or is silent.
+        package var item: Item?
+
+        package init(name: String, inSync: Bool, silent: Bool = false, item: Item? = nil) {
+            self.name = name
+            self.inSync = inSync
+            self.silent = silent
+            self.item = item
+        }
+    }
+
+    package var key: String
+    package var tenant: String?
+    package var slice: Int
+    package var epoch: UInt64
+    /// Nil while there is none.
+    package var holder: String?
+    /// The holder first.
+    package var owners: [Owner]
+
+    package init(_ key: NamedKey, slice: Int, epoch: UInt64, holder: String?, owners: [Owner]) {
+        self.key = key.key
+        tenant = key.tenant
+        self.slice = slice
+        self.epoch = epoch
+        self.holder = holder
+        self.owners = owners
+    }
+}
+
+/// What an operator does with items, as a client would.
+package enum ItemRequest: Hashable, Sendable {
+    case get(NamedKey)
+    /// `seconds` until it expires; 0: never.
+    case set(NamedKey, value: [UInt8], flags: UInt32, seconds: UInt32)
+    case delete(NamedKey)
+    /// A tenant's items; nil: everybody's.
+    case flush(tenant: String?)
+}

@@ -1,0 +1,76 @@
+/// What stands behind the `?` of a request's target.
+package struct Query: Sendable {
+    private let pairs: [(name: String, value: String?)]
+
+    /// Path and query of a request's target.
+    static func split(_ target: String) -> (path: String, query: Query) {
+        let parts = target.split(separator: "?", maxSplits: 1, omittingEmptySubsequences: false)
+        guard parts.count == 2 else { return (target, Query(pairs: [])) }
+        let pairs = parts[1].split(separator: "&").map { pair in
+            let sides = pair.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+            return (name: String(sides[0]), value: sides.count == 2 ? percentDecoded(sides[1]) : nil)
+        }
+        return (String(parts[0]), Query(pairs: pairs))
+    }
+
+    /// `name=value&…`, percent-encoded, of those that have a value.
+    package static func text(_ pairs: [(name: String, value: String?)]) -> String {
+        pairs.compactMap { name, value in value.map { name + "=" + percentEncoded($0) } }.joined(separator: "&")
+    }
+
+    func has(_ name: String) -> Bool { pairs.contains { $0.name == name } }
+
+    /// Nil where the parameter is missing; throws where it has no value that is text.
+    func text(_ name: String) throws(AdministrationError) -> String? {
+        guard let pair = pairs.first(where: { $0.name == name }) else { return nil }
+        guard let value = pair.value, !value.isEmpty else { throw .malformed("\(name): UTF-8, percent-encoded") }
+        return value
+    }
+
+    /// 0 where the parameter is missing.
+    func number<Number: FixedWidthInteger & UnsignedInteger>(_ name: String) throws(AdministrationError) -> Number {
+        guard let number = Number(try text(name) ?? "0") else { throw .malformed("\(name): 0 to \(Number.max)") }
+        return number
+    }
+
+    /// What `key` and `tenant` name.
+    func key() throws(AdministrationError) -> NamedKey {
+        guard let key = try? text("key"), key.utf8.count <= NamedKey.bytesMax else {
+            throw .malformed("key: 1 to \(NamedKey.bytesMax) bytes of UTF-8, percent-encoded")
+        }
+        return NamedKey(key, tenant: try text("tenant"))
+    }
+
+    /// A value of a query without `%XX` and `+`; nil where that is no text.
+    private static func percentDecoded(_ text: Substring) -> String? {
+        var bytes: [UInt8] = []
+        var rest = text.unicodeScalars
+        while let scalar = rest.popFirst() {
+            switch scalar {
+            case "%":
+                let digits = rest.prefix(2).compactMap { Character($0).hexDigitValue }
+                guard digits.count == 2 else { return nil }
+                bytes.append(UInt8(digits[0] << 4 | digits[1]))
+                rest.removeFirst(2)
+            case "+": bytes.append(UInt8(ascii: " "))
+            default: bytes += UTF8.encode(scalar).map { Array($0) } ?? []
+            }
+        }
+        return String(validating: bytes, as: UTF8.self)
+    }
+
+    /// RFC 3986: all but unreserved characters as `%XX`.
+    private static func percentEncoded(_ text: String) -> String {
+        var result = ""
+        for byte in text.utf8 {
+            switch byte {
+            case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
+                UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "-"), UInt8(ascii: "."), UInt8(ascii: "_"),
+                UInt8(ascii: "~"):
+                result.unicodeScalars.append(Unicode.Scalar(byte))
+            default: result += "%" + (byte < 16 ? "0" : "") + String(byte, radix: 16, uppercase: true)
+            }
+        }
+        return result
+    }
+}

@@ -1,0 +1,81 @@
+package import ClusterCore
+import ClusterLog
+import Membership
+import PeerProtocol
+import Raft
+import Replication
+import SliceTable
+
+extension ControlPlane {
+    /// A cluster or a node that is younger than so many milliseconds may still be on its way.
+    private static let youthMilliseconds: UInt64 = 10_000
+    /// For so long a request that was given up counts: its client's next one would be given up by then.
+    private static let failureMilliseconds: UInt64 = 5000
+
+    /// What this node knows of how the cluster stands. Looks at all slices.
+    ///
+    /// - Parameter gaveUpAt: when a worker last gave up a client's request.
+    package func condition(now: Now, gaveUpAt: Instant? = nil) -> ClusterCondition {
+        let voters = log.appliedVoters
+        var condition = ClusterCondition(members: [], votes: voters.current.count)
+        condition.hasLease = leaseUntil > now.instant
+        var places: [NodeSlot: Int] = [:]
+        var isThere = [Bool](repeating: false, count: peers.count)
+        var lostAt: Instant?
+        for (index, record) in presentMembers {
+            let peer = peers[index]
+            var member = ClusterCondition.Member(
+                record,
+                isVoter: voters.contains(record.id) && !peer.report.hasDiskFailed
+            )
+            member.isLiving = answers(index, record, hasLease: condition.hasLease)
+            member.isStopping = index == Int(Self.own.value) ? isStopping : peer.isStopping
+            member.hasDiskFailed = peer.report.hasDiskFailed
+            member.drain = drains.running(of: record.name)?.progress
+            if member.isLiving {
+                isThere[index] = true
+                condition.unsettled += Int(peer.report.primaries) - Int(min(peer.report.primaries, peer.report.settled))
+                if let slot = log.table.slot(of: peer.life) { places[slot] = condition.members.count }
+            } else {
+                // Gossip will tell in a moment that it has left.
+                if peer.report.drain?.state == .done { continue }
+                member.isCutOff = record.liveness == .alive && !log.table.hasEnded(peer.life)
+                member.expectedMilliseconds = expectedMilliseconds(index, now.instant)
+                if let since = peer.disconnectedSince ?? peer.downSince { lostAt = max(lostAt ?? since, since) }
+            }
+            condition.members.append(member)
+        }
+        var known: Set<CopySet> = []
+        for slice in 0..<Slice.count {
+            let copies = log.table[slice].copies
+            if known.insert(copies).inserted { condition.placements.append(Set(copies.compactMap { places[$0] })) }
+        }
+        condition.placements.removeAll(where: \.isEmpty)
+        condition.unheld = holders.count { !isThere[Int($0.value)] }
+        condition.unheldMilliseconds = now.instant.milliseconds(since: lostAt ?? now.instant)
+        condition.failsRequests =
+            gaveUpAt.map { now.instant.milliseconds(since: $0) < Self.failureMilliseconds } ?? false
+        condition.replicas = configuration.replication.replicas
+        condition.mayGoOnAlone = !isSafe
+        if case .seeking(let seeking) = membership.phase { condition.seeking = Self.text(of: seeking) }
+        if case .farewell = phase { condition.isEnding = true }
+        condition.isYoung = !hadCopies && now.instant.milliseconds(since: startedAt) < Self.youthMilliseconds
+        return condition
+    }
+
+    /// Whether a member is there for clients of this node. Gossip takes seconds to call one down, in which they wait already; its
+    /// connection and the cluster log tell sooner.
+    private func answers(_ index: Int, _ record: MemberRecord, hasLease: Bool) -> Bool {
+        if index == Int(Self.own.value) { return true }
+        guard hasLease ? record.isLiving : record.liveness == .alive else { return false }
+        return record.lifecycle == .joining
+            || (peers[index].isControlConnected && !log.table.hasEnded(peers[index].life))
+    }
+
+    /// For how much longer a member that said that it would stop is waited for; nil where it is not.
+    func expectedMilliseconds(_ index: Int, _ now: Instant) -> UInt64? {
+        let waited = now.milliseconds(since: peers[index].downSince ?? now)
+        let delay = configuration.changeable.fillDelayMilliseconds
+        return peers[index].isStopping && waited < delay ? delay - waited : nil
+    }
+}

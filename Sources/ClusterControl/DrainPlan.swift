@@ -1,0 +1,103 @@
+import ClusterCore
+import HashRing
+import Membership
+import PeerProtocol
+import Raft
+
+/// What the drain of a member would do, and whether it may be.
+package struct DrainPlan: Sendable {
+    /// A member that has slices afterwards.
+    package struct Taker: Hashable, Sendable {
+        package var name: String
+        /// Of its memory then; negative where it has to evict so much.
+        package var freeBytes: Int
+        package var memoryBytes: Int
+    }
+
+    /// What is assumed of the network: a gigabit.
+    package static let bytesPerSecond = 100 << 20
+    /// Slices that change their owner in a second where they are empty: each is offered, learned and recorded.
+    private static let slicesPerSecond = 4000
+
+    /// Copies of slices that others have to learn, and their bytes.
+    package var copies = 0
+    package var bytes = 0
+    package var seconds: Int
+    package var takers: [Taker] = []
+    /// How the cluster stands afterwards.
+    package var after: Verdict
+
+    /// Makes a ring, which takes milliseconds: not for the control thread.
+    package init(of member: MemberView, _ snapshot: ClusterSnapshot, replicas: Int) {
+        let others = snapshot.members.filter { $0.record.id != member.record.id && $0.record.lifecycle != .draining }
+        let owners = others.filter { $0.record.isLiving && !$0.record.isWitness }.map(\.record)
+        let ring = Ring(
+            members: owners.map { RingMember(id: $0.id, weight: $0.weight, zone: $0.zone) },
+            replicas: replicas
+        )
+        let places = ring.members.compactMap { owner in others.firstIndex { $0.record.id == owner.id } }
+        let sliceBytes = Int(clamping: member.report.bytes) / max(1, Int(member.report.copies))
+        for (index, place) in places.enumerated() {
+            let (record, report) = (others[place].record, others[place].report)
+            let learned = max(0, ring.copies(of: index) - Int(report.copies))
+            let memory = Int(clamping: record.memoryBytes)
+            let free = memory - Int(clamping: report.bytes) - learned * sliceBytes
+            takers.append(Taker(name: record.name, freeBytes: free, memoryBytes: memory))
+            copies += learned
+        }
+        takers.sort { $0.name < $1.name }
+        bytes = copies * sliceBytes
+        seconds = 1 + copies / Self.slicesPerSecond + bytes / Self.bytesPerSecond
+        var condition = Self.condition(of: others.map(\.record), snapshot)
+        condition.replicas = replicas
+        var known: Set<ArraySlice<UInt16>> = []
+        for slice in 0..<Slice.count where known.insert(ring.owners(of: slice)).inserted {
+            condition.placements.append(Set(ring.owners(of: slice).map { places[Int($0)] }))
+        }
+        after = condition.verdict
+    }
+
+    /// These members, with the voters that they would choose.
+    private static func condition(of records: [MemberRecord], _ snapshot: ClusterSnapshot) -> ClusterCondition {
+        let voters = VoterChoice.next(
+            after: records.filter { snapshot.voters.contains($0.name) }.map(\.id),
+            among: records.map { VoterCandidate(id: $0.id, zone: $0.zone, isGone: !$0.isLiving) }
+        )
+        let members = records.map { record in
+            var member = ClusterCondition.Member(record, isVoter: voters.contains(record.id))
+            member.lifecycle = .up
+            return member
+        }
+        var condition = ClusterCondition(members: members, votes: voters.count)
+        condition.mayGoOnAlone = !snapshot.isSafe
+        return condition
+    }
+
+    /// Why a member is not drained, and what to do; nil where nothing speaks against it.
+    package static func refusal(
+        of member: MemberView,
+        among members: [MemberView],
+        replicas: Int,
+        isForced: Bool
+    ) -> String? {
+        let record = member.record
+        guard record.isLiving else { return "\(record.name) is down: start it again, or forget it" }
+        if record.lifecycle == .draining { return nil }
+        guard record.lifecycle == .up else { return "the node is \(record.lifecycle) and cannot be drained" }
+        if record.isWitness { return nil }
+        let others = members.filter {
+            $0.record.id != record.id && $0.record.lifecycle == .up && $0.record.isLiving && !$0.record.isWitness
+        }
+        if others.isEmpty { return "no other node is up to take the slices" }
+        if isForced { return nil }
+        if others.count <= replicas {
+            return
+                "\(others.count == 1 ? "1 node" : "\(others.count) nodes") would remain for \(replicas + 1) copies of each slice; "
+                + "start another node, or drain by force"
+        }
+        let free = others.reduce(0) { $0 + $1.record.memoryBytes - min($1.record.memoryBytes, $1.report.bytes) }
+        guard free < member.report.bytes else { return nil }
+        return "the other nodes have \(Readable.bytes(Int(clamping: free))) free for the "
+            + "\(Readable.bytes(Int(clamping: member.report.bytes))) of \(record.name); add memory or a node, or drain by force"
+    }
+}

@@ -1,0 +1,53 @@
+import AdminServer
+import ClusterCore
+
+/// `henge events` as text.
+enum EventText {
+    /// An event or a change.
+    struct Entry {
+        var unixMilliseconds: UInt64
+        /// Type, member and detail.
+        var cells: [String]
+        var report: any Encodable
+    }
+
+    /// Room for the usual types.
+    private static let typeColumns = 12
+
+    /// Events and changes together, the newest last.
+    static func entries(_ list: EventList) -> [Entry] {
+        let events = list.events.map {
+            Entry(
+                unixMilliseconds: $0.unixMilliseconds,
+                cells: [$0.type, $0.member ?? "-", $0.detail ?? ""],
+                report: $0
+            )
+        }
+        let changes = list.changes.map { change in
+            let times = change.times == 1 ? "" : ", \(Readable.count(change.times)) times"
+            let detail = "\(change.what) by \(change.who) from \(change.from)\(times): \(change.result)"
+            let cells = ["admin", change.node ?? "-", detail]
+            return Entry(unixMilliseconds: change.unixMilliseconds, cells: cells, report: change)
+        }
+        return (events + changes).sorted { $0.unixMilliseconds < $1.unixMilliseconds }
+    }
+
+    /// A headline with the count of dropped events, and a row for each that is kept.
+    static func lines(_ list: EventList, columns: Int) -> [Line] {
+        let head = [
+            "node \(list.node)", "events \(Readable.count(list.events.count))",
+            "dropped \(Readable.count(Int(clamping: list.dropped)))",
+        ]
+        return Line.facts(head, columns: columns) + table(entries(list), typeColumns: 0).lines(columns: columns)
+    }
+
+    /// A part of a table whose later rows are not known yet.
+    static func growingTable(_ entries: [Entry]) -> TextTable { table(entries, typeColumns: typeColumns) }
+
+    private static func table(_ entries: [Entry], typeColumns: Int) -> TextTable {
+        let time = PlainText.padded("TIME", to: Figure.timestamp(0).count)
+        var table = TextTable([time, PlainText.padded("TYPE", to: typeColumns), "MEMBER", "DETAIL"], fit: .sentences)
+        for entry in entries { table.add([Figure.timestamp(entry.unixMilliseconds)] + entry.cells) }
+        return table
+    }
+}

@@ -1,0 +1,106 @@
+import AdminServer
+import ArgumentParser
+import Settings
+
+/// The key that a command is about.
+struct KeyOptions: ParsableArguments {
+    @Argument(help: "the key") var key: String
+    @Option(name: .long, help: ArgumentHelp("whose key it is", valueName: "TENANT")) var tenant: String?
+
+    var named: NamedKey { NamedKey(key, tenant: tenant) }
+
+    func validate() throws {
+        guard (1...NamedKey.bytesMax).contains(key.utf8.count) else {
+            throw ValidationError("a key has 1 to \(NamedKey.bytesMax) bytes, and this one \(key.utf8.count)")
+        }
+    }
+}
+
+/// Shows what the owners have of a key.
+struct KeyView: ContextCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "key",
+        abstract: "Show where a key lives, and what each owner has of it.",
+        discussion: """
+            The value is not shown, and it does not count as a read. An owner that is in sync has every acknowledged \
+            write, unless it has evicted the item.
+            """
+    )
+
+    @OptionGroup var key: KeyOptions
+    @OptionGroup var client: ClientOptions
+    @Option(name: [.customShort("o"), .customLong("output")], help: "table or json") var output = OutputForm.table
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let report = try await client.admin(in: context).inspect(key.named)
+        try context.show(report, as: output) { KeyText.lines(report, now: context.unixMilliseconds(), columns: $0) }
+        return .done
+    }
+}
+
+/// Reads an item.
+struct GetItem: ContextCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "get",
+        abstract: "Print the value of a key.",
+        discussion: """
+            Into a pipe or a file go its bytes and nothing else; on a terminal, what could steer that is shown as '?'. \
+            Exits with 1 for a miss.
+            """
+    )
+
+    @OptionGroup var key: KeyOptions
+    @OptionGroup var client: ClientOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let value = try await client.admin(in: context).value(of: key.named)
+        guard context.isOutputTerminal else {
+            try context.outputBytes(value)
+            return .done
+        }
+        var lines = value.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
+        if lines.last?.isEmpty == true { lines.removeLast() }
+        context.show(lines.map { Line(String(decoding: $0, as: UTF8.self)) })
+        return .done
+    }
+}
+
+/// Writes an item.
+struct SetItem: ContextCommand {
+    static let configuration = CommandConfiguration(commandName: "set", abstract: "Store a value under a key.")
+
+    @OptionGroup var key: KeyOptions
+    @Argument(help: "the value; by default the bytes of standard input") var value: String?
+    @Option(name: .long, help: ArgumentHelp("expire after so long (30s, 5m, 1h); 0: never", valueName: "TIME"))
+    var ttl = "0"
+    @Option(name: .long, help: ArgumentHelp("the flags that clients get with it", valueName: "N")) var flags: UInt32 = 0
+    @OptionGroup var client: ClientOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        guard let seconds = Units.seconds(ttl).flatMap({ UInt32(exactly: $0) }) else {
+            throw CommandError(.usage, "--ttl: '\(ttl)' is not a time such as 30s, 5m or 1h")
+        }
+        if value == nil, context.isInputTerminal { context.remark("type the value, and end it with Ctrl-D") }
+        let bytes = try value.map { Array($0.utf8) } ?? context.readInput(HTTPClient.bodyBytesMax)
+        try await client.admin(in: context).set(key.named, to: bytes, flags: flags, seconds: seconds)
+        return .done
+    }
+}
+
+/// Deletes an item.
+struct DeleteItem: ContextCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "del",
+        abstract: "Delete a key.",
+        discussion: "Exits with 1 where it was not there.",
+        aliases: ["delete"]
+    )
+
+    @OptionGroup var key: KeyOptions
+    @OptionGroup var client: ClientOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await client.admin(in: context).delete(key.named)
+        return .done
+    }
+}

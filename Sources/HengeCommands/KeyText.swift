@@ -1,0 +1,32 @@
+import AdminServer
+import ClusterCore
+
+/// `henge key` as text.
+enum KeyText {
+    /// The key's place, and a line for each owner.
+    static func lines(_ report: KeyReport, now: UInt64, columns: Int) -> [Line] {
+        let copies = report.owners.map(\.name).filter { $0 != report.holder }
+        let facts: [String?] = [
+            "key \(report.key)", report.tenant.map { "tenant \($0)" }, "slice \(Readable.count(report.slice))",
+            "epoch \(report.epoch)", "holder \(report.holder ?? "none")",
+            "copies " + (copies.isEmpty ? "none" : copies.joined(separator: ", ")),
+        ]
+        let about = ["VERSION", "BYTES", "EXPIRES", "WRITTEN", "FLAGS"]
+        var table = TextTable(["NODE", "IN SYNC"] + about, fit: .names(column: 0, spare: 2))
+        for owner in report.owners {
+            let nothing = [owner.silent ? "no answer" : "no item"] + about.dropFirst().map { _ in "-" }
+            table.add(
+                [owner.name, owner.inSync ? "yes" : "no"] + (owner.item.map { cells($0, now: now) } ?? nothing),
+                owner.inSync && !owner.silent ? nil : .yellow
+            )
+        }
+        return Line.facts(facts.compactMap { $0 }, columns: columns) + table.lines(columns: columns)
+    }
+
+    private static func cells(_ item: KeyReport.Item, now: UInt64) -> [String] {
+        let written = Figure.ago(item.unixMilliseconds, now: now)
+        if item.deleted { return ["\(item.version)", "deleted", "-", written, "-"] }
+        let expiry = item.secondsLeft.map { "in " + Figure.span(seconds: $0) } ?? "never"
+        return ["\(item.version)", Readable.count(item.bytes), expiry, written, "\(item.flags)"]
+    }
+}

@@ -1,0 +1,29 @@
+import AdminServer
+import ClusterCore
+
+/// The admin port that was probably meant, where something else listens at the one that was named.
+enum PortGuess {
+    /// A node's other ports, by how far below the admin port they usually are.
+    private static let neighbours: [(below: UInt16, name: String)] = [
+        (2, "the clients' port"), (1, "the port between nodes"),
+    ]
+    private static let probeMilliseconds = 1000
+
+    /// What to try instead of `address`.
+    static func advice(for address: HostAndPort) async -> String {
+        for (below, name) in neighbours where address.port <= .max - below {
+            let guess = HostAndPort(host: address.host, port: address.port + below)
+            // The usual one is named unseen: it is on loopback by default, and silent to other hosts.
+            let isLikely = guess.port == ClientOptions.defaultPort ? true : await isAdminPort(guess)
+            if isLikely { return "that is probably \(name), try -n \(guess)" }
+        }
+        return "is that the admin port (--admin, \(ClientOptions.defaultPort) by default), and does it want https://?"
+    }
+
+    /// Asks without a token: nobody has said that whoever is there may see it.
+    private static func isAdminPort(_ address: HostAndPort) async -> Bool {
+        let request = HTTPClient.Request(method: "GET", target: "/version")
+        let reply = try? await HTTPClient.send(request, to: .address(address), milliseconds: probeMilliseconds)
+        return reply?.status == 200 && reply?.body.contains(#""henge""#.utf8) == true
+    }
+}

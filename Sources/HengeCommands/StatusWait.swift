@@ -1,0 +1,73 @@
+import AdminServer
+import ArgumentParser
+import ClusterCore
+
+/// `henge status --wait`: what is waited for, and the waiting.
+struct StatusWait {
+    enum Goal: String, ExpressibleByArgument, CaseIterable {
+        /// Until every member is up and every slice is where it belongs.
+        case all
+        /// Until the node that is asked may serve.
+        case `self`
+    }
+
+    /// What is still missing.
+    struct Want: Hashable {
+        /// What follows "waiting for".
+        var what: String
+        /// How it stands.
+        var detail: String
+    }
+
+    var goal: Goal
+    /// So many members must be up at least.
+    var nodes = 0
+
+    /// Nil where the waiting is over.
+    func want(_ status: ClusterStatus) -> Want? {
+        guard status.ready else {
+            return Want(what: "\(status.node) to serve", detail: status.health?.sentence ?? "the node is not ready")
+        }
+        let up = status.members.count(where: \.isUp)
+        if up < nodes { return Want(what: "more nodes", detail: "\(up) of \(nodes) nodes are up") }
+        guard goal == .all else { return nil }
+        if let late = status.members.first(where: { $0.lifecycle != .left && (!$0.isUp || $0.damped) }) {
+            return Want(what: late.name, detail: "\(late.name) is \(StatusText.state(late))")
+        }
+        let slices = status.ring.slices
+        if slices.settled < slices.total {
+            let counts = "\(Readable.count(slices.settled)) of \(Readable.count(slices.total))"
+            return Want(what: "slices", detail: "\(counts) slices are settled")
+        }
+        // A cluster may be at risk for good, as one of a single node is.
+        if status.isSettled, [nil, .ok, .atRisk].contains(status.health?.level) { return nil }
+        return Want(what: "the cluster", detail: status.health?.sentence ?? "it is not settled")
+    }
+
+    /// The first status that leaves nothing to wait for. Says what it waits for, and now and then how that goes.
+    func run(_ asked: AdminClient, in context: CommandContext) async throws -> ClusterStatus {
+        var wanted = Want(what: "an answer", detail: "no node answered")
+        var told: Want?
+        var nextReport = ContinuousClock.now
+        while true {
+            do throws(CommandError) {
+                let status = try await asked.status()
+                guard let want = want(status) else { return status }
+                wanted = want
+            } catch {
+                // A node that starts does not listen yet. The last request, cut short, tells nothing new.
+                guard error.status == .unreachable || error.status == .timedOut else { throw error }
+                if error.status == .unreachable { wanted = Want(what: "an answer", detail: error.description) }
+            }
+            if asked.deadline.hasPassed {
+                throw CommandError(.timedOut, "not reached within \(asked.deadline.text): \(wanted.detail)")
+            }
+            if wanted.what != told?.what || (wanted != told && nextReport <= .now) {
+                context.remark("waiting for \(wanted.what): \(wanted.detail)")
+                told = wanted
+                nextReport = .now + .milliseconds(context.reportMilliseconds)
+            }
+            try await Task.sleep(for: .milliseconds(context.pollMilliseconds))
+        }
+    }
+}

@@ -1,0 +1,101 @@
+private import Synchronization
+
+/// What fills a terminal, and follows the cluster.
+protocol LiveView {
+    associatedtype Report: Sendable
+
+    /// Returns whether to go on.
+    mutating func press(_ key: Keystroke) -> Bool
+    mutating func lines(_ report: Report, size: Screen.Size) -> [Line]
+}
+
+/// Shows a view until it is left. Asking goes on beside drawing: a node that hangs holds up neither keys nor a resize.
+struct LiveScreen {
+    /// Between two looks at the keys and the terminal's size.
+    private static let tick = Duration.milliseconds(50)
+    /// A report is called old from this age on, also where the question for the next has not failed yet.
+    private static let freshSecondsMax = 4
+
+    private let screen: Screen
+    private let context: CommandContext
+
+    /// Nil where there is no terminal to draw on.
+    init?(_ context: CommandContext) {
+        guard let screen = context.screen, !context.isTerminalDumb else { return nil }
+        self.screen = screen
+        self.context = context
+    }
+
+    /// The last report, and why there is no later one.
+    private struct News<Report: Sendable> {
+        var report: Report
+        var time = ContinuousClock.now
+        var trouble: String?
+
+        var warning: String? {
+            let seconds = Int(time.duration(to: .now) / .seconds(1))
+            guard trouble != nil || seconds >= freshSecondsMax else { return nil }
+            return "as of \(Figure.span(seconds: seconds)) ago; \(trouble ?? "no answer since"); trying again"
+        }
+    }
+
+    /// All that a picture depends on, but the view.
+    private struct Drawn: Equatable {
+        var time: ContinuousClock.Instant
+        var warning: String?
+        var size: Screen.Size
+    }
+
+    /// - Parameter next: asks for the report that follows one.
+    func show<View: LiveView, Report>(
+        _ view: View,
+        first: Report,
+        until deadline: Deadline,
+        next: @escaping @Sendable (Report) async throws -> Report
+    ) async throws -> ExitStatus where View.Report == Report {
+        let latest = Mutex(News(report: first))
+        // No child task: leaving must not wait for an answer.
+        let asking = Task { [context] in
+            while (try? await Task.sleep(for: context.refreshInterval)) != nil {
+                do {
+                    let report = try await next(latest.withLock { $0.report })
+                    latest.withLock { $0 = News(report: report) }
+                } catch {
+                    latest.withLock { $0.trouble = "\(error)" }
+                }
+            }
+        }
+        defer { asking.cancel() }
+        screen.begin()
+        defer { screen.end() }
+        var view = view
+        var drawn: Drawn?
+        while !deadline.hasPassed {
+            for key in screen.keys() {
+                guard key != .interrupt, view.press(key) else { return .done }
+                drawn = nil
+            }
+            let news = latest.withLock { $0 }
+            let due = Drawn(time: news.time, warning: news.warning, size: context.size())
+            if due != drawn { draw(due) { view.lines(news.report, size: $0) } }
+            drawn = due
+            try await Task.sleep(for: Self.tick)
+        }
+        return .timedOut
+    }
+
+    private func draw(_ due: Drawn, _ content: (Screen.Size) -> [Line]) {
+        let (columns, rows) = (due.size.columns, due.size.rows)
+        let warning = due.warning.map { Line.sentence($0, label: "OLD FIGURES ", .red, columns: columns) } ?? []
+        var lines = content(Screen.Size(columns: columns, rows: max(1, rows - warning.count)))
+        if !warning.isEmpty { lines = warning + lines.map { Line($0.text, .faint) } }
+        // Every row is written over, as to clear the screen would flicker.
+        let picture = (0..<rows).map { row in
+            let line = row < lines.count ? lines[row].cut(to: columns) : Line("")
+            // Behind a full line the cursor stays on its last character, which would be erased.
+            let erase = PlainText.width(line.text) < columns ? "\u{1b}[K" : ""
+            return "\u{1b}[\(row + 1)H" + line.rendered(inColour: context.isInColour) + erase
+        }
+        context.output(picture.joined())
+    }
+}

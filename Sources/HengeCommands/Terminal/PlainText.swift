@@ -1,0 +1,86 @@
+/// Text measured in the columns of a terminal.
+enum PlainText {
+    /// Unicode's East Asian Wide and Fullwidth, by whole blocks: to take a character for too wide breaks no line.
+    private static let wideScalars: [ClosedRange<UInt32>] = [
+        0x1100...0x115f, 0x2329...0x232a, 0x2e80...0xa4cf, 0xa960...0xa97f, 0xac00...0xd7a3, 0xf900...0xfaff,
+        0xfe10...0xfe6f, 0xff00...0xff60, 0xffe0...0xffe6, 0x16fe0...0x1b2ff, 0x1f200...0x3fffd,
+    ]
+
+    /// Keys and names are strangers' bytes: what could steer a terminal, or turn a line around, is shown as `?`.
+    static func safe(_ text: String) -> String {
+        if text.utf8.allSatisfy({ $0 >= 0x20 && $0 < 0x7f }) { return text }
+        let scalars = text.unicodeScalars.map { scalar -> Unicode.Scalar in
+            switch scalar.properties.generalCategory {
+            case .control, .format, .lineSeparator, .paragraphSeparator: "?"
+            default: scalar
+            }
+        }
+        return String(String.UnicodeScalarView(scalars))
+    }
+
+    static func width(_ text: String) -> Int { text.unicodeScalars.reduce(0) { $0 + width($1) } }
+
+    private static func width(_ scalar: Unicode.Scalar) -> Int {
+        // The selector makes an emoji, of two columns, of a character of one.
+        if scalar.isASCII || scalar == "\u{fe0f}" { return 1 }
+        if [.nonspacingMark, .enclosingMark].contains(scalar.properties.generalCategory) { return 0 }
+        return scalar.properties.isEmojiPresentation || wideScalars.contains { $0.contains(scalar.value) } ? 2 : 1
+    }
+
+    static func padded(_ text: String, to columns: Int) -> String {
+        text + String(repeating: " ", count: max(0, columns - width(text)))
+    }
+
+    /// With `…` in the place of its end, where it is too long.
+    static func cut(_ text: String, to columns: Int) -> String {
+        width(text) <= columns ? text : String(first(text, columns: columns - 1)) + "…"
+    }
+
+    /// With `…` in the place of its middle, where it is too long: names and keys differ at either end.
+    static func shortened(_ name: String, to columns: Int) -> String {
+        if width(name) <= columns { return name }
+        let end = first(name.reversed(), columns: columns / 2).reversed()
+        return String(first(name, columns: (columns - 1) / 2)) + "…" + String(end)
+    }
+
+    /// In lines that end between words. A 'command in quotes' stays in one where it can, so that it can be copied.
+    static func wrapped(_ text: String, to columns: Int) -> [String] {
+        if width(text) <= columns { return [text] }
+        let words = text.matches(of: /'[^']*'[^ ]*|[^ ]+/).flatMap { match in
+            width(String(match.output)) <= columns ? [match.output] : match.output.split(separator: " ")
+        }
+        return filled(words.flatMap { pieces(of: $0, columns: columns) }, separator: " ", to: columns)
+    }
+
+    /// As many of the parts in each line as have room.
+    static func filled(_ parts: [String], separator: String, to columns: Int) -> [String] {
+        var lines: [String] = []
+        for part in parts {
+            if let last = lines.last, width(last + separator + part) <= columns {
+                lines[lines.count - 1] += separator + part
+            } else {
+                lines.append(cut(part, to: columns))
+            }
+        }
+        return lines
+    }
+
+    private static func pieces(of word: Substring, columns: Int) -> [String] {
+        var rest = word
+        var pieces: [String] = []
+        while !rest.isEmpty {
+            let count = max(1, first(rest, columns: columns).count)
+            pieces.append(String(rest.prefix(count)))
+            rest.removeFirst(count)
+        }
+        return pieces
+    }
+
+    private static func first(_ characters: some Sequence<Character>, columns: Int) -> [Character] {
+        var left = columns
+        return characters.prefix { character in
+            left -= width(String(character))
+            return left >= 0
+        }
+    }
+}

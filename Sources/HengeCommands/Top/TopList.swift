@@ -1,0 +1,151 @@
+import AdminServer
+import ClusterCore
+
+/// One of the tables of `henge top`.
+struct TopList {
+    enum Kind: String, CaseIterable {
+        case nodes, tasks
+        case hotKeys = "hot keys"
+        case prefixes, tenants, events
+    }
+
+    /// What rows are sorted by; a list without that figure stays as it usually is.
+    enum Order: String, CaseIterable {
+        /// Nodes in trouble, the busiest keys and the newest events first.
+        case usual
+        case requests, writes, misses, latency, bytes, cpu, name
+    }
+
+    struct Row {
+        var cells: [String]
+        var tint: Line.Tint?
+        /// What a filter looks at; nil: all cells, and the row has no name to be sorted by.
+        var name: String?
+        /// The greatest comes first.
+        var figures: [Order: Double] = [:]
+    }
+
+    let kind: Kind
+    private(set) var rows: [Row] = []
+    /// Why there are no rows, where they could not be had.
+    private(set) var trouble: String?
+
+    init(_ kind: Kind, of report: TopReport, order: Order, filter: String) {
+        self.kind = kind
+        do { rows = try Self.rows(kind, of: report) } catch { trouble = error.description }
+        if !filter.isEmpty {
+            rows.removeAll { !($0.name ?? $0.cells.joined(separator: " ")).lowercased().contains(filter.lowercased()) }
+        }
+        if order == .name {
+            rows.sort { ($0.name ?? "") < ($1.name ?? "") }
+        } else {
+            rows.sort { $0.figures[order, default: -1] > $1.figures[order, default: -1] }
+        }
+    }
+
+    /// The head, which says so where there are more, and up to `count` rows.
+    func lines(from first: Int = 0, count: Int, columns: Int) -> [Line] {
+        if rows.isEmpty { return [Line("no \(kind.rawValue)" + (trouble.map { ": \($0)" } ?? ""), .faint)] }
+        let shown = rows.dropFirst(first).prefix(count)
+        let part =
+            shown.count == rows.count ? "" : " \(first == 0 ? "" : "\(first + 1)-")\(shown.endIndex)/\(rows.count)"
+        var table = table(part: part)
+        for row in shown { table.add(row.cells, row.tint) }
+        // Of a sentence the beginning says most.
+        return table.lines(columns: kind == .tasks || kind == .events ? .max : columns).map { $0.cut(to: columns) }
+    }
+
+    private func table(part: String) -> TextTable {
+        func traffic(_ title: String) -> TextTable {
+            TextTable(["READS/S", "WRITES/S", "HITS  ", "BYTES/S", title + part], fit: .names(column: 4))
+        }
+        switch kind {
+        case .nodes:
+            let spare = ["CPU", "ERR/S", "EVICT/S", "CONNS", "ITEMS", "SLICES", "UPTIME"]
+            let head = ["NODE" + part, "STATE", "REQS/S", "HITS", "P99", "MEMORY"]
+            return TextTable(head + spare, fit: .names(column: 0, spare: spare.count))
+        case .tasks: return TextTable(["TASK" + part, "PROGRESS"])
+        case .hotKeys: return traffic("HOT KEY")
+        case .prefixes: return traffic("PREFIX")
+        case .tenants: return traffic("TENANT")
+        case .events: return TextTable(["WHEN", "EVENT" + part, "MEMBER", "DETAIL"])
+        }
+    }
+
+    // MARK: - Rows
+
+    private static func rows(_ kind: Kind, of report: TopReport) throws(CommandError) -> [Row] {
+        let overview = report.overview
+        switch kind {
+        case .nodes: return overview.status.members.map { row($0, in: overview) }
+        case .tasks: return movement(overview)
+        case .hotKeys: return try report.traffic.get().hotKeys.map(row)
+        case .prefixes:
+            let traffic = try report.traffic.get()
+            return (traffic.prefixes + [traffic.other].filter { $0.reads + $0.writes > 0 }).map(row)
+        case .tenants: return try report.traffic.get().tenants.map(row)
+        case .events:
+            return EventText.entries(try report.events.get()).reversed().map {
+                Row(cells: [Figure.ago($0.unixMilliseconds, now: overview.unixMilliseconds)] + $0.cells)
+            }
+        }
+    }
+
+    private static func row(_ member: MemberStatus, in overview: OverviewReport) -> Row {
+        let node = overview.nodes.first { $0.name == member.name }
+        let rates = node?.rates
+        let (requests, latency) = (rates.map { $0.reads + $0.writes }, rates?.p99.map { Double($0) })
+        var state = StatusText.state(member)
+        if let age = node?.ageMilliseconds {
+            state += " (\(Figure.span(seconds: Int(age / 1000))) old)"
+        } else if node?.silent == true, member.isUp {
+            state += " (silent)"
+        }
+        let cells: [String] = [
+            StatusText.name(member, in: overview.status), state, Figure.rate(requests), Figure.percent(rates?.hitRatio),
+            Figure.latency(microseconds: latency), Figure.memory(member.bytes, of: member.memory),
+            Figure.percent(rates?.processor), Figure.rate(rates?.errors), Figure.rate(rates?.evictions),
+            node?.connections.map { Readable.count(Int(clamping: $0)) } ?? "-", Readable.count(member.items),
+            Readable.count(member.primaries),
+            node?.uptimeSeconds.map { Figure.span(seconds: Int(clamping: $0)) } ?? "-",
+        ]
+        let figures: [Order: Double?] = [
+            .usual: member.lifecycle == .left ? nil : member.isUp && node?.silent != true ? 0 : 1,
+            .requests: requests, .writes: rates?.writes, .misses: rates.map { $0.reads * (1 - ($0.hitRatio ?? 1)) },
+            .latency: latency, .bytes: Double(member.bytes), .cpu: rates?.processor,
+        ]
+        return Row(
+            cells: cells,
+            tint: StatusText.tint(member) ?? (node?.silent == true ? .faint : nil),
+            name: "\(member.name) \(StatusText.state(member))",
+            figures: figures.compactMapValues { $0 }
+        )
+    }
+
+    /// Tasks that run, the slices that are on their way, and tasks that have just ended.
+    private static func movement(_ overview: OverviewReport) -> [Row] {
+        func tasks(running: Bool) -> [Row] {
+            overview.status.tasks.reversed().filter { ($0.state == .running) == running }.map { task in
+                let progress = running ? TaskText.progress(task) : TaskText.state(task, now: overview.unixMilliseconds)
+                return Row(cells: [TaskText.title(task), progress], tint: TaskText.tint(task))
+            }
+        }
+        let transfers = overview.transfers.map {
+            Row(cells: ["transfer", "\(Readable.bytes($0.bytesPerSecond))/s  \($0.from) → \($0.to)"])
+        }
+        return tasks(running: true) + transfers + tasks(running: false)
+    }
+
+    private static func row(_ traffic: TrafficReport.Row) -> Row {
+        let name = traffic.name + (traffic.tenant.map { " (\($0))" } ?? "")
+        let hits = Figure.percent(traffic.reads > 0 ? min(1, traffic.hits / traffic.reads) : nil)
+        return Row(
+            cells: [Figure.rate(traffic.reads), Figure.rate(traffic.writes), hits, Figure.bytes(traffic.bytes), name],
+            name: name,
+            figures: [
+                .requests: traffic.reads + traffic.writes, .writes: traffic.writes,
+                .misses: traffic.reads - traffic.hits, .bytes: traffic.bytes,
+            ]
+        )
+    }
+}

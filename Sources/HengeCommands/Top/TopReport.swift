@@ -1,0 +1,57 @@
+import AdminServer
+
+/// All that `henge top` shows. A part that could not be had is missing, and never an older one.
+struct TopReport: Sendable {
+    /// Traffic is of a minute and history of an hour, and all nodes work for them: renewed every so many rounds.
+    private static let trafficRounds = 3
+    private static let historyRounds = 10
+
+    var overview: OverviewReport
+    var contacts: Contacts
+    var events: Result<EventList, CommandError>
+    var traffic: Result<TrafficReport, CommandError>
+    var history: Result<HistoryReport, CommandError>
+    var round = 0
+
+    static func first(by client: AdminClient) async throws(CommandError) -> TopReport {
+        let overview = try await client.overview()
+        return await complete(overview, Contacts(status: overview.status, place: client.place), by: client, after: nil)
+    }
+
+    func next(by client: AdminClient) async throws(CommandError) -> TopReport {
+        var contacts = contacts
+        let overview = try await contacts.overview(by: client)
+        return await Self.complete(overview, contacts, by: client.at(contacts.current.place), after: self)
+    }
+
+    private static func complete(
+        _ overview: OverviewReport,
+        _ contacts: Contacts,
+        by client: AdminClient,
+        after last: TopReport?
+    ) async -> TopReport {
+        let round = last.map { $0.round + 1 } ?? 0
+        @Sendable func part<Part: Decodable & Sendable>(
+            _ path: String,
+            every rounds: Int = 1,
+            _ last: Result<Part, CommandError>?
+        ) async -> Result<Part, CommandError> {
+            // Each refusal is counted and noted by the node, so one is enough.
+            if case .failure(let error) = last, error.status == .refused { return .failure(error) }
+            if let last, round % rounds != 0 { return last }
+            do { return .success(try await client.get(path)) } catch { return .failure(error) }
+        }
+        let kept = last?.contacts.current == contacts.current ? last : nil
+        async let events = part("/v1/events", kept?.events)
+        async let traffic = part("/v1/traffic", every: trafficRounds, kept?.traffic)
+        async let history = part("/v1/history", every: historyRounds, kept?.history)
+        return await TopReport(
+            overview: overview,
+            contacts: contacts,
+            events: events,
+            traffic: traffic,
+            history: history,
+            round: round
+        )
+    }
+}

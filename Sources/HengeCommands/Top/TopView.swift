@@ -1,0 +1,137 @@
+import AdminServer
+import ClusterCore
+
+/// The screen of `henge top`: what keys have chosen, and what has room.
+struct TopView: LiveView {
+    /// What the keys 1 to 7 show; nil: some of each list.
+    private static let pages: [TopList.Kind?] = [nil] + TopList.Kind.allCases
+    /// Charts are left out where they would leave fewer lines to the lists.
+    private static let listLinesMin = 8
+    /// Nodes get so many rows for each that another list gets.
+    private static let nodeShare = 3
+
+    private var page: TopList.Kind?
+    private var order = TopList.Order.usual
+    private var filter = ""
+    private var isTyping = false
+    /// The first row that is seen of a list that is shown alone, and how many are.
+    private var window = (first: 0, count: 1)
+
+    // MARK: - Keys
+
+    mutating func press(_ key: Keystroke) -> Bool {
+        switch key {
+        case .up: window.first -= 1
+        case .down: window.first += 1
+        case .pageUp: window.first -= window.count
+        case .pageDown: window.first += window.count
+        case .character("q") where !isTyping: return false
+        default:
+            choose(key)
+            window.first = 0
+        }
+        return true
+    }
+
+    private mutating func choose(_ key: Keystroke) {
+        switch key {
+        case .character(let character) where isTyping:
+            if filter.utf8.count < NamedKey.bytesMax { filter.append(character) }
+        case .backspace where isTyping: _ = filter.popLast()
+        case .enter: isTyping = false
+        case .escape: (filter, isTyping) = ("", false)
+        case .tab: page = Self.next(after: page, in: Self.pages)
+        case .character("/"): (filter, isTyping) = ("", true)
+        case .character("s"): order = Self.next(after: order, in: TopList.Order.allCases)
+        case .character(let digit):
+            if let number = digit.wholeNumberValue, (1...Self.pages.count).contains(number) {
+                page = Self.pages[number - 1]
+            }
+        default: break
+        }
+    }
+
+    private static func next<Choice: Equatable>(after choice: Choice, in all: [Choice]) -> Choice {
+        all[((all.firstIndex(of: choice) ?? 0) + 1) % all.count]
+    }
+
+    // MARK: - Lines
+
+    /// Exactly as many as there are rows.
+    mutating func lines(_ report: TopReport, size: Screen.Size) -> [Line] {
+        let (columns, rows) = (size.columns, size.rows - 1)
+        var lines = head(report.overview, columns: columns)
+        if let page {
+            let list = TopList(page, of: report, order: order, filter: filter)
+            window.count = max(1, rows - lines.count - 1)
+            window.first = max(0, min(window.first, list.rows.count - window.count))
+            lines += list.lines(from: window.first, count: window.count, columns: columns)
+        } else {
+            if rows - lines.count - HourChart.all.count >= Self.listLinesMin {
+                lines += charts(report, columns: columns)
+            }
+            lines += Self.share(rows - lines.count, among: lists(report), columns: columns)
+        }
+        lines += Array(repeating: Line(""), count: max(0, rows - lines.count))
+        return (lines.prefix(rows) + [foot]).map { $0.cut(to: columns) }
+    }
+
+    /// All nodes, and up to `rowsMax` rows of each other list.
+    func printed(_ report: TopReport, columns: Int, rowsMax: Int) -> [Line] {
+        let tables = lists(report).flatMap { list in
+            [Line("")] + list.lines(count: list.kind == .nodes ? list.rows.count : rowsMax, columns: columns)
+        }
+        return head(report.overview, columns: columns) + charts(report, columns: columns) + tables
+    }
+
+    private func head(_ overview: OverviewReport, columns: Int) -> [Line] {
+        let status = overview.status
+        let living = status.members.filter { $0.lifecycle != .left && $0.liveness != .down }
+        let memory = Figure.memory(living.map(\.bytes).reduce(0, &+), of: living.map(\.memory).reduce(0, &+))
+        let facts = [
+            "cluster \(status.cluster)", StatusText.nodesUp(status), "memory \(memory)",
+            "errors \(Figure.rate(overview.total?.errors))/s", "via \(status.node)",
+        ]
+        return StatusText.verdict(status, columns: columns) + Line.facts(facts, columns: columns)
+    }
+
+    private func charts(_ report: TopReport, columns: Int) -> [Line] {
+        let samples = (try? report.history.get().samples) ?? []
+        return HourChart.all.map { $0.line(report.overview, samples, columns: columns) }
+    }
+
+    /// Those that have something to say. Why there is no traffic is said by the hot keys alone.
+    private func lists(_ report: TopReport) -> [TopList] {
+        TopList.Kind.allCases.map { TopList($0, of: report, order: order, filter: filter) }.filter { list in
+            !list.rows.isEmpty || (list.trouble != nil && [.hotKeys, .events].contains(list.kind))
+        }
+    }
+
+    /// Deals out lines in turns, so that many nodes do not hide the keys, nor many keys the events.
+    private static func share(_ lines: Int, among lists: [TopList], columns: Int) -> [Line] {
+        // An empty line before each list, where that leaves each its head and three rows.
+        let gap = lines >= 5 * lists.count ? [Line("")] : []
+        var counts = lists.map { _ in 0 }
+        var left = lines
+        let turns = lists.indices.flatMap { Array(repeating: $0, count: lists[$0].kind == .nodes ? nodeShare : 1) }
+        for index in repeatElement(turns, count: max(0, lines)).joined() {
+            let cost = counts[index] == 0 ? gap.count + 2 : 1
+            guard counts[index] < max(1, lists[index].rows.count), cost <= left else { continue }
+            counts[index] += 1
+            left -= cost
+        }
+        return zip(lists, counts).flatMap { $1 == 0 ? [] : gap + $0.lines(count: $1, columns: columns) }
+    }
+
+    private var foot: Line {
+        if isTyping { return Line("filter: \(filter)_   Enter keeps it, Esc drops it", .bold) }
+        let keys = [
+            "q quit", "1-\(Self.pages.count) show: \(page?.rawValue ?? "all")", "s sort: \(order.rawValue)",
+            filter.isEmpty ? "/ filter" : "/ filter: \(filter)",
+        ]
+        return Line(
+            (keys + (page == nil ? [] : ["↑↓ scroll"])).joined(separator: "   "),
+            filter.isEmpty ? .faint : .bold
+        )
+    }
+}

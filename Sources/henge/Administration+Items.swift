@@ -1,0 +1,93 @@
+import Accounts
+import AdminServer
+import CacheNode
+import CacheStore
+import ClusterControl
+import ClusterCore
+import NodeRuntime
+import Reactor
+import Settings
+
+// What an operator asks about one key, and does with items.
+
+extension Administration {
+    func inspect(_ key: NamedKey, _ reach: Reach) async throws(AdministrationError) -> KeyReport {
+        guard let place = await node.placement(of: key.stored) else { throw .unavailable("the node has stopped") }
+        if reach == .cluster, !nodeSettings.isWitness { try check(tenant: key.tenant) }
+        let own = nodeSettings.name
+        let inSync = (place.holder.map { [$0] } ?? []) + place.successors
+        let names = reach == .node ? [own] : inSync + place.learners.filter { !inSync.contains($0) }
+        let reports: [String: KeyReport] = await others.ask("/v1/key?" + key.query, of: names.filter { $0 != own })
+        let owners = names.map { name in
+            KeyReport.Owner(
+                name: name,
+                inSync: inSync.contains(name),
+                silent: name != own && reports[name] == nil,
+                item: name == own ? peek(key, at: place) : reports[name]?.owners.first?.item
+            )
+        }
+        return KeyReport(key, slice: place.slice, epoch: UInt64(place.epoch), holder: place.holder, owners: owners)
+    }
+
+    /// What this node's store has, whether or not it may be served.
+    private func peek(_ key: NamedKey, at place: KeyPlacement) -> KeyReport.Item? {
+        let (shards, now) = (node.shared.shards, SystemClock.read())
+        let item = key.stored.withUnsafeBytes { key in
+            shards.withShard(shards.index(of: place.slice)) { $0.store.peek(hash: place.hash, key: key, now: now) }
+        }
+        return item.map { item in
+            KeyReport.Item(
+                version: item.version,
+                deleted: item.isTombstone,
+                bytes: item.value.count,
+                flags: item.flags,
+                secondsLeft: item.expiry == 0 || item.isTombstone ? nil : Int(item.expiry) - Int(now.unixSeconds)
+            )
+        }
+    }
+
+    func run(_ request: ItemRequest) async throws(AdministrationError) -> [UInt8] {
+        switch request {
+        case .get(let key), .set(let key, _, _, _), .delete(let key):
+            try await checkService(tenant: key.tenant)
+            // A client is told of a miss then, which is safe; an operator wants the truth.
+            guard await node.placement(of: key.stored)?.holder != nil else {
+                throw .unavailable("the key's slice has no holder: see 'henge status'")
+            }
+            return try await ItemClient(node: node, tenant: key.tenant).run(request)
+        case .flush(let tenant):
+            try await checkService(tenant: tenant)
+            for owner in [tenant] + (tenant == nil ? tenants : []) {
+                _ = try await ItemClient(node: node, tenant: owner).run(request)
+            }
+            return []
+        }
+    }
+
+    /// Their names, sorted.
+    var tenants: [String] { node.shared.users?.tenants.values.sorted() ?? [] }
+
+    /// Throws where this node cannot act on the tenant's items.
+    func checkService(tenant: String?) async throws(AdministrationError) {
+        if nodeSettings.isWitness { throw .unavailable("\(nodeSettings.name) is a witness: ask another node") }
+        try check(tenant: tenant)
+        guard await node.snapshot()?.hasLease == true else {
+            throw .unavailable("\(nodeSettings.name) serves nothing now: see 'henge status'")
+        }
+    }
+
+    private func check(tenant: String?) throws(AdministrationError) {
+        guard let tenant, !tenants.contains(tenant) else { return }
+        let guess = Spelling.nearest(to: tenant, among: tenants).map { "; did you mean '\($0)'?" } ?? ""
+        throw .refused(check: "tenant", detail: "the users file has no tenant '\(tenant.prefix(63))'\(guess)")
+    }
+}
+
+extension NamedKey {
+    /// As nodes know it (`StoredKey`).
+    var stored: [UInt8] {
+        let (bytes, number) = (Array(key.utf8), tenant.map(StoredKey.number(ofTenant:)) ?? 0)
+        return bytes.withUnsafeBytes { StoredKey.isPlain($0, tenant: number) }
+            ? bytes : StoredKey.prefix(of: number) + bytes
+    }
+}

@@ -1,0 +1,109 @@
+import AdminServer
+import ClusterControl
+import ClusterCore
+import Membership
+import NodeRuntime
+import PeerProtocol
+import Settings
+
+// What an act would do, in words. The checks are those that the act itself meets.
+
+extension Administration {
+    func preview(_ act: Preview.Act, target: String?, force: Bool) async throws(AdministrationError) -> Preview {
+        guard let snapshot = await node.snapshot() else { throw .unavailable("the node has stopped") }
+        func member() throws(AdministrationError) -> MemberView {
+            if let target, let member = snapshot.members.first(where: { $0.record.isCalled(target) }) { return member }
+            throw .unknownNode(target ?? "", members: snapshot.members.map(\.record.name))
+        }
+        return switch act {
+        case .drain: previewDrain(try member(), snapshot, force: force)
+        case .undrain: previewUndrain(try member())
+        case .forget: await previewForget(try member(), snapshot)
+        case .flush: try await previewFlush(tenant: target, snapshot)
+        case .form: await previewForm()
+        }
+    }
+
+    private func previewForm() async -> Preview {
+        let command = "henge form"
+        if case .refused(let reason) = await node.outcomeOfForming() {
+            return Preview(refusal: reason, command: command)
+        }
+        return Preview(
+            lines: [.init("after", "\(nodeSettings.name) goes on with the nodes that answer it")],
+            command: command
+        )
+    }
+
+    private func previewDrain(_ member: MemberView, _ snapshot: ClusterSnapshot, force: Bool) -> Preview {
+        let (name, replicas) = (member.record.name, nodeSettings.replicas)
+        let command = "henge drain \(name)" + (force ? " --force" : "")
+        if let refusal = DrainPlan.refusal(of: member, among: snapshot.members, replicas: replicas, isForced: force) {
+            return Preview(refusal: refusal, command: command)
+        }
+        let plan = DrainPlan(of: member, snapshot, replicas: replicas)
+        let memory = plan.takers.map { taker in
+            taker.freeBytes < 0
+                ? "\(taker.name) evicts \(Readable.bytes(-taker.freeBytes))"
+                : "\(taker.name) \(Readable.bytes(taker.freeBytes)) of \(Readable.bytes(taker.memoryBytes)) free"
+        }
+        let lines: [Preview.Line] = [
+            .init(
+                "moves",
+                "\(Readable.count(plan.copies)) copies of slices, \(Readable.bytes(plan.bytes)); then \(name) ends"
+            ),
+            .init("takes", "about \(plan.seconds) s, at \(Readable.bytes(DrainPlan.bytesPerSecond))/s"),
+            .init("memory", memory.joined(separator: ", ")),
+            .init("after", "\(plan.after.level.rawValue): \(plan.after.sentence)"),
+        ]
+        let mayLose = force || plan.takers.contains { $0.freeBytes < 0 }
+        return Preview(lines: lines, command: command, confirmation: mayLose ? name : nil)
+    }
+
+    private func previewUndrain(_ member: MemberView) -> Preview {
+        let (name, report) = (member.record.name, member.report)
+        let command = "henge undrain \(name)"
+        guard member.record.isLiving, member.record.lifecycle == .draining else {
+            return Preview(refusal: "\(name) is not being drained", command: command)
+        }
+        let given = Readable.count(max(0, Int(report.drainTotal) - Int(report.drainLeft)))
+        let lines: [Preview.Line] = [
+            .init("moves", "\(given) copies of slices back to \(name)"), .init("after", "\(name) stays a member"),
+        ]
+        return Preview(lines: lines, command: command)
+    }
+
+    private func previewForget(_ member: MemberView, _ snapshot: ClusterSnapshot) async -> Preview {
+        let name = member.record.name
+        let command = "henge forget \(name)"
+        if case .refused(let reason) = await node.outcomeOfForgetting(member.record.id.description) {
+            return Preview(refusal: reason, command: command)
+        }
+        let loss =
+            snapshot.unavailable == 0
+            ? "nothing: other nodes have all slices"
+            : "what only \(name) had: up to \(Readable.count(snapshot.unavailable)) slices begin empty"
+        let after = DrainPlan(of: member, snapshot, replicas: nodeSettings.replicas).after
+        let lines: [Preview.Line] = [
+            .init("loses", loss), .init("vote", "\(name) has none any more: be sure that it has ended for good"),
+            .init("after", "\(after.level.rawValue): \(after.sentence)"),
+        ]
+        return Preview(lines: lines, command: command, confirmation: name)
+    }
+
+    private func previewFlush(tenant: String?, _ snapshot: ClusterSnapshot) async throws(AdministrationError) -> Preview
+    {
+        try await checkService(tenant: tenant)
+        // Each member counts its copies too.
+        let items = snapshot.members.filter(\.record.isLiving).map(\.report).reduce(0) {
+            $0 &+ $1.items &* UInt64($1.primaries) / UInt64(max(1, $1.copies))
+        }
+        let all = "all items\(tenants.isEmpty ? "" : " of all tenants"), about \(Readable.count(Int(clamping: items)))"
+        let lines: [Preview.Line] = [
+            .init("loses", (tenant.map { "all items of the tenant \($0)" } ?? all) + ", on all nodes"),
+            .init("after", "reads miss until clients have filled the cache again"),
+        ]
+        let command = "henge flush" + (tenant.map { " --tenant " + $0 } ?? "")
+        return Preview(lines: lines, command: command, confirmation: tenant ?? nodeSettings.clusterName)
+    }
+}

@@ -1,0 +1,145 @@
+import Accounts
+import AdminServer
+import CacheNode
+import CacheStore
+import ClusterControl
+import ClusterCore
+import Membership
+import NodeRuntime
+import Reactor
+import Synchronization
+
+/// This node's figures over time: rates of the last seconds, traffic of the last minute, and an hour of history.
+final class FiguresRecorder: Sendable {
+    private typealias Reading = (report: FiguresReport, at: Instant)
+
+    /// Some 100 bytes each.
+    private static let samplesMax = Int(3600 / HistoryReport.intervalSeconds)
+    /// Rates are since the newest reading that is at least so old: up to ten seconds where nobody has asked.
+    private static let rateMilliseconds: UInt64 = 1500
+    /// Readings that are kept are at least so far apart, however often somebody asks.
+    private static let readingMilliseconds: UInt64 = 500
+
+    private let node: Node
+    private let name: String
+    private let readings = Mutex<[Reading]>([])
+    private let samples = Mutex<[HistoryReport.Sample]>([])
+    private let lastMinute: Mutex<Traffic>
+
+    /// - Parameter separator: what ends a key's prefix.
+    init(node: Node, name: String, separator: UInt8) {
+        self.node = node
+        self.name = name
+        lastMinute = Mutex(Traffic(separator: separator))
+    }
+
+    /// Takes a sample at each full ten seconds of the wall clock, as all nodes do, until it is cancelled.
+    func run() async {
+        let interval = HistoryReport.intervalSeconds * 1000
+        var last = read(await node.members())
+        while true {
+            let end = ((last.report.unixMilliseconds + Self.readingMilliseconds) / interval + 1) * interval
+            do { try await Task.sleep(for: .milliseconds(end - last.report.unixMilliseconds)) } catch { return }
+            let members = await node.members()
+            let now = read(members)
+            let rates = Rates(from: last.report, to: now.report, seconds: Self.seconds(from: last, to: now))
+            let sample = HistoryReport.Sample(
+                unixSeconds: end / 1000,
+                rates: rates,
+                members: members.count(where: \.record.isLiving)
+            )
+            samples.withLock { samples in
+                // The clock may have been set back.
+                samples.removeAll { $0.unixSeconds >= sample.unixSeconds }
+                if samples.count == Self.samplesMax { samples.removeFirst() }
+                samples.append(sample)
+            }
+            lastMinute.withLock { $0.add(node.shared.takeSamples()) }
+            last = now
+        }
+    }
+
+    func history(since: UInt64) -> HistoryReport {
+        HistoryReport(node: name, samples: samples.withLock { $0.filter { $0.unixSeconds > since } })
+    }
+
+    func figures() async -> FiguresReport { read(await node.members()).report }
+
+    func traffic() -> TrafficReport {
+        let (sum, seconds) = lastMinute.withLock { traffic in
+            traffic.add(node.shared.takeSamples())
+            return traffic.sum(now: SystemClock.monotonic())
+        }
+        let tenants = node.shared.users?.tenants ?? [:]
+        func tenant(_ number: UInt32) -> String { tenants[number] ?? "\(number)" }
+        func row(_ name: String, _ owner: UInt32, _ tally: Traffic.Tally) -> TrafficReport.Row {
+            TrafficReport.Row(
+                name: name,
+                tenant: owner == 0 ? nil : tenant(owner),
+                reads: Double(tally.reads) / seconds,
+                writes: Double(tally.writes) / seconds,
+                hits: Double(tally.hits) / seconds,
+                bytes: Double(tally.bytes) / seconds
+            )
+        }
+        func rows(_ tallies: [Traffic.Name: Traffic.Tally]) -> [TrafficReport.Row] {
+            tallies.map { row(String(decoding: $0.bytes, as: UTF8.self), $0.tenant, $1) }
+        }
+        return TrafficReport(
+            hotKeys: rows(sum.keys),
+            prefixes: rows(sum.prefixes),
+            other: row("other", 0, sum.other),
+            // Idle ones too.
+            tenants: sum.tenants.map { row(tenant($0), 0, $1) } + tenants.values.map { TrafficReport.Row(name: $0) }
+        )
+    }
+
+    private static func seconds(from old: Reading, to new: Reading) -> Double {
+        Double(max(1, new.at.milliseconds(since: old.at))) / 1000
+    }
+
+    /// The counts now, with their rates.
+    private func read(_ members: [MemberView]) -> Reading {
+        var now: Reading = (counts(members.filter { !$0.isOwn }), SystemClock.monotonic())
+        let base = readings.withLock { [now] readings in
+            func age(_ reading: Reading) -> UInt64 { now.at.milliseconds(since: reading.at) }
+            while readings.count > 1, age(readings[1]) >= Self.rateMilliseconds { readings.removeFirst() }
+            if readings.last.map(age) ?? .max >= Self.readingMilliseconds { readings.append(now) }
+            return readings.count > 1 ? readings.first : nil
+        }
+        guard let base else { return now }
+        let seconds = Self.seconds(from: base, to: now)
+        now.report.rates = Rates(from: base.report, to: now.report, seconds: seconds)
+        now.report.transfers = Transfer.all(from: base.report, to: now.report, seconds: seconds)
+        return now
+    }
+
+    private func counts(_ peers: [MemberView]) -> FiguresReport {
+        let facts = node.shared.facts()
+        var report = FiguresReport(node: name, unixMilliseconds: SystemClock.read().unixMilliseconds)
+        report.uptimeSeconds = facts.process.uptimeSeconds
+        report.processorMicroseconds = facts.process.userMicroseconds + facts.process.systemMicroseconds
+        report.connections = facts.process.connections
+        report.items = UInt64(clamping: facts.store.items)
+        report.bytes = UInt64(clamping: facts.store.bytes)
+        report.memory = facts.process.memoryBytes
+        report.evictions = facts.store.evictions
+        report.evictedSeconds = facts.store.evictedMilliseconds / 1000
+        report.hits = facts.commands.getHits
+        report.misses = facts.commands.getMisses
+        report.bounds = LatencyHistogram.bounds
+        report.latencies = Latencies.Kind.allCases.map { kind in
+            FiguresReport.Latency(
+                operation: kind.operation,
+                place: kind.place,
+                counts: facts.latencies[kind].buckets,
+                hits: facts.hits(of: kind),
+                errors: facts.latencies.errors(of: kind)
+            )
+        }
+        report.peers = zip(peers, node.shared.figures(of: peers.map(\.number))).map { peer, figures in
+            FiguresReport.Peer(name: peer.record.name, waits: figures.waits.buckets, sentBytes: figures.sentBytes)
+        }
+        return report
+    }
+}

@@ -1,0 +1,107 @@
+import AdminServer
+import ClusterCore
+import Dispatch
+import Glibc
+import MemcacheProtocol
+import NodeRuntime
+import Reactor
+
+/// The admin port as a client of its own node, on a pair of sockets: what an operator reads and writes goes the way of
+/// every request, with all of its promises. It speaks the binary protocol, in which a key may have any bytes.
+struct ItemClient: Sendable {
+    /// Longer than a worker lets a request wait.
+    private static let patienceSeconds = 8
+    /// From here on the protocol takes a time to live for a moment.
+    private static let relativeSecondsMax: UInt32 = 30 * 86_400
+
+    let node: Node
+    let tenant: String?
+
+    /// The value of a get; nothing for the others. A flush is of this client's tenant.
+    func run(_ request: ItemRequest) async throws(AdministrationError) -> [UInt8] {
+        try await withCheckedContinuation { continuation in
+            // It blocks, and the admin port's connections bound how many do.
+            DispatchQueue.global().async {
+                continuation.resume(
+                    returning: Result { () throws(AdministrationError) in try exchange(Self.packet(request)) }
+                )
+            }
+        }.get()
+    }
+
+    private static func packet(_ request: ItemRequest) -> [UInt8] {
+        switch request {
+        case .get(let key): return packet(.get, key: key.key)
+        case .delete(let key): return packet(.delete, key: key.key)
+        case .flush: return packet(.flush)
+        case .set(let key, let value, let flags, let seconds):
+            let moment = UInt32(clamping: SystemClock.read().unixMilliseconds / 1000 + UInt64(seconds))
+            return packet(
+                .set,
+                extras: [flags, seconds > relativeSecondsMax ? moment : seconds],
+                key: key.key,
+                value: value
+            )
+        }
+    }
+
+    private static func packet(
+        _ opcode: BinaryOpcode,
+        extras: [UInt32] = [],
+        key: String = "",
+        value: [UInt8] = []
+    ) -> [UInt8] {
+        var buffer = ByteBuffer(capacity: 0)
+        BinaryHeader(
+            magic: BinaryHeader.requestMagic,
+            opcode: opcode.rawValue,
+            keyLength: UInt16(key.utf8.count),
+            extrasLength: UInt8(4 * extras.count),
+            bodyLength: UInt32(4 * extras.count + key.utf8.count + value.count)
+        ).append(to: &buffer)
+        for extra in extras { buffer.appendInteger(extra.byteSwapped) }
+        return buffer.array() + key.utf8 + value
+    }
+
+    private func exchange(_ packet: [UInt8]) throws(AdministrationError) -> [UInt8] {
+        var pair: [Int32] = [-1, -1]
+        guard socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0, &pair) == 0 else {
+            throw .unavailable("no socket for the request: \(String(cString: strerror(errno)))")
+        }
+        defer { Socket.close(pair[0]) }
+        var patience = timeval(tv_sec: Self.patienceSeconds, tv_usec: 0)
+        for option in [SO_RCVTIMEO, SO_SNDTIMEO] {
+            setsockopt(pair[0], SOL_SOCKET, option, &patience, socklen_t(MemoryLayout<timeval>.size))
+        }
+        _ = fcntl(pair[1], F_SETFL, O_NONBLOCK)
+        node.serve(pair[1], administrating: tenant)
+        guard WholeFile.write(packet, to: pair[0]) else {
+            throw .unavailable("the node takes no requests: ask another")
+        }
+        let header = try Self.receive(BinaryHeader.byteCount, from: pair[0]).withUnsafeBytes { BinaryHeader($0) }
+        let body = try Self.receive(Int(header.bodyLength), from: pair[0]).dropFirst(Int(header.extrasLength))
+        switch header.status {
+        case 0: return Array(body)
+        case BinaryStatus.notFound.rawValue: throw .miss
+        case BinaryStatus.tooLarge.rawValue:
+            throw .refused(check: "size", detail: "the item is larger than store.max-item-size")
+        default: throw .unavailable("the cluster answered: " + String(decoding: body, as: UTF8.self))
+        }
+    }
+
+    private static func receive(_ count: Int, from descriptor: Int32) throws(AdministrationError) -> [UInt8] {
+        var bytes = [UInt8](repeating: 0, count: count)
+        var filled = 0
+        while filled < count {
+            let received = bytes[filled...].withUnsafeMutableBytes {
+                recv(descriptor, $0.baseAddress, $0.count, Int32(MSG_WAITALL))
+            }
+            if received < 0, errno == EINTR { continue }
+            guard received > 0 else {
+                throw .unavailable("the node did not answer: a write may or may not have been done")
+            }
+            filled += received
+        }
+        return bytes
+    }
+}

@@ -1,0 +1,64 @@
+import FoundationEssentials
+import NodeRuntime
+import PeerProtocol
+import Synchronization
+
+/// Asks other members for their part of an answer, over the connections between nodes: their admin ports may be on loopback.
+final class MemberReports: Sendable {
+    /// Nobody waits longer for members that do not answer.
+    private static let patienceMilliseconds = 300
+
+    private let node: Node
+    /// When the questions were asked that each member has not answered yet. They end after a second at the latest.
+    private let open = Mutex<[String: [ContinuousClock.Instant]]>([:])
+
+    init(node: Node) {
+        self.node = node
+    }
+
+    /// What those of `members` say to a GET of `target` that answer in time, by name. One that is late with another answer is not waited for.
+    ///
+    /// - Parameter isPatient: for what is large and asked for once: waits the second that a question between nodes may take.
+    func ask<Report: Decodable>(
+        _ target: String,
+        of members: [String],
+        isPatient: Bool = false
+    ) async -> [String: Report] {
+        let (answers, arrival) = AsyncStream<(String, PeerAnswer?)>.makeStream()
+        let (now, patience) = (ContinuousClock.now, Duration.milliseconds(Self.patienceMilliseconds))
+        let until = now + (isPatient ? .seconds(1) : patience)
+        var awaited: Set<String> = []
+        for member in members {
+            let isLate = open.withLock { open in
+                if !isPatient, let oldest = open[member]?.first, oldest + patience <= now { return true }
+                open[member, default: []].append(now)
+                return false
+            }
+            if isLate { continue }
+            awaited.insert(member)
+            Task {
+                let answer = await node.ask(node: member, target) ?? nil
+                open.withLock { open in
+                    open[member]?.removeAll { $0 == now }
+                    if open[member]?.isEmpty == true { open[member] = nil }
+                }
+                arrival.yield((member, answer))
+            }
+        }
+        if awaited.isEmpty { return [:] }
+        let timer = Task {
+            try? await Task.sleep(until: until)
+            arrival.finish()
+        }
+        defer { timer.cancel() }
+        var reports: [String: Report] = [:]
+        for await (member, answer) in answers {
+            if let answer, answer.status == 200 {
+                reports[member] = try? JSONDecoder().decode(Report.self, from: Data(answer.body))
+            }
+            awaited.remove(member)
+            if awaited.isEmpty { break }
+        }
+        return reports
+    }
+}

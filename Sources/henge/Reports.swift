@@ -1,0 +1,168 @@
+import AdminServer
+import ClusterControl
+import ClusterCore
+import Membership
+import PeerProtocol
+
+// From what the control plane knows to what the admin port says.
+
+extension DoctorReport.Way {
+    init(_ way: ExaminedWay) {
+        self =
+            switch way {
+            case .passes: .passes
+            case .fails: .fails
+            case .unknown: .unknown
+            case .unused: .unused
+            }
+    }
+}
+
+extension HealthReport {
+    init(_ condition: ClusterCondition) {
+        let verdict = condition.verdict
+        let level: Level =
+            switch verdict.level {
+            case .ok: .ok
+            case .changing: .changing
+            case .atRisk: .atRisk
+            case .degraded: .degraded
+            case .down: .down
+            }
+        self.init(
+            level: level,
+            sentence: verdict.sentence,
+            reason: verdict.reason,
+            advice: verdict.advice,
+            losses: condition.survivableLosses,
+            reserve: verdict.reserve
+        )
+    }
+}
+
+extension MemberStatus {
+    static func liveness(of record: MemberRecord) -> Liveness {
+        switch record.liveness {
+        case .alive: .alive
+        case .suspect: .suspect
+        case .down, .forgotten: .down
+        }
+    }
+
+    init(_ member: MemberView) {
+        let record = member.record
+        let lifecycle: Lifecycle =
+            switch record.lifecycle {
+            case .joining: .joining
+            case .up: .up
+            case .draining: .draining
+            case .left: .left
+            }
+        let liveness = Self.liveness(of: record)
+        self.init(
+            name: record.name,
+            id: record.id,
+            generation: record.generation,
+            lifecycle: lifecycle,
+            liveness: member.isOwn ? .alive : liveness,
+            damped: record.isDamped,
+            diskFailed: member.report.hasDiskFailed,
+            client: record.clientText,
+            cluster: record.cluster.description,
+            admin: record.admin.description,
+            zone: record.zone,
+            weight: Double(record.weight) / 1000,
+            primaries: Int(member.report.primaries),
+            copies: Int(member.report.copies),
+            items: Int(member.report.items),
+            bytes: Int(member.report.bytes),
+            memory: Int(record.memoryBytes),
+            protocolVersion: Int(record.protocolVersion)
+        )
+        if member.isExpectedBack { stopped = true }
+    }
+}
+
+extension EventReport {
+    init(_ entry: MembershipJournal.Entry, nameOf: (NodeID) -> String) {
+        var member: String?
+        var detail: String?
+        switch entry.event {
+        case .joined(let record), .restarted(let record):
+            member = record.name
+            detail = "generation \(record.generation) at \(record.cluster)"
+        case .suspected(_, let name, let accuser):
+            member = name
+            detail = accuser.map { "by \(nameOf($0))" }
+        case .refuted(_, let name), .down(_, let name), .left(_, let name), .forgotten(_, let name),
+            .damped(_, let name), .undamped(_, let name), .stopped(let name):
+            member = name
+        case .drainBegan(let name, let task, let caller):
+            member = name
+            detail = "task \(task)" + (caller.isEmpty ? "" : " by \(caller)")
+        case .drainEnded(let name, let task, let result):
+            member = name
+            detail = "task \(task): \(result)"
+        case .braked(let lost, let ringSize):
+            detail =
+                lost.isEmpty ? "this node is not well" : "\(lost.joined(separator: ", ")) of \(ringSize) went at once"
+        case .brakeEnded(let end): detail = "\(end)"
+        case .refutedOwn(let liveness): detail = "this node was called \(liveness)"
+        case .rejectedCluster(let name, let endpoint): detail = "cluster \(name) at \(endpoint)"
+        case .rejectedName(let name, let endpoint): detail = "name \(name) at \(endpoint) is taken"
+        case .configurationDiffers(let name, let endpoint, let difference):
+            detail = "\(name) at \(endpoint): \(difference)"
+        case .datagramsBlocked(let name, let endpoint), .datagramsPass(let name, let endpoint):
+            member = name
+            detail = "at \(endpoint)"
+        case .stalled(let milliseconds): detail = "stood still for \(milliseconds) ms"
+        case .keysChanged(let ids):
+            detail = "seals with " + ids.replacing(" ", with: ", opens with ", maxReplacements: 1)
+        }
+        self.init(
+            number: entry.number,
+            unixMilliseconds: entry.unixMilliseconds,
+            type: entry.event.kind.rawValue,
+            member: member,
+            detail: detail
+        )
+    }
+}
+
+extension TaskReport {
+    init(_ drain: DrainTask) {
+        let state: State =
+            switch drain.state {
+            case .running: .running
+            case .done: .done
+            case .failed: .failed
+            case .cancelled: .cancelled
+            }
+        self.init(
+            id: drain.id,
+            kind: "drain",
+            node: drain.node,
+            state: state,
+            done: drain.done,
+            total: drain.total,
+            bytes: Int(clamping: drain.movedBytes),
+            blocked: drain.blocked.isEmpty ? nil : drain.blocked
+        )
+        let stamp = drain.stamp
+        if !stamp.by.isEmpty { by = stamp.by }
+        startedUnixMilliseconds = stamp.unixMilliseconds
+        if state != .running { endedUnixMilliseconds = stamp.unixMilliseconds &+ UInt64(stamp.milliseconds) }
+        if stamp.milliseconds > 0 {
+            bytesPerSecond = Int(clamping: drain.movedBytes &* 1000 / UInt64(stamp.milliseconds))
+        }
+        secondsLeft = drain.secondsLeft
+    }
+}
+
+extension MemberRecord {
+    /// Where memcache clients connect, as people read it.
+    var clientText: String {
+        if client.port != 0 { return "\(client)" }
+        return securedClient.map { "tls:\($0)" } ?? "-"
+    }
+}

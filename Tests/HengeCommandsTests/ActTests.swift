@@ -1,0 +1,47 @@
+import AdminServer
+import Testing
+
+@testable import HengeCommands
+
+@Suite struct ActTests {
+    private static let acts = ["drain n3", "forget n3", "flush", "flush --tenant shop"]
+
+    @Test(arguments: acts) func `a dry run says what stands before the question, and does nothing`(
+        _ act: String
+    ) async throws {
+        let node = ScriptedNode([cluster("n1", [])], drain: .failure(.unavailable("it was begun")))
+        try await serving(node) { address, _ in
+            let (dry, asked) = (Recorder(), Recorder())
+            #expect(await run("\(act) --dry-run -y -n \(address)", dry.context()) == 0)
+            #expect(dry.output.hasSuffix("\nafter  any 1 of 3 nodes may fail\n"))
+            #expect(await run("\(act) -n \(address)", asked.context(answer: "n", terminal: true)) == 1)
+            #expect(asked.output.hasPrefix(dry.output) && asked.output.contains("?"))
+        }
+        #expect(await node.forgotten == [])
+        #expect(await node.requests == [])
+    }
+
+    @Test(arguments: acts + ["form"]) func `a refusal comes before any question`(_ act: String) async throws {
+        var status = cluster("n1", [])
+        status.leader = "n2"
+        try await serving(ScriptedNode([status], objection: .refused(check: "some", detail: "not so"))) { address, _ in
+            let recorder = Recorder()
+            #expect(await run("\(act) -n \(address)", recorder.context(answer: "y", terminal: true)) == 4)
+            #expect(recorder.output == "")
+        }
+    }
+
+    @Test func `a flush needs the name, or --yes`() async throws {
+        let node = ScriptedNode([cluster("n1", [])])
+        try await serving(node) { address, _ in
+            #expect(await run("flush -n \(address)", Recorder().context(answer: "prod")) == 2)
+            #expect(
+                await HengeProgram.run(["flush", "-y", "--tenant", "", "-n", address], in: Recorder().context()) == 2
+            )
+            #expect(await run("flush -n \(address)", Recorder().context(answer: "y", terminal: true)) == 1)
+            #expect(await run("flush -n \(address)", Recorder().context(answer: "prod", terminal: true)) == 0)
+            #expect(await run("flush --tenant shop -y -n \(address)", Recorder().context()) == 0)
+        }
+        #expect(await node.requests == [.flush(tenant: nil), .flush(tenant: "shop")])
+    }
+}

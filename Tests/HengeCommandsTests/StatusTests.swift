@@ -1,0 +1,97 @@
+import AdminServer
+import Testing
+
+@testable import HengeCommands
+
+@Suite struct StatusTests {
+    @Test(arguments: [
+        (HealthReport.Level.ok, 0, 0), (.changing, 0, 0), (.atRisk, 0, 3), (.degraded, 3, 3), (.down, 3, 3),
+    ])
+    func `the exit code follows the verdict alone`(_ level: HealthReport.Level, _ code: Int, _ strict: Int) async throws
+    {
+        let status = cluster("n1", [member("n1"), member("n2", .up, .down)]).judged(level)
+        try await serving(ScriptedNode([status])) { address, _ in
+            #expect(await run("status -n \(address)", Recorder().context()) == code)
+            #expect(await run("status --strict -o tsv -n \(address)", Recorder().context()) == strict)
+        }
+    }
+
+    @Test func `long names and sentences fit any terminal`() {
+        let name = String(repeating: "cache-", count: 10)
+        var status = cluster(name + "1", [member(name + "1"), member(name + "2", .up, .down)], name: name)
+        let words = String(repeating: "some words ", count: 20)
+        status.health = HealthReport(
+            level: .atRisk,
+            sentence: words,
+            reason: name,
+            advice: words,
+            losses: 0,
+            reserve: "none"
+        )
+        status.tasks = [drainTask(5, blocked: words)]
+        status.members[1].stopped = true
+        for columns in [1, 20, 60, 80, 140] {
+            let lines = StatusText(status: status, now: sampleNow, columns: columns).lines()
+            #expect(lines.allSatisfy { $0.text.count <= columns })
+        }
+        for part in ["\nwhy: cache-", "\nreserve: none\n", "-1 *  up", "-2  stopped, expected back", "842M/2.0G\n"] {
+            #expect(status.text().contains(part))
+        }
+        #expect(StatusText.tabSeparated(status).contains("\n\(name)1\tup\t8192\t16384\t158214\t883000000\t"))
+    }
+
+    @Test func `where rows are short, who is in trouble is shown`() {
+        let status = cluster("n1", (1...40).map { member("n\($0)", .up, $0 == 40 ? .down : .alive) })
+        let lines = StatusText(status: status, now: sampleNow, columns: 80).lines(rowsMax: 23).map(\.text)
+        #expect(lines.count == 23 && lines[3].hasPrefix("n40   down") && lines[21] == "and 22 more")
+    }
+
+    @Test(arguments: [(true, "", true), (true, "1", false), (false, "", false)])
+    func `colour is for terminals that want it`(_ terminal: Bool, _ noColour: String, _ wanted: Bool) async throws {
+        try await serving(ScriptedNode([cluster("n1", [member("n1")])])) { address, _ in
+            let recorder = Recorder()
+            _ = await run(
+                "status -n \(address)",
+                recorder.context(environment: ["NO_COLOR": noColour], terminal: terminal)
+            )
+            #expect(recorder.output.contains("\u{1b}") == wanted)
+        }
+    }
+
+    @Test func `waiting says once what it waits for, newcomers too`() async throws {
+        let (one, two) = (cluster("n1", [member("n1")]), [member("n1"), member("n2")])
+        let script = [
+            one, one, cluster("n1", two + [member("n3", .joining)]), cluster("n1", two, settled: 5),
+            cluster("n1", two).judged(.changing, "it is young"), cluster("n1", two).judged(.atRisk),
+        ]
+        try await serving(ScriptedNode(script)) { address, _ in
+            let recorder = Recorder()
+            #expect(await run("status --wait --nodes 2 -n \(address)", recorder.context()) == 0)
+            #expect(
+                recorder.complaints == """
+                    henge: waiting for more nodes: 1 of 2 nodes are up
+                    henge: waiting for n3: n3 is joining
+                    henge: waiting for slices: 5 of 16,384 slices are settled
+                    henge: waiting for the cluster: it is young
+
+                    """
+            )
+        }
+    }
+
+    @Test func `a task that has ended says when`() async throws {
+        var task = drainTask(100, .done)
+        (task.by, task.bytesPerSecond) = ("token oncall from 10.0.0.9 at n1", 16 << 20)
+        (task.startedUnixMilliseconds, task.endedUnixMilliseconds) = (sampleNow - 180_000, sampleNow - 40_000)
+        let status = cluster("n1", [member("n1")], tasks: [task])
+        #expect(status.text().hasSuffix("task 8c1f   drain n3   done 40 s ago\n"))
+        try await serving(ScriptedNode([status])) { address, _ in
+            let recorder = Recorder()
+            #expect(await run("tasks -n \(address)", recorder.context()) == 0)
+            #expect(recorder.output.contains("8c1f  drain n3  done    3 min ago  40 s ago  16M/s  token oncall"))
+            #expect(await run("tasks 8c1f -n \(address)", recorder.context()) == 0)
+            #expect(recorder.output.contains("\nended    2025-11-29T07:59:30.000Z, 40 s ago\n"))
+            #expect(await run("tasks 0000 -n \(address)", recorder.context()) == 1)
+        }
+    }
+}
