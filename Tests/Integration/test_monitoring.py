@@ -1,59 +1,144 @@
-"""Metrics, alerts and runbooks, by Prometheus' own tool."""
+"""Metrics, rules and the dashboard, by Prometheus and its own tool."""
 
 from __future__ import annotations
 
+import json
+import math
 import pathlib
 import re
 import subprocess
-import time
+import tempfile
+import unittest
 
+import prometheus
 import support
+import yaml
 from harness import nodes
-from support import ClusterTest
+from prometheus import OPS, RULES
+from support import reports
+from test_users import PASSWORD, Users
+from watched import WatchedTest, flood, shoppers
 
-OPS = pathlib.Path(__file__).resolve().parents[2] / "ops"
-RULES = OPS / "prometheus/henge.rules.yml"
+RULE_TESTS = sorted(RULES.parent.glob("*.test.yml"))
+DASHBOARD = OPS / "grafana/henge.json"
+# What Grafana would put in.
+VARIABLES = {"$cluster": "shop", "$node": ".*", "$__rate_interval": "1m"}
 # Named by the exporter that existing dashboards were made for.
 EXCEPTION = "memcached_uptime_seconds"
 
 
-class MonitoringTest(ClusterTest):
-    def promtool(self, *arguments: str, **options) -> subprocess.CompletedProcess[str]:
-        return subprocess.run(["promtool", *arguments], capture_output=True, text=True, timeout=60, **options)
+def promtool(*arguments: object, **options) -> subprocess.CompletedProcess[str]:
+    command = ["promtool", *map(str, arguments)]
+    return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=120, **options)
 
-    def test_metrics_are_as_prometheus_wants_them_and_count_what_clients_wait(self) -> None:
-        cluster = self.cluster()
-        checker, keys = self.filled(cluster, 2000)
-        self.assert_all_there(cluster, checker, keys)
+
+def page(node: nodes.Node) -> str:
+    return nodes.http_get(node.admin, "/metrics")[1]
+
+
+def samples(node: nodes.Node) -> dict[str, float]:
+    """By series, labels included. The ring's hash is left out: it replaces its series, and adds none."""
+    lines = re.findall(r"^(?!#|henge_ring_info)(.+) (\S+)$", page(node), re.M)
+    return {series: float(value) for series, value in lines}
+
+
+def dashboard_queries() -> list[tuple[str, str]]:
+    """Those of variables and of panels, each behind its title."""
+    dashboard = json.loads(re.sub(r"\$\w+", lambda name: VARIABLES.get(name[0], name[0]), DASHBOARD.read_text()))
+    variables = [
+        (variable["name"], re.sub(r"label_values\((.+), (\w+)\)", r'\1 and {\2!=""}', variable["query"]))
+        for variable in dashboard["templating"]["list"]
+        if variable["type"] == "query"
+    ]
+    # A row has panels of its own where it is collapsed.
+    panels = [panel for part in dashboard["panels"] for panel in part.get("panels", [part])]
+    return variables + [(panel["title"], target["expr"]) for panel in panels for target in panel["targets"]]
+
+
+class MetricsTest(Users):
+    def test_metrics_are_as_prometheus_wants_them_there_from_the_start_and_no_client_adds_one(self) -> None:
+        self.add_teams()
+        key = nodes.generate_key(support.henge, self.directory / "key")
+        arguments = ("--users-file", str(self.file), "--cluster-key-file", str(key))
+        cluster = self.cluster(start=False, memory="8M", arguments=arguments)
+        node = cluster.start("n1")
+        alone = prometheus.wait("the first metrics", lambda: samples(node))
+        cluster.start("n2")
+        cluster.start("n3")
+        cluster.wait_ready()
+        cluster.wait_settled()
+        before = samples(node)
+        self.assertEqual([series for series in before.keys() - alone.keys() if 'peer="' not in series], [])
+        of_clients = re.compile(r"henge_(request|evicted|tenant|copy_wait)_|memcached_commands")
+        self.assertEqual({value for series, value in before.items() if of_clients.match(series)}, {0})
+
+        reads = self.invent_names(node)
+        count = 'henge_request_duration_seconds_count{operation="read",place="%s"}'
+        local, forwarded = count % "local", count % "forwarded"
         # Workers tell their histograms once a second.
-        count = re.compile(r'^henge_request_duration_seconds_count\{operation="read",place="(\w+)"\} (\d+)$', re.M)
+        prometheus.wait("all reads counted", lambda: sum(map(samples(node).get, (local, forwarded))) >= reads)
+        after = samples(node)
+        self.assertEqual(set(after), set(before))
+        self.assertTrue(0 < after[local] < after[forwarded], (after[local], after[forwarded]))
+        self.assertGreater(after["henge_evicted_age_seconds_count"], 0)
+        complaints = promtool("check", "metrics", input=page(node)).stdout.splitlines()
+        self.assertEqual([line for line in complaints if EXCEPTION not in line], [])
+        reports.append(f"{len(alone)} series at the start, {len(after)} with two peers, before and after clients")
 
-        def counted() -> dict[str, int] | None:
-            found = {place: int(number) for place, number in count.findall(nodes.http_get(cluster.nodes[0].admin, "/metrics")[1])}
-            return found if sum(found.values()) >= len(keys) else None
+    def invent_names(self, node: nodes.Node) -> int:
+        """New names wherever a client can choose one: keys, prefixes, commands, users. Returns how many were read."""
+        talk = self.talk(node.client, ("shop", PASSWORD))
+        keys = [f"prefix{index}:key{index}" for index in range(500)]
+        for key in keys:
+            self.assertEqual(talk.set(key, "x" * 40_000), "STORED")
+            talk.get(key)
+            talk.ask(f"incr {key} 1")
+            self.assertEqual(talk.ask(key), "ERROR")
+        for user in ("mallory", "trudy"):
+            self.assertNotEqual(self.talk(node.client).log_in(user, PASSWORD), "STORED")
+        return len(keys)
 
-        found = nodes.poll("the reads of the last second", time.monotonic() + 10, counted)
-        self.assertGreater(found["local"], 0)
-        self.assertGreater(found["forwarded"], found["local"])
-        page = nodes.http_get(cluster.nodes[0].admin, "/metrics")[1]
-        self.assertIn('henge_health{level="ok"} 1', page)
-        said = self.promtool("check", "metrics", input=page)
-        complaints = [line for line in (said.stdout + said.stderr).splitlines() if EXCEPTION not in line]
-        self.assertEqual(complaints, [])
 
-    def test_alerts_fire_when_they_should_and_each_has_a_runbook(self) -> None:
-        for arguments in (("check", "rules", str(RULES)), ("test", "rules", str(RULES.with_name("henge.test.yml")))):
-            done = self.promtool(*arguments)
-            self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
-        alerts = re.findall(r"- alert: (\w+)", RULES.read_text())
-        runbooks = {path.stem: path.read_text() for path in (OPS / "runbooks").glob("*.md")}
-        self.assertEqual(sorted(alerts), sorted(runbooks))
-        tested = RULES.with_name("henge.test.yml").read_text()
-        for name, text in runbooks.items():
-            self.assertIn(f"alertname: {name}", tested)
-            commands = re.findall(r"^    henge (.+)$", text, re.M)
-            self.assertGreaterEqual(len(commands), 3, name)
-            for command in commands:
-                words = [word for word in command.split() if word != "HOST" and not word.startswith("-")]
-                done = subprocess.run([support.henge, *words, "--help"], capture_output=True, text=True)
-                self.assertEqual((done.returncode, "USAGE" in done.stdout), (0, True), f"{name}: {command}")
+class RulesTest(unittest.TestCase):
+    def test_promtool_sees_each_alert_keep_quiet_fire_and_end(self) -> None:
+        for done in (promtool("check", "rules", "--lint-fatal", RULES), promtool("test", "rules", *RULE_TESTS)):
+            self.assertEqual(done.returncode, 0, done.stdout)
+        tests = [test for file in RULE_TESTS for test in yaml.safe_load(file.read_text())["tests"]]
+        tested = set()
+        for first, *between, last in (test["alert_rule_test"] for test in tests if "alert_rule_test" in test):
+            if "exp_alerts" not in first | last:
+                tested |= {look["alertname"] for look in between if look.get("exp_alerts")}
+        self.assertEqual(tested, set(prometheus.alerts()))
+
+
+class PrometheusTest(WatchedTest):
+    def test_a_rolling_restart_under_load_fires_no_alert_and_each_query_of_the_dashboard_has_a_result(self) -> None:
+        directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="henge-key-")))
+        key = nodes.generate_key(support.henge, directory / "key")
+        # A node takes some 5 s to learn its slices, however much the rules are hastened.
+        cluster = self.watch(3, patience=2, memory="8M", arguments=("--cluster-key-file", str(key)))
+        for node in cluster.nodes:
+            self.enterContext(shoppers(node))
+        self.assert_rolling_restart_fires_nothing()
+        # Only what was evicted has an age.
+        with flood(cluster.node("n1")):
+            self.assert_dashboard_is_filled()
+
+    def assert_rolling_restart_fires_nothing(self) -> None:
+        for node in self.watched.nodes:
+            self.assertEqual(self.watched.stop(node.name), 0)
+            # A restart that Prometheus did not see would prove nothing.
+            self.prometheus.wait_for(f'up{{instance="{node.admin_address}"}} == 0 and on () henge_members_stopped == 1')
+            self.start(node.name)
+        self.prometheus.wait_turn()
+        self.prometheus.wait_for("absent(henge:restarting) and absent(ALERTS)")
+        self.assertEqual(self.prometheus.ever_fired(), set())
+
+    def assert_dashboard_is_filled(self) -> None:
+        queries = dashboard_queries()
+        for title, query in queries:
+            prometheus.wait(
+                f"a number for '{title}' from {query}",
+                lambda: any(math.isfinite(value) for _, value in self.prometheus.query(query)),
+            )
+        reports.append(f"{len(queries)} queries of the dashboard, each with a number")

@@ -1,186 +1,420 @@
-# promtool test rules henge.test.yml: each alert fires when it should, not before, and ends.
+# promtool test rules henge.test.yml
+#
+# A sample a minute. Each alert is looked at while something harmless goes on, while it fires, and after its end;
+# where nothing is expected, it must not fire.
 rule_files: [henge.rules.yml]
 evaluation_interval: 1m
 tests:
-  - name: HengeDown fires, and ends
+  - name: HengeDown fires once for a cluster, and not for a moment
     interval: 1m
     input_series:
-      - {series: 'henge_health{instance="n1",level="down"}', values: '0 0 1x3 0x10'}
+      - &n1 {series: 'henge_node_info{job="henge", instance="a", cluster="shop", node="n1"}', values: 1x200}
+      - &n2 {series: 'henge_node_info{job="henge", instance="b", cluster="shop", node="n2"}', values: 1x200}
+      - {series: 'henge_health{job="henge", instance="a", level="down"}', values: 0 1 0 1x3 0x5}
+      - {series: 'henge_health{job="henge", instance="b", level="down"}', values: 0 0 0 1x3 0x5}
     alert_rule_test:
-      - eval_time: 1m
-        alertname: HengeDown
-      - eval_time: 4m
-        alertname: HengeDown
+      - {alertname: HengeDown, eval_time: 1m}
+      - {alertname: HengeDown, eval_time: 3m}
+      - alertname: HengeDown
+        eval_time: 4m
         exp_alerts:
-          - exp_labels: {severity: critical, instance: n1, level: "down"}
-            exp_annotations: {summary: 'n1 serves nothing: no majority of the nodes answers it'}
-      - eval_time: 9m
-        alertname: HengeDown
-  - name: HengeDegraded fires, and ends
+          - exp_labels: {severity: critical, job: henge, cluster: shop}
+            exp_annotations:
+              summary: "shop serves nothing at 2 of its nodes: they have no majority"
+              runbook_url: file:///usr/share/henge/runbooks/HengeDown.md
+      - {alertname: HengeDown, eval_time: 7m}
+
+  - name: HengeSilent fires when the last node is gone
     interval: 1m
     input_series:
-      - {series: 'henge_health{instance="n1",level="degraded"}', values: '0 0 1x3 0x10'}
+      - {series: 'henge_node_info{job="henge", instance="a", cluster="shop", node="n1"}', values: 1 stale _x18 1x5}
+      - {series: 'henge_node_info{job="henge", instance="b", cluster="shop", node="n2"}', values: 1x9 stale}
+      - {series: 'up{job="henge", instance="a"}', values: 1 0x18 1x5}
     alert_rule_test:
-      - eval_time: 1m
-        alertname: HengeDegraded
-      - eval_time: 4m
-        alertname: HengeDegraded
+      - {alertname: HengeSilent, eval_time: 9m}
+      - {alertname: HengeSilent, eval_time: 11m}
+      - alertname: HengeSilent
+        eval_time: 19m
         exp_alerts:
-          - exp_labels: {severity: critical, instance: n1, level: "degraded"}
-            exp_annotations: {summary: 'some requests wait or fail, as n1 sees it'}
-      - eval_time: 9m
-        alertname: HengeDegraded
-  - name: HengeAtRisk fires, and ends
+          - exp_labels: {severity: critical, job: henge, cluster: shop}
+            exp_annotations:
+              summary: "no node of shop answers Prometheus"
+              runbook_url: file:///usr/share/henge/runbooks/HengeSilent.md
+      - {alertname: HengeSilent, eval_time: 20m}
+
+  - name: HengeSilent ends when the job is taken away
     interval: 1m
     input_series:
-      - {series: 'henge_health{instance="n1",level="at risk"}', values: '0 0 1x15 0x10'}
+      - {series: 'henge_node_info{job="henge", instance="a", cluster="shop", node="n1"}', values: 1 stale}
+      - {series: 'up{job="henge", instance="a"}', values: 1 0x8 stale}
     alert_rule_test:
-      - eval_time: 1m
-        alertname: HengeAtRisk
-      - eval_time: 16m
-        alertname: HengeAtRisk
+      - {alertname: HengeSilent, eval_time: 2m}
+      - alertname: HengeSilent
+        eval_time: 9m
         exp_alerts:
-          - exp_labels: {severity: warning, instance: n1, level: "at risk"}
-            exp_annotations: {summary: 'the next loss of a node costs items or service, as n1 sees it'}
-      - eval_time: 21m
-        alertname: HengeAtRisk
-  - name: HengeNodeMissing waits for a restart
+          - exp_labels: {severity: critical, job: henge, cluster: shop}
+            exp_annotations:
+              summary: "no node of shop answers Prometheus"
+              runbook_url: file:///usr/share/henge/runbooks/HengeSilent.md
+      - {alertname: HengeSilent, eval_time: 10m}
+
+  - name: HengeDegraded lets a takeover pass
     interval: 1m
     input_series:
-      - {series: 'henge_members{instance="n1",liveness="down",lifecycle="up"}', values: '0 1x5 0x5 1x15 0x5'}
+      - *n1
+      - {series: 'henge_health{job="henge", instance="a", level="degraded"}', values: 0 1 0 1x3 0x5}
     alert_rule_test:
-      - eval_time: 8m
-        alertname: HengeNodeMissing
-      - eval_time: 25m
-        alertname: HengeNodeMissing
+      - {alertname: HengeDegraded, eval_time: 1m}
+      - {alertname: HengeDegraded, eval_time: 3m}
+      - alertname: HengeDegraded
+        eval_time: 4m
         exp_alerts:
-          - exp_labels: {severity: warning, instance: n1}
-            exp_annotations: {summary: '1 nodes are down, as n1 sees it'}
-      - eval_time: 31m
-        alertname: HengeNodeMissing
+          - exp_labels: {severity: critical, job: henge, cluster: shop}
+            exp_annotations:
+              summary: "some requests to shop wait or fail"
+              runbook_url: file:///usr/share/henge/runbooks/HengeDegraded.md
+      - {alertname: HengeDegraded, eval_time: 7m}
+
+  - name: HengeAtRisk waits for a reboot
+    interval: 1m
+    input_series:
+      - *n1
+      - {series: 'henge_health{job="henge", instance="a", level="at risk"}', values: 1x8 0 1x14 0x5}
+    alert_rule_test:
+      - {alertname: HengeAtRisk, eval_time: 8m}
+      - {alertname: HengeAtRisk, eval_time: 19m}
+      - alertname: HengeAtRisk
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: henge, cluster: shop}
+            exp_annotations:
+              summary: "the next loss of a node costs shop items or service"
+              runbook_url: file:///usr/share/henge/runbooks/HengeAtRisk.md
+      - {alertname: HengeAtRisk, eval_time: 25m}
+
+  - name: HengeAtRisk gives a node that was away for long its time to learn
+    interval: 1m
+    input_series:
+      - *n1
+      - *n2
+      - {series: 'henge_health{job="henge", instance="a", level="at risk"}', values: 1x29 0x5}
+      - {series: 'memcached_uptime_seconds{job="henge", instance="b"}', values: 9000 stale _x6 10+60x30}
+    alert_rule_test:
+      - {alertname: HengeAtRisk, eval_time: 12m}
+      - {alertname: HengeAtRisk, eval_time: 20m}
+      - alertname: HengeAtRisk
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: henge, cluster: shop}
+            exp_annotations:
+              summary: "the next loss of a node costs shop items or service"
+              runbook_url: file:///usr/share/henge/runbooks/HengeAtRisk.md
+      - {alertname: HengeAtRisk, eval_time: 30m}
+
+  - name: HengeNodeMissing misses neither who has left nor who is expected back
+    interval: 1m
+    input_series:
+      - *n1
+      - {series: 'henge_members{job="henge", instance="a", liveness="down", lifecycle="left"}', values: 1x50}
+      - {series: 'henge_members{job="henge", instance="a", liveness="down", lifecycle="up"}', values: 1x39 0x10}
+      - {series: 'henge_members_stopped{job="henge", instance="a"}', values: 1x19 0x30}
+    alert_rule_test:
+      - {alertname: HengeNodeMissing, eval_time: 19m}
+      - {alertname: HengeNodeMissing, eval_time: 29m}
+      - alertname: HengeNodeMissing
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: henge, cluster: shop}
+            exp_annotations:
+              summary: "shop misses 1 of its nodes"
+              runbook_url: file:///usr/share/henge/runbooks/HengeNodeMissing.md
+      - {alertname: HengeNodeMissing, eval_time: 40m}
+
   - name: HengeShortOfCopies waits for a fill
     interval: 1m
     input_series:
-      - {series: 'henge_slices{instance="n1",state="short"}', values: '0 900x8 0x3 5x20 0x5'}
+      - *n1
+      - {series: 'henge_slices{job="henge", instance="a", state="short"}', values: 900x8 0 5x19 0x5}
     alert_rule_test:
-      - eval_time: 9m
-        alertname: HengeShortOfCopies
-      - eval_time: 30m
-        alertname: HengeShortOfCopies
+      - {alertname: HengeShortOfCopies, eval_time: 8m}
+      - {alertname: HengeShortOfCopies, eval_time: 24m}
+      - alertname: HengeShortOfCopies
+        eval_time: 25m
         exp_alerts:
-          - exp_labels: {severity: warning, instance: n1, state: short}
-            exp_annotations: {summary: '5 slices of n1 have had a copy too few for a quarter of an hour'}
-      - eval_time: 35m
-        alertname: HengeShortOfCopies
-  - name: HengeSlow
+          - exp_labels: {severity: warning, job: henge, cluster: shop}
+            exp_annotations:
+              summary: "5 slices of shop have fewer copies than wanted"
+              runbook_url: file:///usr/share/henge/runbooks/HengeShortOfCopies.md
+      - {alertname: HengeShortOfCopies, eval_time: 30m}
+
+  - name: HengeShortOfCopies takes no crashes in a row for a rolling restart
     interval: 1m
     input_series:
-      - {series: 'henge_request_duration_seconds_bucket{instance="n1",operation="read",place="local",le="0.05"}', values: '0+0x40'}
-      - {series: 'henge_request_duration_seconds_bucket{instance="n1",operation="read",place="local",le="0.1"}', values: '0+100x40'}
-      - {series: 'henge_request_duration_seconds_bucket{instance="n1",operation="read",place="local",le="+Inf"}', values: '0+100x40'}
+      - *n1
+      - *n2
+      - {series: 'henge_slices{job="henge", instance="a", state="short"}', values: 900x24 0x5}
+      - series: 'memcached_uptime_seconds{job="henge", instance="b"}'
+        values: 70 10 70 10 70 10 70 10 70 10 70 10 70 10 70 10 70 10 70 10 70 10 70 10 70 10
     alert_rule_test:
-      - eval_time: 3m
-        alertname: HengeSlow
-      - eval_time: 30m
-        alertname: HengeSlow
+      - {alertname: HengeShortOfCopies, eval_time: 14m}
+      - alertname: HengeShortOfCopies
+        eval_time: 20m
         exp_alerts:
-          - exp_labels: {severity: warning, instance: n1}
-            exp_annotations: {summary: 'one of 100 requests to n1 takes over 99.5ms'}
-  - name: HengeEvictsFast
+          - exp_labels: {severity: warning, job: henge, cluster: shop}
+            exp_annotations:
+              summary: "900 slices of shop have fewer copies than wanted"
+              runbook_url: file:///usr/share/henge/runbooks/HengeShortOfCopies.md
+      - {alertname: HengeShortOfCopies, eval_time: 25m}
+
+  - name: HengeShortOfCopies waits for a node that is expected back
     interval: 1m
     input_series:
-      - {series: 'memcached_items_evicted_total{instance="n1"}', values: '0+100x200'}
-      - {series: 'memcached_current_items{instance="n1"}', values: '1000x200'}
+      - *n1
+      - {series: 'henge_slices{job="henge", instance="a", state="short"}', values: 900x39 0x5}
+      - {series: 'henge_members_stopped{job="henge", instance="a"}', values: 1x19 0x25}
     alert_rule_test:
-      - eval_time: 5m
-        alertname: HengeEvictsFast
-      - eval_time: 150m
-        alertname: HengeEvictsFast
+      - {alertname: HengeShortOfCopies, eval_time: 19m}
+      - {alertname: HengeShortOfCopies, eval_time: 34m}
+      - alertname: HengeShortOfCopies
+        eval_time: 35m
         exp_alerts:
-          - exp_labels: {severity: warning, instance: n1}
-            exp_annotations: {summary: 'n1 evicts all that it has within an hour'}
-  - name: evictions of a few are no reason
+          - exp_labels: {severity: warning, job: henge, cluster: shop}
+            exp_annotations:
+              summary: "900 slices of shop have fewer copies than wanted"
+              runbook_url: file:///usr/share/henge/runbooks/HengeShortOfCopies.md
+      - {alertname: HengeShortOfCopies, eval_time: 40m}
+
+  - name: HengeTaskStalled leaves a slow drain alone
     interval: 1m
     input_series:
-      - {series: 'memcached_items_evicted_total{instance="n1"}', values: '0+1x200'}
-      - {series: 'memcached_current_items{instance="n1"}', values: '1000x200'}
+      - *n1
+      - {series: 'henge_task_progress_ratio{job="henge", instance="a"}', values: 0+0.03x19 0.62x9 1x5}
+      - {series: 'henge_task_stalled{job="henge", instance="a"}', values: 0x9 1 0x8 1x9 0x5}
     alert_rule_test:
-      - eval_time: 150m
-        alertname: HengeEvictsFast
-  - name: HengeStrangersRefused
+      - {alertname: HengeTaskStalled, eval_time: 10m}
+      - {alertname: HengeTaskStalled, eval_time: 24m}
+      - alertname: HengeTaskStalled
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: henge, cluster: shop, node: n1, instance: a}
+            exp_annotations:
+              summary: "the drain of n1 of shop stands at 62%"
+              runbook_url: file:///usr/share/henge/runbooks/HengeTaskStalled.md
+      - {alertname: HengeTaskStalled, eval_time: 30m}
+
+  - name: HengeSlow needs slow requests, and more than a few
     interval: 1m
     input_series:
-      - {series: 'henge_sealing_refused_total{instance="n1",cause="unknown-key"}', values: '0+60x40'}
+      - *n1
+      - *n2
+      - series: 'henge_request_duration_seconds_bucket{job="henge", instance="a", le="0.05"}'
+        values: 0+600x20 12000x19 12600+600x20
+      - {series: 'henge_request_duration_seconds_bucket{job="henge", instance="a", le="0.1"}', values: 0+600x60}
+      - {series: 'henge_request_duration_seconds_bucket{job="henge", instance="a", le="+Inf"}', values: 0+600x60}
+      - {series: 'henge_request_duration_seconds_count{job="henge", instance="a"}', values: 0+600x60}
+      - {series: 'henge_request_duration_seconds_bucket{job="henge", instance="b", le="0.05"}', values: 0x60}
+      - {series: 'henge_request_duration_seconds_bucket{job="henge", instance="b", le="0.1"}', values: 0+6x60}
+      - {series: 'henge_request_duration_seconds_bucket{job="henge", instance="b", le="+Inf"}', values: 0+6x60}
+      - {series: 'henge_request_duration_seconds_count{job="henge", instance="b"}', values: 0+6x60}
     alert_rule_test:
-      - eval_time: 1m
-        alertname: HengeStrangersRefused
-      - eval_time: 35m
-        alertname: HengeStrangersRefused
+      - {alertname: HengeSlow, eval_time: 20m}
+      - {alertname: HengeSlow, eval_time: 30m}
+      - alertname: HengeSlow
+        eval_time: 35m
         exp_alerts:
-          - exp_labels: {severity: warning, instance: n1, cause: unknown-key}
-            exp_annotations: {summary: 'n1 refuses packets or calls of others: unknown-key'}
-  - name: HengeSettingsDiffer
+          - exp_labels: {severity: warning, job: henge, cluster: shop, node: n1, instance: a}
+            exp_annotations:
+              summary: "1 of 100 requests to n1 of shop takes over 99.5ms"
+              runbook_url: file:///usr/share/henge/runbooks/HengeSlow.md
+      - {alertname: HengeSlow, eval_time: 46m}
+
+  - name: HengeEvictsYoungItems lets old items go
     interval: 1m
     input_series:
-      - {series: 'henge_membership_events_total{instance="n1",type="configuration-differs"}', values: '0x5 1x40'}
+      - *n1
+      - series: 'henge_evicted_age_seconds_bucket{job="henge", instance="a", le="300"}'
+        values: 0x29 0+450x29 13500x20
+      - {series: 'henge_evicted_age_seconds_count{job="henge", instance="a"}', values: 0+600x80}
     alert_rule_test:
-      - eval_time: 3m
-        alertname: HengeSettingsDiffer
-      - eval_time: 8m
-        alertname: HengeSettingsDiffer
+      - {alertname: HengeEvictsYoungItems, eval_time: 30m}
+      - {alertname: HengeEvictsYoungItems, eval_time: 45m}
+      - alertname: HengeEvictsYoungItems
+        eval_time: 58m
         exp_alerts:
-          - exp_labels: {severity: warning, instance: n1, type: configuration-differs}
-            exp_annotations: {summary: 'settings that must be equal differ between n1 and another node'}
-      - eval_time: 30m
-        alertname: HengeSettingsDiffer
-  - name: HengeDiskFailed
+          - exp_labels: {severity: warning, job: henge, cluster: shop, node: n1, instance: a}
+            exp_annotations:
+              summary: "75% of what n1 of shop evicts is younger than five minutes"
+              runbook_url: file:///usr/share/henge/runbooks/HengeEvictsYoungItems.md
+      - {alertname: HengeEvictsYoungItems, eval_time: 70m}
+
+  - name: HengeMemoryNearLimit fires at 95 %, not at 85 %
     interval: 1m
     input_series:
-      - {series: 'henge_disk_failed{instance="n1"}', values: '0x3 1x5 0x5'}
+      - *n1
+      - {series: 'process_resident_memory_bytes{job="henge", instance="a"}', values: 850x9 950x9 600x5}
+      - {series: 'henge_memory_allowed_bytes{job="henge", instance="a"}', values: 1000x25}
     alert_rule_test:
-      - eval_time: 1m
-        alertname: HengeDiskFailed
-      - eval_time: 6m
-        alertname: HengeDiskFailed
+      - {alertname: HengeMemoryNearLimit, eval_time: 9m}
+      - {alertname: HengeMemoryNearLimit, eval_time: 14m}
+      - alertname: HengeMemoryNearLimit
+        eval_time: 15m
         exp_alerts:
-          - exp_labels: {severity: warning, instance: n1}
-            exp_annotations: {summary: 'the disk of n1 does not keep the cluster log: it does not vote'}
-      - eval_time: 12m
-        alertname: HengeDiskFailed
-  - name: HengeStandsStill
+          - exp_labels: {severity: warning, job: henge, cluster: shop, node: n1, instance: a}
+            exp_annotations:
+              summary: "n1 of shop takes 95% of the memory that the kernel allows it"
+              runbook_url: file:///usr/share/henge/runbooks/HengeMemoryNearLimit.md
+      - {alertname: HengeMemoryNearLimit, eval_time: 20m}
+
+  - name: HengeClockOff fires for 30 s behind, not for 1 s ahead
     interval: 1m
     input_series:
-      - {series: 'henge_stalls_total{instance="n1"}', values: '0+2x40'}
+      - *n1
+      - {series: 'henge_clock_seconds{job="henge", instance="a"}', values: 1+60x19 1170+60x19 2400+60x5}
     alert_rule_test:
-      - eval_time: 1m
-        alertname: HengeStandsStill
-      - eval_time: 35m
-        alertname: HengeStandsStill
+      - {alertname: HengeClockOff, eval_time: 19m}
+      - {alertname: HengeClockOff, eval_time: 29m}
+      - alertname: HengeClockOff
+        eval_time: 30m
         exp_alerts:
-          - exp_labels: {severity: warning, instance: n1}
-            exp_annotations: {summary: 'the process of n1 stands still again and again'}
-  - name: HengeHitRatioFell
+          - exp_labels: {severity: warning, job: henge, cluster: shop, node: n1, instance: a}
+            exp_annotations:
+              summary: "the clock of n1 of shop is 30s off that of Prometheus"
+              runbook_url: file:///usr/share/henge/runbooks/HengeClockOff.md
+      - {alertname: HengeClockOff, eval_time: 40m}
+
+  - name: HengeSealingRefused lets one scan of the ports pass
     interval: 1m
     input_series:
-      - {series: 'memcached_commands_total{instance="n1",command="get",status="hit"}', values: '0+90x10080 907200+50x300'}
-      - {series: 'memcached_commands_total{instance="n1",command="get",status="miss"}', values: '0+10x10080 100800+50x300'}
+      - *n1
+      - series: 'henge_sealing_refused_total{job="henge", instance="a", cause="unknown-key"}'
+        values: 0 500x18 500+60x19 1700x10
     alert_rule_test:
-      - eval_time: 10000m
-        alertname: HengeHitRatioFell
-      - eval_time: 10300m
-        alertname: HengeHitRatioFell
+      - {alertname: HengeSealingRefused, eval_time: 5m}
+      - {alertname: HengeSealingRefused, eval_time: 12m}
+      - {alertname: HengeSealingRefused, eval_time: 29m}
+      - alertname: HengeSealingRefused
+        eval_time: 35m
         exp_alerts:
-          - exp_labels: {severity: warning, instance: n1}
-            exp_annotations: {summary: 'n1 answers 50% of gets, a tenth less than a week ago'}
-  - name: HengeCertificateExpires
+          - exp_labels: {severity: warning, job: henge, cluster: shop, node: n1, instance: a, cause: unknown-key}
+            exp_annotations:
+              summary: "n1 of shop refuses packets or connections: unknown-key"
+              runbook_url: file:///usr/share/henge/runbooks/HengeSealingRefused.md
+      - {alertname: HengeSealingRefused, eval_time: 46m}
+
+  - name: HengeSettingsDiffer compares within a cluster only
     interval: 1m
     input_series:
-      - {series: 'henge_tls_certificate_expiry_seconds{instance="n1"}', values: '1210000x40'}
+      - *n1
+      - *n2
+      - &other {series: 'henge_node_info{job="henge", instance="z", cluster="blog", node="n1"}', values: 1x200}
+      - {series: 'henge_settings_info{job="henge", instance="a", hash="aa"}', values: 1x50}
+      - {series: 'henge_settings_info{job="henge", instance="b", hash="aa"}', values: 1x19 stale _x19 1x10}
+      - {series: 'henge_settings_info{job="henge", instance="b", hash="bb"}', values: _x20 1x19 stale}
+      - {series: 'henge_settings_info{job="henge", instance="z", hash="cc"}', values: 1x50}
     alert_rule_test:
-      - eval_time: 1m
-        alertname: HengeCertificateExpires
-      - eval_time: 30m
-        alertname: HengeCertificateExpires
+      - {alertname: HengeSettingsDiffer, eval_time: 19m}
+      - {alertname: HengeSettingsDiffer, eval_time: 34m}
+      - alertname: HengeSettingsDiffer
+        eval_time: 35m
         exp_alerts:
-          - exp_labels: {severity: warning, instance: n1}
-            exp_annotations: {summary: "the certificate that n1 shows to clients ends in 13d 23h 36m 40s"}
+          - exp_labels: {severity: warning, job: henge, cluster: shop}
+            exp_annotations:
+              summary: "settings that should be equal differ between the nodes of shop"
+              runbook_url: file:///usr/share/henge/runbooks/HengeSettingsDiffer.md
+      - {alertname: HengeSettingsDiffer, eval_time: 40m}
+
+  - name: HengeSettingsDiffer tells of a node that was refused
+    interval: 1m
+    input_series:
+      - *n1
+      - series: 'henge_membership_events_total{job="henge", instance="a", type="configuration-differs"}'
+        values: 0x19 1x40
+    alert_rule_test:
+      - {alertname: HengeSettingsDiffer, eval_time: 19m}
+      - {alertname: HengeSettingsDiffer, eval_time: 34m}
+      - alertname: HengeSettingsDiffer
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: henge, cluster: shop}
+            exp_annotations:
+              summary: "settings that should be equal differ between the nodes of shop"
+              runbook_url: file:///usr/share/henge/runbooks/HengeSettingsDiffer.md
+      - {alertname: HengeSettingsDiffer, eval_time: 51m}
+
+  - name: HengeDiskFailed fires until the node is started again
+    interval: 1m
+    input_series:
+      - *n1
+      - {series: 'henge_disk_failed{job="henge", instance="a"}', values: 0x4 1x4 0x5}
+    alert_rule_test:
+      - {alertname: HengeDiskFailed, eval_time: 4m}
+      - alertname: HengeDiskFailed
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: henge, cluster: shop, node: n1, instance: a}
+            exp_annotations:
+              summary: "the disk of n1 of shop does not keep the cluster log"
+              runbook_url: file:///usr/share/henge/runbooks/HengeDiskFailed.md
+      - {alertname: HengeDiskFailed, eval_time: 10m}
+
+  - name: HengeStandsStill lets a few pauses pass
+    interval: 1m
+    input_series:
+      - *n1
+      - {series: 'henge_stalls_total{job="henge", instance="a"}', values: 0 2x8 4x9 4+2x19 44x15}
+    alert_rule_test:
+      - {alertname: HengeStandsStill, eval_time: 19m}
+      - {alertname: HengeStandsStill, eval_time: 30m}
+      - alertname: HengeStandsStill
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: henge, cluster: shop, node: n1, instance: a}
+            exp_annotations:
+              summary: "the process of n1 of shop stands still again and again"
+              runbook_url: file:///usr/share/henge/runbooks/HengeStandsStill.md
+      - {alertname: HengeStandsStill, eval_time: 50m}
+
+  - name: HengeCertificateExpires fires two weeks ahead
+    interval: 1m
+    input_series:
+      - *n1
+      - {series: 'henge_tls_certificate_expiry_seconds{job="henge", instance="a"}', values: 1210200x39 9000000x5}
+    alert_rule_test:
+      - {alertname: HengeCertificateExpires, eval_time: 10m}
+      - alertname: HengeCertificateExpires
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: henge, cluster: shop, node: n1, instance: a}
+            exp_annotations:
+              summary: "the certificate of n1 of shop ends in 13d 23h 40m 0s"
+              runbook_url: file:///usr/share/henge/runbooks/HengeCertificateExpires.md
+      - {alertname: HengeCertificateExpires, eval_time: 40m}
+
+  # At its worst: a reboot takes longer than the fill delay, a setting changes, and no scrape finds the cluster whole.
+  - name: a rolling restart of 24 minutes fires nothing
+    interval: 1m
+    input_series:
+      - *n1
+      - {series: 'henge_health{job="henge", instance="a", level="at risk"}', values: 0 1x23 0x35}
+      - {series: 'henge_health{job="henge", instance="a", level="degraded"}', values: 0 1 0x2 1 0x54}
+      - {series: 'henge_members{job="henge", instance="a", liveness="down", lifecycle="up"}', values: 0 1x23 0x35}
+      - {series: 'henge_members_stopped{job="henge", instance="a"}', values: 0x60}
+      - {series: 'henge_slices{job="henge", instance="a", state="short"}', values: 0 4000x23 0x35}
+      - {series: 'henge_sealing_refused_total{job="henge", instance="a", cause="outdated"}', values: 0+60x24 1440x35}
+      - {series: 'henge_settings_info{job="henge", instance="a", hash="aa"}', values: 1x24 stale}
+      - {series: 'henge_settings_info{job="henge", instance="a", hash="bb"}', values: _x25 1x35}
+      - {series: 'henge_settings_info{job="henge", instance="b", hash="bb"}', values: _x4 1x56}
+      - {series: 'henge_node_info{job="henge", instance="b", cluster="shop", node="n2"}', values: 1x1 stale _ 1x60}
+      - {series: 'memcached_uptime_seconds{job="henge", instance="b"}', values: 9000+60x1 stale _ 10+60x60}
+      - {series: 'henge_node_info{job="henge", instance="c", cluster="shop", node="n3"}', values: 1x5 stale _ 1x60}
+      - {series: 'memcached_uptime_seconds{job="henge", instance="c"}', values: 9000+60x5 stale _ 10+60x60}
+      - {series: 'henge_node_info{job="henge", instance="d", cluster="shop", node="n4"}', values: 1x9 stale _ 1x60}
+      - {series: 'memcached_uptime_seconds{job="henge", instance="d"}', values: 9000+60x9 stale _ 10+60x60}
+      - {series: 'henge_node_info{job="henge", instance="e", cluster="shop", node="n5"}', values: 1x13 stale _ 1x60}
+      - {series: 'memcached_uptime_seconds{job="henge", instance="e"}', values: 9000+60x13 stale _ 10+60x60}
+      - {series: 'henge_node_info{job="henge", instance="f", cluster="shop", node="n6"}', values: 1x17 stale _ 1x60}
+      - {series: 'memcached_uptime_seconds{job="henge", instance="f"}', values: 9000+60x17 stale _ 10+60x60}
+      - {series: 'henge_node_info{job="henge", instance="g", cluster="shop", node="n7"}', values: 1x21 stale _ 1x60}
+      - {series: 'memcached_uptime_seconds{job="henge", instance="g"}', values: 9000+60x21 stale _ 10+60x60}
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS{alertstate="firing"}[1h])', eval_time: 1h, exp_samples: []}

@@ -1,0 +1,229 @@
+"""Each alert in its fault, on real nodes: it fires, its runbook's commands print what the runbook shows, and the
+runbook's remedy ends it. With RECORD_RUNBOOKS=1 in the environment, the runbooks get the outputs of this run.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import pathlib
+import re
+import socket
+import time
+import unittest
+from typing import Iterator
+
+import prometheus
+import runbook
+import support
+from harness.nodes import Cluster
+from runbook import Runbook
+from support import NetworkTest, reports
+from test_disks import SmallDisks
+from test_tls import Authority
+from watched import WatchedTest, flood, repeating, settings_file, shoppers, traffic
+
+# For each command of a runbook, what the reader is to learn from it. Figures and times differ from run to run; this
+# must be in what the runbook shows and in what is printed.
+ESSENTIALS = {
+    "HengeDown": (r"down\W+no majority: 1 of 3", r"^n2 .* down", r"down +n2"),
+    "HengeSilent": (r"^henge: .*admin\.sock", r"Failed to connect", r"henge\.toml.*fill-dealy"),
+    "HengeDegraded": (r"degraded\W+[\d,]+ slices", r"^n4 .* down", r"down +n[45]"),
+    "HengeAtRisk": (r"at risk\W+2 nodes left of 3", r"^n2 .* alive +ok +ok", r"down +n3"),
+    "HengeNodeMissing": (r"^n3 +down .*:11211", r"down +n3", r"^n3 .* down"),
+    "HengeShortOfCopies": (r"short of copies [1-9]", r"fill-delay.*3600s", r"^n3 .* down"),
+    "HengeTaskStalled": (r"cannot\s+reach\s+n3", r"^n1 .*draining", r"^n3 .* down"),
+    "HengeSlow": (r"^n1 .* ([5-9]\d|\d{3}) ?ms", r'"read",place="forwarded"} [1-9]', r'peer="n2"} [\d.]*[1-9]'),
+    "HengeHitRatioFell": (r" 0\.0 ?%.* cart$", r"no item", r"evicted_total 0"),
+    "HengeEvictsYoungItems": (r"\dM +report$", r'le="300"} [1-9]', r"memory.*16MiB"),
+    "HengeMemoryNearLimit": (r"allowed_bytes \d{8,9}$", r"memory.*16MiB", r"^n1 .* up"),
+    "HengeClockOff": (r"behind n1's", r"clock_seconds \d{10}", r"all well"),
+    "HengeSealingRefused": (r'cause="malformed"} [1-9]', r"all 3 members have it", r"all well"),
+    "HengeSettingsDiffer": (r"here\s+fill-delay=60s", r'"60s" "3600s" "3600s"', r"fill-delay.*60s.*henge\.toml"),
+    "HengeDiskFailed": (r"n1: its disk does not keep", r"/var/lib/henge/n1", r"100%"),
+    "HengeStandsStill": (r"stood still for \d+ ms", r"^n1 .* up .*%", r"^after +at risk"),
+    "HengeCertificateExpires": (r"/etc/henge/cache\.pem", r"notAfter=", r"expiry_seconds \d{10}"),
+}
+
+
+class RunbookFilesTest(unittest.TestCase):
+    def test_each_alert_links_to_a_runbook_of_its_name_with_three_commands_and_their_output(self) -> None:
+        alerts = prometheus.alerts()
+        self.assertCountEqual(alerts, [path.stem for path in runbook.DIRECTORY.iterdir()])
+        self.assertCountEqual(alerts, ESSENTIALS)
+        followed = re.findall(r'self\.follow\("(\w+)"\)', pathlib.Path(__file__).read_text())
+        self.assertCountEqual(alerts, followed, "each alert needs a test that brings its fault about")
+        overview = prometheus.RULES.with_name("README.md").read_text()
+        for name, rule in alerts.items():
+            book = Runbook(name)
+            self.assertEqual(rule["annotations"]["runbook_url"], f"file:///usr/share/henge/runbooks/{name}.md")
+            self.assertIn(f"(../runbooks/{name}.md)", overview)
+            titles = re.findall(r"^#+ (.+)", book.path.read_text(), re.M)
+            self.assertEqual(titles, [name, "What users notice", "What to type", "How it ends"])
+            self.assertEqual([bool(output) for output in book.shown.values()], [True] * 3, name)
+
+
+class FaultTest(WatchedTest):
+    def setUp(self) -> None:
+        self.followed: set[str] = set()
+
+    def follow(self, alert: str) -> None:
+        """Waits for the alert, and types what its runbook says."""
+        prometheus.wait(f"{alert} fires", lambda: alert in self.prometheus.firing())
+        self.followed.add(alert)
+        book = Runbook(alert)
+        essentials = dict(zip(book.shown, (re.compile(text, re.M) for text in ESSENTIALS[alert]), strict=True))
+        printed = {command: self.output(command, essential) for command, essential in essentials.items()}
+        if os.environ.get("RECORD_RUNBOOKS"):
+            book.record(printed)
+        for command, shown in book.shown.items():
+            with self.subTest():
+                self.assertRegex(printed[command], essentials[command], f"{alert}: {command}")
+                outdated = f"{book.path.name} does not show what '{command}' prints:\n{printed[command]}"
+                self.assertRegex(shown, essentials[command], outdated)
+                if "| tail" not in command:
+                    self.assertEqual(runbook.headings(shown), runbook.headings(printed[command]), outdated)
+
+    def output(self, command: str, essential: re.Pattern[str]) -> str:
+        """Hastened alerts may be quicker than a node's figures, so the command gets some time to tell."""
+        is_late = support.deadline(15)
+        while True:
+            output = runbook.typed(command, self.watched)
+            if essential.search(output) or is_late():
+                return output
+
+    def assert_alerts_end(self) -> None:
+        # After a restart some alerts are merely held back.
+        self.prometheus.wait_turn()
+        self.prometheus.wait_for("absent(henge:restarting)")
+        names = ", ".join(sorted(self.followed))
+        prometheus.wait(f"the end of {names}", lambda: not self.followed & self.prometheus.active())
+        reports.append(f"fired, followed, ended: {names}")
+
+
+class NetworkFaultTest(FaultTest, NetworkTest):
+    @support.long
+    def test_runbooks_of_three_nodes_that_die_one_by_one(self) -> None:
+        cluster = self.watch(3)
+        self.filled(cluster, 2000)
+        self.kill("n3")
+        self.follow("HengeAtRisk")
+        self.follow("HengeNodeMissing")
+        self.follow("HengeShortOfCopies")
+        self.kill("n2")
+        self.follow("HengeDown")
+        self.kill("n1")
+        settings = settings_file(cluster.node("n1"))
+        right = settings.read_text()
+        settings.write_text(right.replace("delay", "dealy"))
+        self.follow("HengeSilent")
+        settings.write_text(right)
+        self.start("n1", "n2", "n3")
+        self.assert_alerts_end()
+
+    @support.long
+    def test_runbooks_of_slices_without_a_copy_and_of_a_drain_without_a_taker(self) -> None:
+        cluster = self.watch(5)
+        self.filled(cluster, 2000)
+        self.kill("n4", "n5")
+        self.follow("HengeDegraded")
+        self.start("n4", "n5")
+        self.kill("n3")
+        self.order("drain", "n1", "--detach")
+        self.follow("HengeTaskStalled")
+        cluster.start("n3")
+        self.assertEqual(cluster.wait_exit("n1", prometheus.WAIT_SECONDS), 0)
+        self.assert_alerts_end()
+
+    @support.long
+    def test_runbooks_of_a_neglected_node(self) -> None:
+        cluster = self.watch(3, start=False, own_clocks=True)
+        node = cluster.node("n1")
+        authority = Authority(node.data.parent, "authority")
+        certificate = str(authority.sign("cache", days=5, into="cache.pem"))
+        node.arguments += ("--listen-tls", node.client[0], "--tls-certificate", certificate, "--tls-key", certificate)
+        self.start("n1", "n2", "n3")
+        self.filled(cluster, 2000)
+        with self.stranger() as stranger, repeating(lambda _: stranger.sendto(b"hello?", node.cluster), 0.1):
+            self.follow("HengeCertificateExpires")
+            self.follow("HengeSealingRefused")
+        authority.sign("cache", days=29, into="cache.pem")
+        self.order("reload")
+        self.set_fill_delay(node, "1m")
+        self.follow("HengeSettingsDiffer")
+        self.set_fill_delay(node, "1h")
+        cluster.clocks["n1"].offset = 40
+        self.follow("HengeClockOff")
+        cluster.clocks["n1"].offset = 0
+        self.assert_alerts_end()
+
+    @support.long
+    def test_runbooks_of_clients_that_miss_and_flood(self) -> None:
+        node = self.watch(3, memory="16M").node("n1")
+        with shoppers(node):
+            self.prometheus.wait_for(prometheus.hastened("henge:hit_ratio:rate30m offset 1w"))
+            with traffic(node, lambda client, turn: [client.get(f"cart:{index}") for index in range(5, 8)]):
+                self.follow("HengeHitRatioFell")
+            with flood(node):
+                self.follow("HengeEvictsYoungItems")
+            self.assert_alerts_end()
+
+    @support.long
+    def test_runbooks_of_a_slow_link_and_a_process_that_is_held_up(self) -> None:
+        cluster = self.watch(3)
+        with shoppers(cluster.node("n1")):
+            cluster.network.set(["n1"], ["n2", "n3"], delay=0.06)
+            self.follow("HengeSlow")
+            cluster.network.heal()
+            with repeating(lambda _: self.hold_up("n1"), 0.1):
+                self.follow("HengeStandsStill")
+            self.assert_alerts_end()
+
+    def stranger(self) -> socket.socket:
+        """A socket in the network between the nodes."""
+        self.watched.network.enter("n2")
+        try:
+            return socket.socket(type=socket.SOCK_DGRAM)
+        finally:
+            self.watched.network.enter()
+
+    def hold_up(self, name: str) -> None:
+        """Long enough to count as a pause, too short to be given up."""
+        self.watched.pause(name)
+        time.sleep(0.27)
+        self.watched.resume(name)
+
+
+class MachineFaultTest(FaultTest):
+    def make(self, count: int, **options) -> Cluster:
+        return SmallDisks(support.henge, count, **options)
+
+    @support.long
+    def test_runbooks_of_a_machine_without_room_in_memory_and_on_disk(self) -> None:
+        cluster = self.watch(3, memory="16M")
+        with flood(cluster.node("n1")):
+            self.prometheus.wait_for("min(memcached_items_evicted_total) > 0")
+            [(_, needed)] = self.prometheus.query("min(process_resident_memory_bytes)")
+            with self.memory_limit(int(needed * 1.04)):
+                self.restart("n1")
+            self.follow("HengeMemoryNearLimit")
+        filler = cluster.inside("n1") / "filler"
+        with self.assertRaisesRegex(OSError, "No space left"):
+            filler.write_bytes(bytes(16 << 20))
+        # The log grows when a member goes or comes.
+        self.kill("n3")
+        self.start("n3")
+        self.follow("HengeDiskFailed")
+        filler.unlink()
+        self.restart("n1")
+        self.assert_alerts_end()
+
+    @contextlib.contextmanager
+    def memory_limit(self, size: int) -> Iterator[None]:
+        """Nodes that start meanwhile read this as their control group's limit. No kernel enforces it."""
+        root = "/sys/fs/cgroup"
+        group = root + re.search(r"^0::(.*)", pathlib.Path("/proc/self/cgroup").read_text(), re.M)[1]
+        self.watched.run_inside("mount", "-t", "tmpfs", "limits", root)
+        self.watched.run_inside("sh", "-c", f'mkdir -p "$0" && echo {size} >"$0/memory.max"', group)
+        yield
+        self.watched.run_inside("umount", root)

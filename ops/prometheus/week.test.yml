@@ -1,0 +1,22 @@
+# What needs a week of samples: apart from henge.test.yml, since its turn a minute would make this take long.
+rule_files: [henge.rules.yml]
+evaluation_interval: 30m
+tests:
+  - name: HengeHitRatioFell from 90 % to 50 %, but not to 85 %
+    interval: 5m
+    input_series:
+      - {series: 'henge_node_info{job="henge", instance="a", cluster="shop", node="n1"}', values: 1x2100}
+      - series: 'memcached_commands_total{job="henge", instance="a", command="get", status="hit"}'
+        values: 0+900x2019 1818000+850x19 1835000+500x19 1845000+900x20
+      - series: 'memcached_commands_total{job="henge", instance="a", command="get", status="miss"}'
+        values: 0+100x2019 202000+150x19 205000+500x19 215000+100x20
+    alert_rule_test:
+      - {alertname: HengeHitRatioFell, eval_time: 10200m}
+      - alertname: HengeHitRatioFell
+        eval_time: 10290m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: henge, cluster: shop}
+            exp_annotations:
+              summary: "shop finds 50% of the keys, over 10 points less than a week ago"
+              runbook_url: file:///usr/share/henge/runbooks/HengeHitRatioFell.md
+      - {alertname: HengeHitRatioFell, eval_time: 10350m}
