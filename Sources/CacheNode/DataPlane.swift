@@ -74,6 +74,7 @@ package struct DataPlaneConfiguration: Sendable {
 }
 
 package struct DataPlane: ~Copyable {
+    private let inPlace = InPlace()
     package let worker: UInt16
     package let shards: ShardTable
     package let configuration: DataPlaneConfiguration

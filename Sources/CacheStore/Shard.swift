@@ -35,6 +35,7 @@ import Glibc
 ///
 /// Not thread-safe; whoever shares it locks around it. Slices outside its range are a fault of the caller.
 public struct Shard: ~Copyable {
+    private let inPlace = InPlace()
     /// The slices that the shard holds.
     public let slices: Range<Int>
     public let configuration: StoreConfiguration
