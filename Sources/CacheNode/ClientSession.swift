@@ -47,6 +47,8 @@ package final class ClientSession {
         var heldBytes = 0
         /// Writes on their way to other nodes, and flushes.
         var outstandingCount = 0
+        /// A bit for each of those writes, by its slice, until all have ended: most requests need not look at `outstanding`.
+        var outstandingBits: UInt64 = 0
         /// Requests under way that have no place, since their client wants to hear nothing.
         var silentCount = 0
         /// Flushes under way: what comes after one must not be flushed by it.
@@ -217,7 +219,8 @@ package final class ClientSession {
     func mustWait(for slice: Int) -> Bool {
         if state.pointee.outstandingCount == 0 { return false }
         if state.pointee.flushCount > 0 { return true }
-        return outstanding[slice & (Self.orderBuckets - 1)] > 0
+        return state.pointee.outstandingBits &>> UInt64(slice) & 1 != 0
+            && outstanding[slice & (Self.orderBuckets - 1)] > 0
     }
 
     func beganFlush() {
@@ -233,6 +236,8 @@ package final class ClientSession {
     func began(_ slice: Int) {
         if outstanding.isEmpty { outstanding = Array(repeating: 0, count: Self.orderBuckets) }
         outstanding[slice & (Self.orderBuckets - 1)] += 1
+        if state.pointee.outstandingCount == 0 { state.pointee.outstandingBits = 0 }
+        state.pointee.outstandingBits |= 1 &<< UInt64(slice)
         state.pointee.outstandingCount += 1
     }
 

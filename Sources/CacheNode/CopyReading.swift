@@ -1,3 +1,4 @@
+import CacheStore
 import ClusterCore
 import PeerProtocol
 import Replication
@@ -65,6 +66,9 @@ struct CopyReading: ~Copyable {
         holders.deallocate()
         places.deallocate()
     }
+
+    /// Asks for what `permit` reads of a slice.
+    func prefetch(_ local: Int) { Prefetch.read(holders + local) }
 
     private mutating func makeRoom(for holder: NodeSlot) {
         guard Int(holder) >= permits.count else { return }

@@ -17,7 +17,7 @@ struct BatchKey {
     var frame: RequestFrame
     var hash: UInt64
     /// Where the request starts and ends in the client's bytes, where this key starts, and where the last key ends. Of another
-    /// node's request `start` is the address of its frame's body.
+    /// node's request `start` is the address of its frame's body; 0 of an entry, which is only prefetched.
     var start = 0
     var end = 0
     var keyOffset = 0
@@ -269,18 +269,27 @@ extension DataPlane {
         for index in (0..<count).reversed() {
             let entry = keys + index
             let shard = Int(entry.pointee.shard)
-            guard shard >= 0 else { continue }
+            guard shard >= 0 else {
+                Prefetch.read(routes + Int(entry.pointee.slice))
+                continue
+            }
             entry.pointee.next = batchHeads[shard]
             batchHeads[shard] = Int32(truncatingIfNeeded: index)
             used |= 1 &<< UInt64(truncatingIfNeeded: shard)
         }
         if used == 0 { return }
-        pass(keys, used) { $0.store.prefetchPage(hash: $1.pointee.hash) }
+        pass(keys, used) {
+            $0.store.prefetchPage(hash: $1.pointee.hash)
+            $0.prefetchSlice(Int($1.pointee.slice), isWrite: !$1.pointee.isPlainRead)
+        }
         pass(keys, used) {
             $0.store.prefetchIndex(hash: $1.pointee.hash)
             if !$1.pointee.isPlainRead { $0.store.prefetchWrite(hash: $1.pointee.hash, words: $0.servedEpochs) }
         }
-        pass(keys, used) { $0.store.prefetchItem(hash: $1.pointee.hash) }
+        pass(keys, used) {
+            $0.store.prefetchItem(hash: $1.pointee.hash)
+            if !$1.pointee.isPlainRead { $0.prefetchStreams(Int($1.pointee.slice)) }
+        }
         for index in 0..<count where keys[index].shard >= 0 { batchHeads[Int(keys[index].shard)] = -1 }
     }
 
@@ -304,36 +313,52 @@ extension DataPlane {
         }
     }
 
-    /// Reads requests of another node, as many as a batch has, and asks for the memory that they will need. `bytes` are frames
-    /// as they came; what is malformed or cut short is left to whoever takes them.
-    package mutating func expectRequests(in bytes: UnsafeRawBufferPointer) {
+    /// Reads requests and stored items of another node, as many as a batch has, and asks for the memory that they will need.
+    /// `bytes` are frames as they came; what is malformed or cut short is left to whoever takes them.
+    ///
+    /// - Returns: how many bytes that was; once they are taken, the rest is worth another call.
+    @discardableResult
+    package mutating func expectRequests(in bytes: UnsafeRawBufferPointer) -> Int {
         var count = 0
         var rest = bytes
         while count < BatchKey.countMax, let (kind, body, consumed) = try? Frame.next(in: rest) {
             rest = UnsafeRawBufferPointer(rebasing: rest[consumed...])
-            guard kind == .request, let frame = try? RequestFrame(body), frame.verb != .flush else { continue }
-            let start = Int(bitPattern: body.baseAddress)
+            guard let frame = Self.request(kind, body) else { continue }
+            let hash = KeyHash.hash(frame.key)
+            let slice = Slice.index(of: hash)
             (batch + count).initialize(
                 to: BatchKey(
                     frame: frame,
-                    hash: KeyHash.hash(frame.key),
-                    start: start,
+                    hash: hash,
+                    start: kind == .request ? Int(bitPattern: body.baseAddress) : 0,
+                    slice: Int32(truncatingIfNeeded: slice),
+                    shard: Int32(truncatingIfNeeded: shards.index(of: slice)),
                     isPlainRead: frame.verb == .get
                 )
             )
-            place(batch + count)
             count &+= 1
         }
         expected = 0..<count
         if count > 1 { prefetch(batch, count) }
+        return bytes.count - rest.count
+    }
+
+    /// The request about one key that a frame is, or that needs the same memory.
+    @inline(__always)
+    private static func request(_ kind: Frame.Kind, _ body: UnsafeRawBufferPointer) -> RequestFrame? {
+        if kind == .request, let frame = try? RequestFrame(body), frame.verb != .flush { return frame }
+        guard kind == .entry, let entry = try? EntryFrame(body), entry.kind == .stored else { return nil }
+        var reader = ByteReader(entry.payload)
+        return (try? WireItem(&reader)).map { RequestFrame(id: 0, epoch: 0, verb: .set, key: $0.key) }
     }
 
     /// The request in a frame's body, if it is the next of those that are expected: it is read and hashed already.
     mutating func takeExpected(_ body: UnsafeRawBufferPointer) -> UnsafeMutablePointer<BatchKey>? {
-        let entry = batch + expected.lowerBound
-        guard !expected.isEmpty, entry.pointee.start == Int(bitPattern: body.baseAddress) else { return nil }
-        expected = (expected.lowerBound + 1)..<expected.upperBound
-        return entry
+        var next = expected.lowerBound
+        while next < expected.upperBound, batch[next].start == 0 { next &+= 1 }
+        guard next < expected.upperBound, batch[next].start == Int(bitPattern: body.baseAddress) else { return nil }
+        expected = (next + 1)..<expected.upperBound
+        return batch + next
     }
 
     /// Runs the keys of the batch in order and writes their answers. Returns how many; where it stops before the end,
@@ -368,7 +393,7 @@ extension DataPlane {
         latencies.pointee.take(isRead: entry.pointee.isPlainRead)
         if sampler.pointee.isDue() { sample(entry, turn.now) }
         if entry.pointee.shard < 0 {
-            sendAway(entry, to: topology.holders[Int(entry.pointee.slice)], session, &turn)
+            sendAway(entry, to: routes[Int(entry.pointee.slice)].holder, session, &turn)
         } else if entry.pointee.isPlainRead, !session.hasPlaces {
             read(entry, session, &turn)
         } else {
@@ -448,7 +473,7 @@ extension DataPlane {
         let index = Int(entry.pointee.shard)
         let shard = shards.lock(index)
         guard shard.pointee.mayRead(Int(entry.pointee.slice), turn.context) else {
-            let holder = topology.holders[Int(entry.pointee.slice)]
+            let holder = routes[Int(entry.pointee.slice)].holder
             let isCopy = holder != topology.own && entry.pointee.format.style.language == .text
             let isAnswered = isCopy && readCopy(&shard.pointee, entry, session, &turn)
             shards.unlock(index)

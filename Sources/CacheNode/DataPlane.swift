@@ -88,6 +88,9 @@ package struct DataPlane: ~Copyable {
         case holder = 2
     }
 
+    /// Where a request that is sent on goes, for each slice: the topology's two words, in one line of memory.
+    let routes: UnsafeMutablePointer<(holder: PeerNumber, epoch: UInt32)>
+
     /// The keys of a batch of requests between their parsing and their execution.
     let batch: UnsafeMutablePointer<BatchKey>
     /// Of the batch, requests of another node that were read and not taken yet.
@@ -147,6 +150,7 @@ package struct DataPlane: ~Copyable {
         self.topology = topology
         roles = .allocate(capacity: Slice.count)
         roles.initialize(repeating: 0, count: Slice.count)
+        routes = .allocate(capacity: Slice.count)
         batch = .allocate(capacity: BatchKey.countMax)
         gathered = .allocate(capacity: 1)
         gathered.initialize(to: GatheredKeys())
@@ -174,6 +178,7 @@ package struct DataPlane: ~Copyable {
         gathered.pointee.deallocate()
         gathered.deallocate()
         batch.deallocate()
+        routes.deallocate()
         roles.deallocate()
     }
 
@@ -206,6 +211,7 @@ package struct DataPlane: ~Copyable {
         let own = topology.own
         for slice in 0..<Slice.count {
             roles[slice] = (topology.holders[slice] == own ? Role.holder : Role.none).rawValue
+            routes[slice] = (topology.holders[slice], topology.epochs[slice])
         }
         guard shards.reads == .nearest else { return }
         for (place, owner) in topology.wanted.enumerated() where owner == own {
@@ -359,7 +365,7 @@ package struct DataPlane: ~Copyable {
         bytes.storeBytes(of: fresh.littleEndian, toByteOffset: RequestFrame.idOffset, as: UInt64.self)
         bytes[RequestFrame.answerableOffset] = isAnswerable ? UInt8(worker) + 1 : 0
         bytes.storeBytes(
-            of: max(topology.epochs[request.pointee.slice], request.pointee.epoch).littleEndian,
+            of: max(routes[request.pointee.slice].epoch, request.pointee.epoch).littleEndian,
             toByteOffset: RequestFrame.epochOffset,
             as: UInt32.self
         )

@@ -1,7 +1,7 @@
-import CPrefetch
+public import CPrefetch
 
 /// Asks for cache lines before they are needed.
-enum Prefetch {
-    @inline(__always)
-    static func read(_ address: UnsafeRawPointer) { cprefetch_read(address) }
+public enum Prefetch {
+    @inlinable @inline(__always)
+    public static func read(_ address: UnsafeRawPointer) { cprefetch_read(address) }
 }

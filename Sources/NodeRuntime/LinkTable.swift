@@ -8,8 +8,8 @@ import Sealing
 /// Who handles what a thread's links bring.
 protocol LinkOwner: AnyObject {
     var loop: EventLoop { get }
-    /// Frames, of which the last may be cut short, before they are taken one by one.
-    func expect(_ frames: UnsafeRawBufferPointer)
+    /// Frames, of which the last may be cut short, before they are taken one by one. Returns how many bytes it looked at.
+    func expect(_ frames: UnsafeRawBufferPointer) -> Int
     /// A whole frame. `link` is where answers go back. Malformed bytes end the link.
     func receive(
         _ kind: Frame.Kind,
@@ -137,13 +137,16 @@ final class Link: EventHandler {
 
     private func take() {
         var consumed = 0
-        if !isOutgoing { table.owner.expect(input.pointee.bytes) }
+        var expected = 0
         do throws(MalformedBytes) {
             while !isClosed,
                 let (kind, body, count) = try Frame.next(
                     in: UnsafeRawBufferPointer(rebasing: input.pointee.bytes[consumed...])
                 )
             {
+                if !isOutgoing, consumed == expected {
+                    expected += table.owner.expect(UnsafeRawBufferPointer(rebasing: input.pointee.bytes[consumed...]))
+                }
                 consumed += count
                 if kind == .hello {
                     table.greet(self, try Hello(body))

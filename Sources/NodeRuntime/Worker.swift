@@ -244,7 +244,7 @@ final class Worker: LinkOwner, ValueSender {
 
     // MARK: - Links
 
-    func expect(_ frames: UnsafeRawBufferPointer) { plane.pointee.expectRequests(in: frames) }
+    func expect(_ frames: UnsafeRawBufferPointer) -> Int { plane.pointee.expectRequests(in: frames) }
 
     func receive(
         _ kind: Frame.Kind,

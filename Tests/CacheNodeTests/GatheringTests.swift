@@ -134,6 +134,16 @@ import Testing
         #expect(crowd.clients[1].take() == "END\r\n")
     }
 
+    @Test func `a long read is looked at batch by batch`() {
+        let worker = TestWorker()
+        var buffer = ByteBuffer()
+        for _ in 0..<(2 * BatchKey.countMax) {
+            Array("k".utf8).withUnsafeBytes { RequestFrame(id: 1, epoch: 1, verb: .get, key: $0).append(to: &buffer) }
+        }
+        let bytes = buffer.array()
+        #expect(bytes.withUnsafeBytes { worker.plane.expectRequests(in: $0) } == bytes.count / 2)
+    }
+
     @Test func `asking for memory ahead changes nothing, whatever the frames are`() {
         let worker = TestWorker()
         for seed in 1...200 as ClosedRange<UInt64> {
@@ -150,7 +160,7 @@ import Testing
                 bytes[Int.random(in: bytes.indices, using: &random)] = UInt8.random(in: 0...255, using: &random)
             }
             bytes.removeLast(Int.random(in: 0...min(bytes.count, 5), using: &random))
-            bytes.withUnsafeBytes { worker.plane.expectRequests(in: $0) }
+            bytes.withUnsafeBytes { _ = worker.plane.expectRequests(in: $0) }
         }
         #expect(worker.turn.sends.isEmpty)
         #expect(worker.plane.counters == CommandCounters())

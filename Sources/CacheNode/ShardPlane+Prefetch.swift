@@ -1,0 +1,46 @@
+import CacheStore
+import DequeModule
+import Replication
+import SliceTable
+
+// What a request reads of its slice beside the store. There are too many slices for the processor's caches, and a replicated
+// write follows pointers from its slice's state: one by one, each of these lines would be waited for.
+
+extension ShardPlane {
+    /// Asks for the slice's words, and for its state where a write goes into a stream or comes from one.
+    @inline(__always)
+    func prefetchSlice(_ slice: Int, isWrite: Bool) {
+        let local = slice &- slices.lowerBound
+        Prefetch.read(service + local)
+        guard copiedCount > 0 else { return }
+        Prefetch.read(underWay + local)
+        if configuration.reads == .nearest {
+            reading.prefetch(local)
+            Prefetch.read(store.row(slice))
+        }
+        guard isWrite else { return }
+        Prefetch.read(answerers + local)
+        for offset in stride(from: 0, to: MemoryLayout<SliceState>.size, by: 64) {
+            Prefetch.read(UnsafeRawPointer(states + local) + offset)
+        }
+    }
+
+    /// Asks for the lists that a write of the holder changes; best some time after `prefetchSlice`.
+    @inline(__always)
+    func prefetchStreams(_ slice: Int) {
+        let local = slice &- slices.lowerBound
+        guard service[local] == Service.replicated.rawValue else { return }
+        Self.prefetchStorage(of: states[local].streams)
+        Self.prefetchStorage(of: states[local].keeper.followers)
+        Self.prefetchStorage(of: states[local].answers)
+    }
+
+    /// A list is a pointer to its header, behind which its first element lies. To ask it for that element's address would read
+    /// the header, and wait. Were it laid out otherwise, nothing would be lost but the hint.
+    @inline(__always)
+    private static func prefetchStorage(of list: some Collection) {
+        guard let storage = withUnsafeBytes(of: list, { $0.load(as: UnsafeRawPointer?.self) }) else { return }
+        Prefetch.read(storage)
+        Prefetch.read(storage + 64)
+    }
+}
