@@ -5,28 +5,27 @@ internal import CSodium
 /// With AES-256-GCM the key is made ready once: for a short record that costs more than the cipher.
 struct LinkCipher: Sendable {
     let key: [UInt8]
-    /// Nil where ChaCha20-Poly1305 is used.
-    private var schedule: crypto_aead_aes256gcm_state?
+    /// One, or none where ChaCha20-Poly1305 is used. An optional's 512 bytes would be copied at each look, also at what has it.
+    private var schedule: [crypto_aead_aes256gcm_state] = []
 
     init(key: [UInt8], usesAES: Bool) {
         self.key = key
         if usesAES {
-            var schedule = crypto_aead_aes256gcm_state()
+            schedule = [crypto_aead_aes256gcm_state()]
             crypto_aead_aes256gcm_beforenm(&schedule, key)
-            self.schedule = schedule
         }
     }
 
-    var usesAES: Bool { schedule != nil }
+    var usesAES: Bool { !schedule.isEmpty }
 
-    /// Writes `plain`, sealed, and its tag to `output`. Mutating, as is `open`, so that nobody copies the key for it.
-    mutating func seal(
+    /// Writes `plain`, sealed, and its tag to `output`.
+    func seal(
         _ plain: UnsafeRawBufferPointer,
         _ counter: UInt64,
         authenticating context: UnsafeRawBufferPointer,
         to output: UnsafeMutableRawPointer
     ) {
-        guard schedule != nil else {
+        guard usesAES else {
             ChaChaPoly.seal(plain, with: key, counter, authenticating: context, to: output)
             return
         }
@@ -40,19 +39,19 @@ struct LinkCipher: Sendable {
                 UInt64(context.count),
                 nil,
                 nonce.baseAddress.unsafelyUnwrapped,
-                &schedule!
+                schedule
             )
         }
     }
 
     /// Writes what was sealed to `output`; false where it is not authentic.
-    mutating func open(
+    func open(
         _ sealed: UnsafeRawBufferPointer,
         _ counter: UInt64,
         authenticating context: UnsafeRawBufferPointer,
         to output: UnsafeMutableRawPointer
     ) -> Bool {
-        guard schedule != nil else {
+        guard usesAES else {
             return ChaChaPoly.open(sealed, with: key, counter, authenticating: context, to: output)
         }
         return withUnsafeBytes(of: Nonce(counter)) { nonce in
@@ -65,7 +64,7 @@ struct LinkCipher: Sendable {
                 context.baseAddress,
                 UInt64(context.count),
                 nonce.baseAddress.unsafelyUnwrapped,
-                &schedule!
+                schedule
             ) == 0
         }
     }
