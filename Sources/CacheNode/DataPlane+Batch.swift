@@ -313,12 +313,18 @@ extension DataPlane {
         }
     }
 
-    /// Reads requests and stored items of another node, as many as a batch has, and asks for the memory that they will need.
-    /// `bytes` are frames as they came; what is malformed or cut short is left to whoever takes them.
+    /// Looks at frames of another node as they came, as many as a batch has, and asks for the memory that they will need. What is
+    /// malformed or cut short is left to whoever takes them.
     ///
+    /// - Parameter areAnswers: they came back on a connection that this worker opened.
     /// - Returns: how many bytes that was; once they are taken, the rest is worth another call.
     @discardableResult
-    package mutating func expectRequests(in bytes: UnsafeRawBufferPointer) -> Int {
+    package mutating func expect(_ frames: UnsafeRawBufferPointer, areAnswers: Bool) -> Int {
+        areAnswers ? expectAnswers(in: frames) : expectRequests(in: frames)
+    }
+
+    /// Requests, which are kept for `takeExpected`, and stored items.
+    private mutating func expectRequests(in bytes: UnsafeRawBufferPointer) -> Int {
         var count = 0
         var rest = bytes
         while count < BatchKey.countMax, let (kind, body, consumed) = try? Frame.next(in: rest) {
@@ -340,6 +346,46 @@ extension DataPlane {
         }
         expected = 0..<count
         if count > 1 { prefetch(batch, count) }
+        return bytes.count - rest.count
+    }
+
+    /// Responses and acknowledgements. Hundreds of other requests have passed the processor's caches since the one that such a
+    /// frame is about.
+    private func expectAnswers(in bytes: UnsafeRawBufferPointer) -> Int {
+        // What the first pass asks for points to what the second does.
+        _ = passAnswers(in: bytes) {
+            Prefetch.read(whole: $0)
+        } acknowledged: {
+            $0.prefetchSlice($1, isWrite: true)
+        }
+        return passAnswers(in: bytes) {
+            if let frame = $0.pointee.bytes.baseAddress {
+                Prefetch.read(frame)
+                Prefetch.read(frame + 64)
+            }
+            $0.pointee.session._withUnsafeGuaranteedRef { Prefetch.read(whole: $0.state) }
+        } acknowledged: {
+            $0.prefetchStreams($1)
+        }
+    }
+
+    /// Visits the requests and slices that the first frames are about, as many as a batch has. Returns the bytes of those frames.
+    @inline(__always)
+    private func passAnswers(
+        in bytes: UnsafeRawBufferPointer,
+        answered: (UnsafeMutablePointer<PendingRequest>) -> Void,
+        acknowledged: (inout ShardPlane, _ slice: Int) -> Void
+    ) -> Int {
+        var rest = bytes
+        for _ in 0..<BatchKey.countMax {
+            guard let (kind, body, consumed) = try? Frame.next(in: rest) else { break }
+            rest = UnsafeRawBufferPointer(rebasing: rest[consumed...])
+            if kind == .response, let id = try? ResponseFrame.id(in: body), let request = requests[id] {
+                answered(request)
+            } else if kind == .acknowledgement, let slice = try? AcknowledgementFrame(body).slice {
+                shards.withShard(shards.index(of: slice)) { acknowledged(&$0, slice) }
+            }
+        }
         return bytes.count - rest.count
     }
 

@@ -42,6 +42,7 @@ struct PeerDirectory: Sendable {
     private var places: [Place] = []
     /// By number.
     private var slots: [NodeSlot?] = []
+    private var lives: [Life?] = []
 
     subscript(number: PeerNumber) -> Peer? {
         get { members[number] }
@@ -52,10 +53,15 @@ struct PeerDirectory: Sendable {
 
     func slot(of number: PeerNumber) -> NodeSlot? { Int(number.value) < slots.count ? slots[Int(number.value)] : nil }
 
+    func life(of number: PeerNumber) -> Life? { Int(number.value) < lives.count ? lives[Int(number.value)] : nil }
+
     private mutating func refresh() {
+        lives.removeAll(keepingCapacity: true)
         places.removeAll(keepingCapacity: true)
         slots.removeAll(keepingCapacity: true)
         for (number, peer) in members {
+            while lives.count <= Int(number.value) { lives.append(nil) }
+            lives[Int(number.value)] = peer.life
             guard let slot = peer.slot else { continue }
             while places.count <= Int(slot) { places.append(Place()) }
             while slots.count <= Int(number.value) { slots.append(nil) }

@@ -20,9 +20,7 @@ extension ShardPlane {
         }
         guard isWrite else { return }
         Prefetch.read(answerers + local)
-        for offset in stride(from: 0, to: MemoryLayout<SliceState>.size, by: 64) {
-            Prefetch.read(UnsafeRawPointer(states + local) + offset)
-        }
+        Prefetch.read(whole: states + local)
     }
 
     /// Asks for the lists that a write of the holder changes; best some time after `prefetchSlice`.
@@ -42,5 +40,16 @@ extension ShardPlane {
         guard let storage = withUnsafeBytes(of: list, { $0.load(as: UnsafeRawPointer?.self) }) else { return }
         Prefetch.read(storage)
         Prefetch.read(storage + 64)
+        Prefetch.read(storage + 128)
+    }
+}
+
+extension Prefetch {
+    /// Asks for all lines of a value.
+    @inline(__always)
+    static func read<Value: ~Copyable>(whole value: UnsafeMutablePointer<Value>) {
+        let start = UnsafeRawPointer(value)
+        for offset in stride(from: 0, to: MemoryLayout<Value>.size, by: 64) { read(start + offset) }
+        read(start + (MemoryLayout<Value>.size - 1))
     }
 }

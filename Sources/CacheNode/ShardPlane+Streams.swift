@@ -265,7 +265,9 @@ extension ShardPlane {
     }
 
     func follows(_ stream: UInt64, of peer: PeerNumber, _ state: borrowing SliceState) -> Bool {
-        guard state.source?.id == stream, state.source?.peer == peer, let life = peers[peer]?.life else { return false }
+        guard state.source?.id == stream, state.source?.peer == peer, let life = peers.life(of: peer) else {
+            return false
+        }
         return state.keeper.follows(stream, of: life, state.view)
     }
 

@@ -54,6 +54,7 @@ public struct ByteBuffer: ~Copyable {
     public mutating func removeAll() { used = 0 }
 
     /// Forgets the bytes and gives back room beyond `limit` bytes.
+    @inlinable
     public mutating func removeAll(shrinkingTo limit: Int) {
         used = 0
         if capacity > limit { reallocate(limit) }
@@ -176,7 +177,8 @@ public struct ByteBuffer: ~Copyable {
         reallocate(max(capacity * 2, count + additional))
     }
 
-    private mutating func reallocate(_ newCapacity: Int) {
+    @usableFromInline
+    mutating func reallocate(_ newCapacity: Int) {
         let replacement =
             newCapacity > 0 ? UnsafeMutableRawPointer.allocate(byteCount: newCapacity, alignment: 16) : Self.nowhere
         if count > 0 { replacement.copyMemory(from: base, byteCount: count) }

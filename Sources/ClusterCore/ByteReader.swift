@@ -19,7 +19,7 @@ public struct ByteReader {
     @inlinable
     public var remaining: Int { bytes.count &- position }
 
-    @inlinable
+    @inlinable @inline(__always)
     public mutating func integer<Integer: FixedWidthInteger>(
         _ type: Integer.Type = Integer.self
     ) throws(MalformedBytes) -> Integer {
@@ -30,7 +30,7 @@ public struct ByteReader {
         return Integer(littleEndian: value)
     }
 
-    @inlinable
+    @inlinable @inline(__always)
     public mutating func bytes(_ count: Int) throws(MalformedBytes) -> UnsafeRawBufferPointer {
         guard count >= 0, remaining >= count else { throw MalformedBytes() }
         defer { position &+= count }

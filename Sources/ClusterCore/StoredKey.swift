@@ -10,7 +10,7 @@ public enum StoredKey {
     /// How long a prefix is, in bytes.
     @inlinable public static var prefixBytes: Int { 5 }
     /// The longest key with its prefix, in bytes.
-    public static let bytesMax = 255
+    @inlinable public static var bytesMax: Int { 255 }
 
     /// Whether a client's key stands for itself.
     @inlinable

@@ -556,7 +556,7 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
     }
 
     /// Frames between control threads are few.
-    func expect(_ frames: UnsafeRawBufferPointer) -> Int { frames.count }
+    func expect(_ frames: UnsafeRawBufferPointer, areAnswers: Bool) -> Int { frames.count }
 
     func receive(
         _ kind: Frame.Kind,

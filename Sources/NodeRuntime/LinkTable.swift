@@ -9,7 +9,8 @@ import Sealing
 protocol LinkOwner: AnyObject {
     var loop: EventLoop { get }
     /// Frames, of which the last may be cut short, before they are taken one by one. Returns how many bytes it looked at.
-    func expect(_ frames: UnsafeRawBufferPointer) -> Int
+    /// `areAnswers`: they came back on a connection that this thread opened.
+    func expect(_ frames: UnsafeRawBufferPointer, areAnswers: Bool) -> Int
     /// A whole frame. `link` is where answers go back. Malformed bytes end the link.
     func receive(
         _ kind: Frame.Kind,
@@ -144,8 +145,9 @@ final class Link: EventHandler {
                     in: UnsafeRawBufferPointer(rebasing: input.pointee.bytes[consumed...])
                 )
             {
-                if !isOutgoing, consumed == expected {
-                    expected += table.owner.expect(UnsafeRawBufferPointer(rebasing: input.pointee.bytes[consumed...]))
+                if consumed == expected {
+                    let frames = UnsafeRawBufferPointer(rebasing: input.pointee.bytes[consumed...])
+                    expected += table.owner.expect(frames, areAnswers: isOutgoing)
                 }
                 consumed += count
                 if kind == .hello {

@@ -244,7 +244,9 @@ final class Worker: LinkOwner, ValueSender {
 
     // MARK: - Links
 
-    func expect(_ frames: UnsafeRawBufferPointer) -> Int { plane.pointee.expectRequests(in: frames) }
+    func expect(_ frames: UnsafeRawBufferPointer, areAnswers: Bool) -> Int {
+        plane.pointee.expect(frames, areAnswers: areAnswers)
+    }
 
     func receive(
         _ kind: Frame.Kind,

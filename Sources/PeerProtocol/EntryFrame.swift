@@ -1,22 +1,23 @@
-package import ClusterCore
+public import ClusterCore
 package import SliceTable
 
 /// An item as it travels: everything that a copy must know of it.
-package struct WireItem {
-    package var version: UInt64
+public struct WireItem {
+    public var version: UInt64
     /// The CAS unique: any number, since clients may choose it; mostly the version of the last change of the value.
-    package var unique: UInt64
+    public var unique: UInt64
     /// Absolute Unix seconds; 0 is never.
-    package var expiry: UInt32
-    package var flags: UInt32
+    public var expiry: UInt32
+    public var flags: UInt32
     /// How often it was read of late, 0 to 3.
-    package var frequency: UInt8
-    package var isTombstone: Bool
-    package var marks: ItemMarks
-    package var key: UnsafeRawBufferPointer
-    package var value: UnsafeRawBufferPointer
+    public var frequency: UInt8
+    public var isTombstone: Bool
+    public var marks: ItemMarks
+    public var key: UnsafeRawBufferPointer
+    public var value: UnsafeRawBufferPointer
 
-    package init(
+    @inlinable
+    public init(
         version: UInt64,
         unique: UInt64,
         expiry: UInt32,
@@ -38,7 +39,8 @@ package struct WireItem {
         self.value = value
     }
 
-    package func append(to buffer: inout ByteBuffer) {
+    @inlinable
+    public func append(to buffer: inout ByteBuffer) {
         buffer.appendInteger(version)
         buffer.appendInteger(unique)
         buffer.appendInteger(expiry)
@@ -50,7 +52,8 @@ package struct WireItem {
         buffer.append(value)
     }
 
-    package init(_ reader: inout ByteReader) throws(MalformedBytes) {
+    @inlinable
+    public init(_ reader: inout ByteReader) throws(MalformedBytes) {
         version = try reader.version()
         unique = try reader.integer()
         expiry = try reader.integer()
@@ -70,22 +73,24 @@ package struct WireItem {
 
 /// What became of a write, or of a read that named a winner, that another node had asked for: whoever holds the slice when it
 /// is asked for again must know.
-package struct CarriedOut: Hashable, Sendable {
+public struct CarriedOut: Hashable, Sendable {
     /// See `RequestFrame`; not 0.
-    package var ticket: UInt64
-    package var status: ReplyStatus
+    public var ticket: UInt64
+    public var status: ReplyStatus
     /// As in `ReplyHead`.
-    package var number: UInt64
-    package var unique: UInt64
+    public var number: UInt64
+    public var unique: UInt64
 
-    package init(ticket: UInt64, _ head: ReplyHead) {
+    @inlinable
+    public init(ticket: UInt64, _ head: ReplyHead) {
         self.ticket = ticket
         status = head.status
         number = head.number
         unique = head.unique
     }
 
-    package func append(to buffer: inout ByteBuffer) {
+    @inlinable
+    public func append(to buffer: inout ByteBuffer) {
         buffer.appendInteger(ticket)
         buffer.append(status.rawValue)
         buffer.appendInteger(number)
@@ -93,7 +98,8 @@ package struct CarriedOut: Hashable, Sendable {
     }
 
     /// Nil where only the ticket stands there, and is 0.
-    package init?(_ reader: inout ByteReader) throws(MalformedBytes) {
+    @inlinable
+    public init?(_ reader: inout ByteReader) throws(MalformedBytes) {
         ticket = try reader.integer()
         if ticket == 0 { return nil }
         guard let status = ReplyStatus(rawValue: try reader.integer()) else { throw MalformedBytes() }
@@ -236,21 +242,23 @@ package struct EntryFrame {
 }
 
 /// What a copy has applied: every entry of a stream up to `sequence`.
-package struct AcknowledgementFrame {
-    package var slice: Int
-    package var stream: UInt64
-    package var sequence: UInt64
+public struct AcknowledgementFrame {
+    public var slice: Int
+    public var stream: UInt64
+    public var sequence: UInt64
     /// It has all of the holder's writes up to here; nil while it lacks what was there before the stream.
-    package var position: UInt64?
+    public var position: UInt64?
 
-    package init(slice: Int, stream: UInt64, sequence: UInt64, position: UInt64?) {
+    @inlinable
+    public init(slice: Int, stream: UInt64, sequence: UInt64, position: UInt64?) {
         self.slice = slice
         self.stream = stream
         self.sequence = sequence
         self.position = position
     }
 
-    package func append(to buffer: inout ByteBuffer) {
+    @inlinable
+    public func append(to buffer: inout ByteBuffer) {
         let start = Frame.begin(.acknowledgement, in: &buffer)
         buffer.appendInteger(UInt16(truncatingIfNeeded: slice))
         buffer.appendInteger(stream)
@@ -260,7 +268,8 @@ package struct AcknowledgementFrame {
         Frame.end(start, in: &buffer)
     }
 
-    package init(_ body: UnsafeRawBufferPointer) throws(MalformedBytes) {
+    @inlinable
+    public init(_ body: UnsafeRawBufferPointer) throws(MalformedBytes) {
         var reader = ByteReader(body)
         var fields = try reader.fields()
         slice = try fields.slice()

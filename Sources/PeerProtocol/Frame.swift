@@ -1,4 +1,4 @@
-package import ClusterCore
+public import ClusterCore
 
 // Frames between nodes.
 //
@@ -13,19 +13,22 @@ package import ClusterCore
 // Four families share the connections: requests and responses (a coordinator and a holder), streams of slices with their
 // offers, entries and acknowledgements (a holder and its copies, in order), control (the cluster log, reports, orders), and
 // access hints (a holder to its copies, and back, which may be lost).
+//
+// What every forwarded request passes is public and inlinable: of a `package` type, even comparing two cases is a call through
+// a witness table in another module.
 
 /// What every frame begins with.
-package enum Frame {
+public enum Frame {
     /// Bytes before the body: length and type.
-    package static let headerBytes = 5
+    @inlinable public static var headerBytes: Int { 5 }
     /// The longest body, in bytes: an item of the largest size with room for its key and fields.
-    package static let bodyBytesMax = 129 * 1024 * 1024
+    @inlinable public static var bodyBytesMax: Int { 129 * 1024 * 1024 }
     /// The newest version of this protocol that a node speaks, said in `hello`; and the oldest.
     package static let version: UInt16 = 14
     package static let oldestVersion: UInt16 = 13
 
     /// The type of a frame.
-    package enum Kind: UInt8, Sendable, CaseIterable {
+    public enum Kind: UInt8, Sendable, CaseIterable {
         case hello = 1
         case request = 2
         case response = 3
@@ -54,7 +57,8 @@ package enum Frame {
     }
 
     /// Looks for a whole frame at the front of `bytes`. Nil: more bytes are wanted.
-    package static func next(
+    @inlinable
+    public static func next(
         in bytes: UnsafeRawBufferPointer
     ) throws(MalformedBytes) -> (kind: Kind, body: UnsafeRawBufferPointer, consumed: Int)? {
         guard bytes.count >= headerBytes else { return nil }
@@ -76,7 +80,8 @@ package enum Frame {
     }
 
     /// Starts a frame; its fields follow, then `endFields`, then what else there is, then `end`.
-    package static func begin(_ kind: Kind, in buffer: inout ByteBuffer) -> Int {
+    @inlinable
+    public static func begin(_ kind: Kind, in buffer: inout ByteBuffer) -> Int {
         let start = buffer.count
         buffer.appendInteger(UInt32(0))
         // The second byte is the length of the fields: none so far.
@@ -85,17 +90,19 @@ package enum Frame {
     }
 
     /// Writes the length of the fields, at most 255 bytes, of the frame that began at `start`.
-    package static func endFields(_ start: Int, in buffer: inout ByteBuffer) {
+    @inlinable
+    public static func endFields(_ start: Int, in buffer: inout ByteBuffer) {
         let count = buffer.count - start - fieldsOffset
         precondition(count <= 255, "\(count) bytes of fields")
         buffer.replaceInteger(at: start + headerBytes, with: UInt8(truncatingIfNeeded: count))
     }
 
     /// Where the fields stand in a frame.
-    package static let fieldsOffset = headerBytes + 1
+    @inlinable public static var fieldsOffset: Int { headerBytes + 1 }
 
     /// Writes the length of the frame that began at `start`.
-    package static func end(_ start: Int, in buffer: inout ByteBuffer) {
+    @inlinable
+    public static func end(_ start: Int, in buffer: inout ByteBuffer) {
         buffer.replaceInteger(at: start, with: UInt32(buffer.count - start - 4))
     }
 }
@@ -166,7 +173,8 @@ package struct Hello: Hashable, Sendable {
 extension ByteReader {
     /// The fields of a frame, at its body's beginning; this reader goes on behind them. Those that are not read are a later
     /// version's.
-    package mutating func fields() throws(MalformedBytes) -> ByteReader {
+    @inlinable
+    public mutating func fields() throws(MalformedBytes) -> ByteReader {
         ByteReader(try bytes(Int(try integer(UInt8.self))))
     }
 
@@ -177,7 +185,8 @@ extension ByteReader {
     }
 
     /// The number of a slice; out of range is malformed.
-    package mutating func slice() throws(MalformedBytes) -> Int {
+    @inlinable
+    public mutating func slice() throws(MalformedBytes) -> Int {
         let slice = Int(try integer(UInt16.self))
         guard slice < Slice.count else { throw MalformedBytes() }
         return slice
@@ -191,14 +200,16 @@ extension ByteReader {
     }
 
     /// A version, or a position in a slice's writes: below 2^63, so that there is always a later one.
-    package mutating func version() throws(MalformedBytes) -> UInt64 {
+    @inlinable
+    public mutating func version() throws(MalformedBytes) -> UInt64 {
         let version = try integer(UInt64.self)
         guard version >> 63 == 0 else { throw MalformedBytes() }
         return version
     }
 
     /// Everything that is left.
-    package mutating func rest() throws(MalformedBytes) -> UnsafeRawBufferPointer {
+    @inlinable
+    public mutating func rest() throws(MalformedBytes) -> UnsafeRawBufferPointer {
         try bytes(remaining)
     }
 }

@@ -1,11 +1,11 @@
-package import ClusterCore
+public import ClusterCore
 
 /// A request that one node forwards to another: a coordinator to the slice's holder.
 ///
 /// `exptime` travels as the client gave it, so that the holder's clock alone turns it into a moment.
-package struct RequestFrame {
+public struct RequestFrame {
     /// What the holder shall do. The values of stores and reads are those of the store's operations.
-    package enum Verb: UInt8, Sendable, CaseIterable {
+    public enum Verb: UInt8, Sendable, CaseIterable {
         case get = 1
         case getAndTouch = 2
         case set = 3
@@ -30,26 +30,27 @@ package struct RequestFrame {
     }
 
     /// The coordinator's number for it, echoed in the response.
-    package var id: UInt64
+    public var id: UInt64
     /// Which of the coordinator's workers asks, counted from 1, where a copy may answer it in the holder's place; 0: only
     /// the holder may.
-    package var answerableTo: UInt8 = 0
+    public var answerableTo: UInt8 = 0
     /// The epoch of the slice that the coordinator knows.
-    package var epoch: UInt32
+    public var epoch: UInt32
     /// Names a request that holders must know again, in all nodes and however often it is asked for; 0: none needs to.
-    package var ticket: UInt64 = 0
+    public var ticket: UInt64 = 0
     /// Where it may have been carried out already, how long ago it was asked for the first time, in milliseconds; else 0.
-    package var ageMilliseconds: UInt32 = 0
-    package var verb: Verb
-    package var flags: UInt32
-    package var exptime: Int64
-    package var unique: UInt64
-    package var delta: UInt64
-    package var terms: OperationTerms
-    package var key: UnsafeRawBufferPointer
-    package var value: UnsafeRawBufferPointer
+    public var ageMilliseconds: UInt32 = 0
+    public var verb: Verb
+    public var flags: UInt32
+    public var exptime: Int64
+    public var unique: UInt64
+    public var delta: UInt64
+    public var terms: OperationTerms
+    public var key: UnsafeRawBufferPointer
+    public var value: UnsafeRawBufferPointer
 
-    package init(
+    @inlinable
+    public init(
         id: UInt64,
         epoch: UInt32,
         verb: Verb,
@@ -74,7 +75,8 @@ package struct RequestFrame {
     }
 
     /// Whether it must not take effect twice. A read may be repeated, also one that touches.
-    package var isCarriedOutOnce: Bool {
+    @inlinable
+    public var isCarriedOutOnce: Bool {
         switch verb {
         case .get, .metaGet, .inspect, .getAndTouch, .flush: false
         case .set, .add, .replace, .append, .prepend, .compareAndSet, .increment, .decrement, .touch, .delete, .discard:
@@ -83,10 +85,12 @@ package struct RequestFrame {
     }
 
     /// Whether a holder must know it again: it takes effect once, or who asks may have won, and must hear so.
-    package var isRemembered: Bool { isCarriedOutOnce || verb == .metaGet }
+    @inlinable
+    public var isRemembered: Bool { isCarriedOutOnce || verb == .metaGet }
 
     /// Whether it changes nothing that a client could tell, but for a win; without a holder it is a miss.
-    package var isRead: Bool {
+    @inlinable
+    public var isRead: Bool {
         switch verb {
         case .get, .inspect: true
         case .metaGet: terms.options.isDisjoint(with: .changes)
@@ -97,9 +101,10 @@ package struct RequestFrame {
     }
 
     /// The longest key, in bytes.
-    package static let keyBytesMax = StoredKey.bytesMax
+    @inlinable public static var keyBytesMax: Int { StoredKey.bytesMax }
 
-    package func append(to buffer: inout ByteBuffer) {
+    @inlinable
+    public func append(to buffer: inout ByteBuffer) {
         let start = Frame.begin(.request, in: &buffer)
         buffer.appendInteger(id)
         buffer.append(answerableTo)
@@ -125,7 +130,8 @@ package struct RequestFrame {
         Frame.end(start, in: &buffer)
     }
 
-    package init(_ body: UnsafeRawBufferPointer) throws(MalformedBytes) {
+    @inlinable
+    public init(_ body: UnsafeRawBufferPointer) throws(MalformedBytes) {
         var reader = ByteReader(body)
         var fields = try reader.fields()
         id = try fields.integer()
@@ -156,7 +162,8 @@ package struct RequestFrame {
     }
 
     /// The key in an encoded frame of this node's own making.
-    package static func key(inFrame frame: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
+    @inlinable
+    public static func key(inFrame frame: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
         // Its length stands behind id, who may be answered, epoch, ticket, age, verb, flags, exptime, unique and delta.
         let length = Int(frame[Frame.fieldsOffset + 8 + 1 + 4 + 8 + 4 + 1 + 4 + 8 + 8 + 8])
         let start = Frame.fieldsOffset + Int(frame[Frame.headerBytes])
@@ -164,18 +171,18 @@ package struct RequestFrame {
     }
 
     /// Marks the numbers of flushes among those of other requests.
-    package static let flushBit: UInt64 = 1 << 63
+    @inlinable public static var flushBit: UInt64 { 1 << 63 }
 
     /// Where `id` and what comes after it stand in an encoded frame, so that a retry can patch them.
-    package static let idOffset = Frame.fieldsOffset
-    package static let answerableOffset = Frame.fieldsOffset + 8
-    package static let epochOffset = Frame.fieldsOffset + 9
-    package static let ticketOffset = Frame.fieldsOffset + 13
-    package static let ageOffset = Frame.fieldsOffset + 21
+    @inlinable public static var idOffset: Int { Frame.fieldsOffset }
+    @inlinable public static var answerableOffset: Int { Frame.fieldsOffset + 8 }
+    @inlinable public static var epochOffset: Int { Frame.fieldsOffset + 9 }
+    @inlinable public static var ticketOffset: Int { Frame.fieldsOffset + 13 }
+    @inlinable public static var ageOffset: Int { Frame.fieldsOffset + 21 }
 }
 
 /// What a holder answers.
-package enum ReplyStatus: UInt8, Sendable {
+public enum ReplyStatus: UInt8, Sendable {
     case hit = 1
     case miss = 2
     case stored = 3
@@ -202,17 +209,18 @@ package enum ReplyStatus: UInt8, Sendable {
 }
 
 /// What a holder answers, but for the value: the same between nodes, while copies are waited for, and for the client.
-package struct ReplyHead: Sendable {
-    package var status: ReplyStatus
+public struct ReplyHead: Sendable {
+    public var status: ReplyStatus
     /// The counter's number, the length of what was stored, or an epoch, by `status`.
-    package var number: UInt64
+    public var number: UInt64
     /// The CAS unique of the item, where there is one.
-    package var unique: UInt64
-    package var flags: UInt32
+    public var unique: UInt64
+    public var flags: UInt32
     /// What a meta command may ask about the item; travels only where the status has it.
-    package var facts: ItemFacts?
+    public var facts: ItemFacts?
 
-    package init(
+    @inlinable
+    public init(
         _ status: ReplyStatus,
         number: UInt64 = 0,
         unique: UInt64 = 0,
@@ -228,12 +236,13 @@ package struct ReplyHead: Sendable {
 }
 
 /// A response to a `RequestFrame`. `value` points into the frame that it was read from.
-package struct ResponseFrame {
-    package var id: UInt64
-    package var head: ReplyHead
-    package var value: UnsafeRawBufferPointer
+public struct ResponseFrame {
+    public var id: UInt64
+    public var head: ReplyHead
+    public var value: UnsafeRawBufferPointer
 
-    package init(
+    @inlinable
+    public init(
         id: UInt64,
         _ head: ReplyHead,
         value: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0)
@@ -243,10 +252,19 @@ package struct ResponseFrame {
         self.value = value
     }
 
-    /// Beside the status: facts follow.
-    private static let factsBit: UInt8 = 0x80
+    /// The `id` alone, of a frame's body.
+    @inlinable
+    public static func id(in body: UnsafeRawBufferPointer) throws(MalformedBytes) -> UInt64 {
+        var reader = ByteReader(body)
+        var fields = try reader.fields()
+        return try fields.integer()
+    }
 
-    package func append(to buffer: inout ByteBuffer) {
+    /// Beside the status: facts follow.
+    @inlinable static var factsBit: UInt8 { 0x80 }
+
+    @inlinable
+    public func append(to buffer: inout ByteBuffer) {
         let start = Frame.begin(.response, in: &buffer)
         buffer.appendInteger(id)
         buffer.append(head.facts == nil ? head.status.rawValue : head.status.rawValue | Self.factsBit)
@@ -259,7 +277,8 @@ package struct ResponseFrame {
         Frame.end(start, in: &buffer)
     }
 
-    package init(_ body: UnsafeRawBufferPointer) throws(MalformedBytes) {
+    @inlinable
+    public init(_ body: UnsafeRawBufferPointer) throws(MalformedBytes) {
         var reader = ByteReader(body)
         var fields = try reader.fields()
         id = try fields.integer()
@@ -275,7 +294,8 @@ package struct ResponseFrame {
 }
 
 extension ByteBuffer {
-    fileprivate mutating func append(_ facts: ItemFacts) {
+    @usableFromInline
+    mutating func append(_ facts: ItemFacts) {
         appendInteger(facts.unixSeconds)
         appendInteger(facts.expiryBefore)
         appendInteger(facts.expiry)
@@ -290,7 +310,8 @@ extension ByteBuffer {
 }
 
 extension ByteReader {
-    fileprivate mutating func facts() throws(MalformedBytes) -> ItemFacts {
+    @usableFromInline
+    mutating func facts() throws(MalformedBytes) -> ItemFacts {
         var facts = ItemFacts()
         facts.unixSeconds = try integer()
         facts.expiryBefore = try integer()

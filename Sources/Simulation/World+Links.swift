@@ -211,7 +211,7 @@ extension World {
         note(connection, bytes)
         var thread = process.threads[toOpener ? connection.openerThread : connection.acceptorThread]
         bytes.withUnsafeBytes { raw in
-            if thread.index > 0, !toOpener { process.workers[thread.index - 1].plane.expectRequests(in: raw) }
+            if thread.index > 0 { process.workers[thread.index - 1].plane.expect(raw, areAnswers: toOpener) }
             var offset = 0
             do throws(MalformedBytes) {
                 while process.isAlive, toOpener ? connection.atOpener.isOpen : connection.atAcceptor.isOpen,

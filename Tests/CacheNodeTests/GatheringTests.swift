@@ -134,17 +134,19 @@ import Testing
         #expect(crowd.clients[1].take() == "END\r\n")
     }
 
-    @Test func `a long read is looked at batch by batch`() {
+    @Test(arguments: [false, true])
+    func `a long read is looked at batch by batch`(areAnswers: Bool) {
         let worker = TestWorker()
         var buffer = ByteBuffer()
         for _ in 0..<(2 * BatchKey.countMax) {
             Array("k".utf8).withUnsafeBytes { RequestFrame(id: 1, epoch: 1, verb: .get, key: $0).append(to: &buffer) }
         }
         let bytes = buffer.array()
-        #expect(bytes.withUnsafeBytes { worker.plane.expectRequests(in: $0) } == bytes.count / 2)
+        #expect(bytes.withUnsafeBytes { worker.plane.expect($0, areAnswers: areAnswers) } == bytes.count / 2)
     }
 
-    @Test func `asking for memory ahead changes nothing, whatever the frames are`() {
+    @Test(arguments: [false, true])
+    func `asking for memory ahead changes nothing, whatever the frames are`(areAnswers: Bool) {
         let worker = TestWorker()
         for seed in 1...200 as ClosedRange<UInt64> {
             var random = Xoshiro256(seed: seed)
@@ -154,13 +156,15 @@ import Testing
                 key.withUnsafeBytes {
                     RequestFrame(id: UInt64(number), epoch: 9, verb: .get, key: $0).append(to: &buffer)
                 }
+                ResponseFrame(id: random.next(), ReplyHead(.miss)).append(to: &buffer)
+                AcknowledgementFrame(slice: number, stream: 1, sequence: 1, position: 1).append(to: &buffer)
             }
             var bytes = buffer.array()
             for _ in 0..<Int.random(in: 0...3, using: &random) where !bytes.isEmpty {
                 bytes[Int.random(in: bytes.indices, using: &random)] = UInt8.random(in: 0...255, using: &random)
             }
             bytes.removeLast(Int.random(in: 0...min(bytes.count, 5), using: &random))
-            bytes.withUnsafeBytes { _ = worker.plane.expectRequests(in: $0) }
+            bytes.withUnsafeBytes { _ = worker.plane.expect($0, areAnswers: areAnswers) }
         }
         #expect(worker.turn.sends.isEmpty)
         #expect(worker.plane.counters == CommandCounters())
