@@ -55,6 +55,8 @@ package final class ClientSession {
         var flushCount = 0
         /// When a request was given up last: what comes right after it has waited as long.
         var gaveUpAt = Instant(nanoseconds: 0)
+        /// Until when the output waits for the answers behind it; nil where it does not.
+        var corkedUntil: Instant?
         var remainder = Remainder()
         var wantsResume = false
         var waitsForRequest = false
@@ -96,6 +98,9 @@ package final class ClientSession {
     /// session takes no more requests. More is memory for each client that does not read; less is more system calls
     /// for one that reads much.
     package static let outputBytesMax = 256 * 1024
+    /// How long answers that are ready wait for those behind them, at most, and up to how many bytes.
+    static let corkMilliseconds: UInt64 = 2
+    static let corkBytesMax = 16 * 1024
     /// How many counters the order of a session's writes is kept in.
     static let orderBuckets = 1024
 
@@ -170,6 +175,21 @@ package final class ClientSession {
 
     /// Whether answers wait for other nodes.
     var hasPlaces: Bool { state.pointee.placeCount > 0 }
+
+    /// Until when the output is to wait for answers that other nodes owe; nil: it is to be sent now.
+    ///
+    /// What a client asked for at once leaves at once, as a single memcached sends it. Else a multi-get would cost both sides a
+    /// packet and a system call for each node that has a part in it, and its client can do nothing before the end.
+    ///
+    /// - Parameter hasInput: the client has said more, which is not read before the output has left.
+    package func cork(now: Instant, hasInput: Bool) -> Instant? {
+        let until = state.pointee.corkedUntil.take()
+        guard hasPlaces, !hasInput, !wantsResume, (1..<Self.corkBytesMax).contains(output.unsentBytes),
+            now < until ?? .distantFuture
+        else { return nil }
+        state.pointee.corkedUntil = until ?? now.advanced(byMilliseconds: Self.corkMilliseconds)
+        return state.pointee.corkedUntil
+    }
 
     /// Appends an answer behind all others.
     func write(_ body: (inout ByteBuffer) -> Void) {

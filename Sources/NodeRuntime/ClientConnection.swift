@@ -37,6 +37,8 @@ final class ClientConnection: EventHandler {
     var isTouched = false
     /// The worker lets it go on at the start of the next turn.
     var goesOn = false
+    /// The worker looks at it at the end of the next turn too.
+    var isCorked = false
     /// Where the worker's list has it.
     var position = -1
     /// When the client last said something.
@@ -222,8 +224,12 @@ final class ClientConnection: EventHandler {
     }
 
     /// One send; then the session goes on at the next turn, if there is something.
-    func flush(isStopping: Bool, _ worker: Worker) {
+    func flush(now: Instant, isStopping: Bool, _ worker: Worker) {
         guard !isClosed, !isBlocked else { return }
+        if let until = session.cork(now: now, hasInput: isReadable) {
+            worker.cork(self, until: until)
+            return
+        }
         if session.output.isEmpty, !(tls?.hasOutput ?? false) {
             worker.reclaim(session)
         } else {

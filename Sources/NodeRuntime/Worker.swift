@@ -42,13 +42,16 @@ final class Worker: LinkOwner, ValueSender {
     private lazy var linkTable = LinkTable(owner: self)
     /// All open connections; each knows its place.
     private var connections: [ClientConnection] = []
-    /// Connections that were closed in this turn: lists may still name them.
+    /// Connections that are closed, as long as lists may name them: some of those last into the next turn.
     private var departed: [ClientConnection] = []
     /// Connections that have something to send, or to be looked at.
     private let touched = ConnectionList()
     /// Connections that go on in the next turn: their share of this one is used up.
     private let unfinished = ConnectionList()
     private let resumed = ConnectionList()
+    /// Connections whose answers wait for more, and when the first must leave (`ClientSession.cork`).
+    private let corked = ConnectionList()
+    private var uncorkAt = Instant.distantFuture
     private var sweepAt = Instant(nanoseconds: 0)
     private var tellAt = Instant(nanoseconds: 0)
     private var messages: [WorkerPort.Message] = []
@@ -139,6 +142,11 @@ final class Worker: LinkOwner, ValueSender {
         deliver()
         let areOutdated = areAnswersOutdated(since: began)
         if areOutdated { links.abandonAnswers() }
+        uncorkAt = .distantFuture
+        corked.empty { connection in
+            connection.isCorked = false
+            touch(connection)
+        }
         while true {
             while let session = plane.pointee.takeNextTouched() {
                 if let connection = ClientConnection.of(session) { touch(connection) }
@@ -149,7 +157,7 @@ final class Worker: LinkOwner, ValueSender {
                 if areOutdated {
                     close(connection)
                 } else {
-                    connection.flush(isStopping: isDraining, self)
+                    connection.flush(now: began, isStopping: isDraining, self)
                 }
             }
             deliver()
@@ -166,7 +174,7 @@ final class Worker: LinkOwner, ValueSender {
                 port.counters.store(plane.pointee.latencyFigures)
             }
         }
-        if !departed.isEmpty { departed.removeAll(keepingCapacity: true) }
+        if !departed.isEmpty { departed.removeAll { !$0.goesOn && !$0.isCorked } }
         if handshakesLeft != Self.handshakesPerTurnMax { handshakesLeft = Self.handshakesPerTurnMax }
         if mustConfirm {
             mustConfirm = false
@@ -174,7 +182,7 @@ final class Worker: LinkOwner, ValueSender {
         }
         port.turnedAt.store(began.nanoseconds, ordering: .relaxed)
         guard unfinished.isEmpty else { return Instant(nanoseconds: 0) }
-        return min(plane.pointee.nextDeadline, links.nextDeadline, sweepAt)
+        return min(min(plane.pointee.nextDeadline, links.nextDeadline), min(sweepAt, uncorkAt))
     }
 
     /// Whether what this turn has answered must not leave.
@@ -402,6 +410,13 @@ final class Worker: LinkOwner, ValueSender {
         guard !connection.goesOn else { return }
         connection.goesOn = true
         unfinished.append(connection)
+    }
+
+    func cork(_ connection: ClientConnection, until: Instant) {
+        uncorkAt = min(uncorkAt, until)
+        guard !connection.isCorked else { return }
+        connection.isCorked = true
+        corked.append(connection)
     }
 
     func close(_ connection: ClientConnection) {

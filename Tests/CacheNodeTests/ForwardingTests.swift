@@ -39,6 +39,37 @@ import Testing
         #expect(client.session.isIdle)
     }
 
+    @Test func `what was asked for at once leaves at once`() throws {
+        let worker = worker()
+        let client = TestClient(worker)
+        client.send("version\r\nget far far\r\n")
+        let asked = try worker.takeForwarded()
+        let until = worker.now.instant.advanced(byMilliseconds: ClientSession.corkMilliseconds)
+        #expect(client.session.cork(now: worker.now.instant, hasInput: false) == until)
+        worker.pass(1)
+        worker.respond(asked[0], .hit, [1])
+        #expect(client.session.cork(now: worker.now.instant, hasInput: false) == until, "no answer prolongs it")
+        worker.respond(asked[1], .miss)
+        #expect(client.session.cork(now: worker.now.instant, hasInput: false) == nil)
+    }
+
+    @Test(arguments: [
+        (ClientSession.corkMilliseconds, 1, false), (0, ClientSession.corkBytesMax, false), (0, 1, true),
+    ])
+    func `answers wait no more when it is late, they are many, or the client says more`(
+        milliseconds: UInt64,
+        bytes: Int,
+        hasInput: Bool
+    ) throws {
+        let worker = worker()
+        let client = TestClient(worker)
+        client.send("version\r\nget far far\r\n")
+        #expect(client.session.cork(now: worker.now.instant, hasInput: false) != nil)
+        worker.respond(try worker.takeForwarded()[0], .hit, Array(repeating: 1, count: bytes))
+        worker.pass(milliseconds)
+        #expect(client.session.cork(now: worker.now.instant, hasInput: hasInput) == nil)
+    }
+
     @Test func `answers of a random order come in the order of the requests`() throws {
         for seed in 1...50 as ClosedRange<UInt64> {
             var random = Xoshiro256(seed: seed)

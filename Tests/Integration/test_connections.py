@@ -7,6 +7,7 @@ import pathlib
 import resource
 import select
 import socket
+import struct
 import time
 
 from harness import nodes
@@ -50,6 +51,27 @@ def is_closed(connection: socket.socket) -> bool:
     """Whether the other side has closed; waits for nothing."""
     readable, _, _ = select.select([connection], [], [], 0)
     return bool(readable) and connection.recv(1) == b""
+
+
+def data_segments_in(connection: socket.socket) -> int:
+    """`tcpi_data_segs_in` of tcp(7)'s TCP_INFO."""
+    return struct.unpack_from("I", connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 156), 152)[0]
+
+
+def get_held_by(cluster: Cluster, name: str) -> bytes:
+    """A request for a key that the node holds."""
+    for index in range(1_000):
+        found = json.loads(cluster.run("ring", "--key", f"k{index}", "-o", "json", via="n1").stdout)
+        if found["placement"]["holder"] == name:
+            return f"get k{index}\r\n".encode()
+    raise AssertionError(f"{name} holds none of 1,000 keys")
+
+
+def is_stopped(node: Node) -> bool:
+    """Whether a signal has stopped all of its threads."""
+    assert node.process is not None
+    tasks = pathlib.Path(f"/proc/{node.process.pid}/task").iterdir()
+    return all("State:\tT" in task.joinpath("status").read_text() for task in tasks)
 
 
 def resident_bytes(node: Node) -> int:
@@ -258,19 +280,32 @@ class ConnectionTest(ClusterTest):
         self.assertEqual(len(shares), 2)
         self.assertLessEqual(max(shares) - min(shares), 10, shares)
 
+    def test_answers_leave_together_but_do_not_wait_for_a_silent_node(self) -> None:
+        cluster = self.cluster(3)
+        here, both = cluster.node("n1"), get_held_by(cluster, "n1") + get_held_by(cluster, "n2")
+        client = self.connect(here)
+        for _ in range(500):
+            client.sendall(both)
+            self.assertEqual(receive(client, 10), b"END\r\nEND\r\n")
+        self.assertLess(data_segments_in(client), 750)
+        cluster.pause("n2")
+        nodes.poll("n2 stands still", time.monotonic() + 10, lambda: is_stopped(cluster.node("n2")))
+        client.sendall(both)
+        self.assertEqual(client.recv(10), b"END\r\n")
+        # Clients that break off while their answers wait.
+        for _ in range(200):
+            with self.connect(here) as hasty:
+                hasty.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+                self.assertTrue(is_served(hasty))
+                hasty.sendall(both)
+        cluster.resume("n2")
+        self.assertEqual(receive(client, 5), b"END\r\n")
+        self.assertTrue(is_served(client))
+
     def test_a_request_behind_an_answer_of_another_node_is_answered(self) -> None:
         cluster = self.cluster(3)
-        here, there = cluster.node("n1"), cluster.node("n2")
-
-        def key_of(node: Node) -> str:
-            for index in range(1_000):
-                found = json.loads(cluster.run("ring", "--key", f"k{index}", "-o", "json", via="n1").stdout)
-                if found["placement"]["holder"] == node.name:
-                    return f"k{index}"
-            raise AssertionError(f"{node.name} holds none of 1,000 keys")
-
-        near, far = (f"get {key_of(node)}\r\n".encode() for node in (here, there))
-        with self.connect(here) as client:
+        near, far = get_held_by(cluster, "n1"), get_held_by(cluster, "n2")
+        with self.connect(cluster.node("n1")) as client:
             self.assertTrue(is_served(client))
             for _ in range(30):
                 # Both nodes stand still by turns, far shorter than a lease lasts, so that the other node's answer and the

@@ -104,6 +104,7 @@ CASES = [
     Case("cluster-3-r1", Side("henge-3-r1"), Side("nutcracker"), get_share=0.9, goal=at_most(0.60)),
     Case("cluster-3-r1-16", Side("henge-3-r1"), Side("nutcracker"), get_share=0.9, depth=16, goal=Goal(0.24, 0.38)),
     Case("cluster-3-r1-set", Side("henge-3-r1"), Side("nutcracker"), get_share=0.0, goal=at_most(0.75)),
+    Case("multiget-3-r1", Side("henge-3-r1"), Side("nutcracker"), keys_per_get=10),
     Case("nearest-3-r1", Side("henge-3-r1-nearest"), Side("nutcracker"), get_share=0.9, goal=at_most(0.60)),
     Case(
         "nearest-3-r1-16",
@@ -139,6 +140,7 @@ DESCRIPTIONS = {
     "cluster-3-r1": "three nodes with one replica, any node asked; beside nutcracker and three memcacheds",
     "cluster-3-r1-16": "the same, 16 in flight",
     "cluster-3-r1-set": "the same, sets alone, one in flight",
+    "multiget-3-r1": "the same, gets of 10 keys, one in flight",
     "nearest-3-r1": "three nodes with one replica that answer reads from copies too; beside nutcracker and the memcacheds",
     "nearest-3-r1-16": "the same, 16 in flight",
     "sealed-3-r1": "three nodes with one replica, any node asked, with a cluster key; beside the same without",
