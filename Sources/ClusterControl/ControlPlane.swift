@@ -1,4 +1,5 @@
 package import CacheNode
+import CacheStore
 package import ClusterCore
 package import ClusterLog
 import HashRing
@@ -181,6 +182,7 @@ package struct ControlPlane: ~Copyable {
         case finished
     }
 
+    private let inPlace = InPlace()
     package private(set) var configuration: ControlConfiguration
     package let shards: ShardTable
     var membership: Membership
