@@ -30,6 +30,12 @@ extension ClusterLog {
             to: source,
             &effects
         )
+        // Voters answer no ping of a life that has ended. Who does may have been cut off with this node, and lost its vote
+        // without knowing: the two would ask each other for ever.
+        guard leaseGiven <= now, isInContact(with: source), appliedIndex > 0, snapshot == nil else { return }
+        for voter in VoterLists(strangers).current where !isInContact(with: voter) {
+            send(.pull(after: appliedIndex, snapshotIndex: 0, snapshotBytes: 0), to: voter, &effects)
+        }
     }
 
     /// Whom to ask while no voter has answered: those that may be voters, else members, which can name them.
@@ -41,6 +47,8 @@ extension ClusterLog {
     mutating func take(_ segment: LogSegment, from voter: NodeID, _ now: Instant) {
         noteContact(voter, now)
         guard segment.previousIndex <= appliedIndex else { return }
+        // Who knows more is asked from now on.
+        if segment.lastIndex > appliedIndex { feed.source = voter }
         for (offset, entry) in segment.entries.enumerated() {
             apply(entry, at: segment.previousIndex + UInt64(offset) + 1, now)
         }
@@ -50,7 +58,8 @@ extension ClusterLog {
 
     mutating func take(_ part: SnapshotPart, from voter: NodeID, _ now: Instant) {
         noteContact(voter, now)
-        guard voter == feed.source, part.index > appliedIndex else { return }
+        guard voter == feed.source || feed.incoming == nil, part.index > appliedIndex else { return }
+        feed.source = voter
         var incoming = feed.incoming ?? IncomingSnapshot(of: part)
         if let snapshot = incoming.take(part) {
             restore(snapshot)

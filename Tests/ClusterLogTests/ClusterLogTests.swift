@@ -147,6 +147,37 @@ import Testing
         }
     }
 
+    /// Two that lost their votes while they were cut off answer each other, and nobody else answers them.
+    @Test(arguments: [false, true])
+    func `a node without a lease asks silent voters too, and stays with who knows more`(isSnapshot: Bool) throws {
+        let voters = (1...5).map { NodeID(high: 0, low: $0) }
+        let (stored, now) = (ClusterLog.founding(voters), Instant(nanoseconds: 0))
+        var log = try ClusterLog(life: Life(node: voters[0], generation: 1), stored: stored, now: now, randomSeed: 1)
+        log.noteContact(voters[1], now)
+        var effects: [ClusterLogEffect] = []
+        log.pull(now, &effects)
+        let asked: [NodeID] = effects.compactMap { if case .send(_, let node) = $0 { node } else { nil } }
+        #expect(asked == Array(voters[1...]))
+        let known = stored.snapshot
+        if isSnapshot {
+            let part = SnapshotPart(
+                index: known.index + 1,
+                lastTerm: 1,
+                voters: known.voters,
+                offset: 0,
+                bytes: known.state,
+                isLast: true
+            )
+            log.take(part, from: voters[3], now)
+        } else {
+            let entries = [LogEntry(term: 1, content: .leaderStart)]
+            log.take(LogSegment(previousIndex: known.index, entries: entries), from: voters[3], now)
+        }
+        let (index, source) = (log.appliedIndex, log.feed.source)
+        #expect(index == known.index + 1)
+        #expect(source == voters[3])
+    }
+
     @Test func `no life begins that no majority of the voters answers`() throws {
         let nodes = try Nodes(voters: 3, others: 1)
         nodes.pass(2000)
@@ -216,12 +247,12 @@ import Testing
         #expect(log.leaseUntil > now)
     }
 
-    /// `SliceSearch` has all rules; these are noticed soon here too.
-    @Test(
-        arguments: [(SliceAblations.recordedDrop, 1), (.expiredLeases, 1)] as [(SliceAblations, UInt64)]
-    )
-    func `without a rule there is harm`(rule: SliceAblations, seed: UInt64) {
-        #expect(LogWorld(seed: seed, ablations: rule).runFaults() != nil)
+    /// `SliceSearch` has all rules; these are noticed soon here too. By which seed changes with every message more.
+    @Test(arguments: [SliceAblations.recordedDrop, .expiredLeases])
+    func `without a rule there is harm`(rule: SliceAblations) throws {
+        let harmful = (1...20 as ClosedRange<UInt64>).first { LogWorld(seed: $0, ablations: rule).runFaults() != nil }
+        let seed = try #require(harmful)
+        #expect(LogWorld(seed: seed, ablations: []).runFaults() == nil, "seed \(seed)")
     }
 
     @Test func `one node of three that crashes loses nothing, and all is served again within a second`() {
