@@ -5,6 +5,8 @@ import Sealing
 /// A connection between nodes that share a cluster key: what is read and written is sealed on the way.
 final class SealedConnection {
     private var sealer: LinkSealer
+    /// The sealer's, which is copied whenever it is asked.
+    private var isEstablished = false
     /// What has come and is not a whole record yet.
     private var input = ByteBuffer(capacity: 4096)
     /// What is sealed and not sent yet.
@@ -58,7 +60,8 @@ final class SealedConnection {
     /// Seals what waits in `plain`, once the handshake is done, and writes what is sealed. `all`: the kernel has taken
     /// everything that could be sent so far.
     func send(_ descriptor: Int32, from plain: inout TransmitBuffer) -> Sent {
-        if sealer.isEstablished, !plain.isEmpty {
+        if !isEstablished { isEstablished = sealer.isEstablished }
+        if isEstablished, !plain.isEmpty {
             sealer.seal(plain.unsent, into: &output.buffer)
             plain.removeAll()
         }

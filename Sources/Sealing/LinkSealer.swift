@@ -8,10 +8,10 @@ internal import Membership
 // secret, the chosen cluster key and all bytes of the handshake, only holders of that cluster key can derive, and later
 // nobody, since the key pairs are gone with the connection. The first record of either side proves that it could.
 //
-// In the clear, little-endian: "HL", version, bit 0: the processor has instructions for AES (1 byte), cluster tag (4),
+// In the clear, little-endian: "HL", version, bit 1: the processor has instructions for AES (1 byte), cluster tag (4),
 // public key (32), number of key ids (1), key ids. Then records: length of what follows (4 bytes), sealed bytes, tag (16).
-// The length is authenticated; the nonce is a counter of the direction. They are sealed with AES-256-GCM where both
-// sides have instructions for it, else with ChaCha20-Poly1305, which takes more than twice as long.
+// The length is authenticated; the nonce is a counter of the direction. They are sealed with AES-256-OCB where both
+// sides have instructions for it, else with ChaCha20-Poly1305, which takes several times as long.
 //
 // When another cluster key comes into use, a connection goes over to it without a pause: a record with the highest bit
 // of its length set names the key, and what follows in that direction is sealed under a key that derives from the one
@@ -28,6 +28,8 @@ package struct LinkSealer: Sendable {
     /// The most plain bytes of a record.
     package static let recordBytesMax = 64 * 1024
     private static let version: UInt8 = 2
+    /// Bit 0 is not free: earlier builds offer AES-256-GCM by it. With those, records are sealed with ChaCha20-Poly1305.
+    private static let aesBit: UInt8 = 1 << 1
     private static let prefaceBytes = 41
     private static let tagBytes = Sodium.tagBytes
 
@@ -80,7 +82,7 @@ package struct LinkSealer: Sendable {
 
     /// - Parameters:
     ///   - secret: 32 random bytes, drawn for this connection alone.
-    ///   - hasAES: whether this processor has instructions for AES-256-GCM; nil: as it is.
+    ///   - hasAES: whether this processor has instructions for AES; nil: as it is.
     package init(_ role: Role, ring: KeyRing, clusterName: String, secret: [UInt8], hasAES: Bool? = nil) {
         self.role = role
         self.ring = ring
@@ -118,7 +120,7 @@ package struct LinkSealer: Sendable {
         buffer.append(UInt8(ascii: "H"))
         buffer.append(UInt8(ascii: "L"))
         buffer.append(Self.version)
-        buffer.append(hasAES ? 1 : 0)
+        buffer.append(hasAES ? Self.aesBit : 0)
         buffer.appendInteger(clusterTag)
         buffer.append(Sodium.publicKey(of: secret))
         buffer.append(UInt8(ids.count))
@@ -178,7 +180,7 @@ package struct LinkSealer: Sendable {
         let other = Array(bytes[..<length])
         guard let shared = Sodium.shared(secret, Array(other[8..<40])) else { throw LinkSealingError(.malformed) }
         let transcript = Sodium.hash(role == .caller ? preface + other : other + preface)
-        let usesAES = hasAES && other[3] & 1 == 1
+        let usesAES = hasAES && other[3] & Self.aesBit != 0
         func direction(_ name: String) -> Direction {
             let purpose = "henge link 2 " + name
             let key = Sodium.derive(from: key.material + shared, purpose: purpose, transcript + clusterName)

@@ -7,7 +7,7 @@ enum Sodium {
     /// How much longer a sealed text is than the plain one, in bytes.
     static let tagBytes = 16
 
-    /// Whether this processor has instructions for AES-256-GCM; libsodium does without that cipher elsewhere.
+    /// Whether this processor has instructions for AES; without them it is slow, and its time tells of the key.
     static let hasAES: Bool = {
         precondition(sodium_init() >= 0, "libsodium does not start")
         return crypto_aead_aes256gcm_is_available() == 1

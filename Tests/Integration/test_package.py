@@ -20,7 +20,7 @@ from test_readme import blocks
 TOP = pathlib.Path(__file__).resolve().parents[2]
 PROGRAM_BYTES_MAX = 30 << 20
 # What the program may need of a Debian that has nothing else.
-LIBRARIES = {"libc6", "libstdc++6", "libgcc-s1", "libsystemd0", "libsodium23", "libssl3"}
+LIBRARIES = {"libc6", "libstdc++6", "libgcc-s1", "libsystemd0", "libsodium23", "libgcrypt20", "libssl3"}
 
 
 class PackageTest(ClusterTest):

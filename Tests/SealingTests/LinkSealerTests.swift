@@ -46,20 +46,28 @@ import Testing
         return (caller, called)
     }
 
-    /// By another program: the X25519, AES-256-GCM and ChaCha20-Poly1305 of Python's `cryptography`, and its `hashlib`.
+    /// By another program: the X25519, AES-256-OCB and ChaCha20-Poly1305 of Python's `cryptography`, and its `hashlib`.
     @Test(arguments: [
-        (true, "13000000a023635ae2c3411affefa69d6c74e2f594ff2f"),
+        (true, "13000000723dd691a281632dae5ce128e4b81341d58b23"),
         (false, "130000005859cea7d3a544c841469c4569df4461d8bbff"),
     ])
     func `greeting and record are as written down`(_ hasAES: Bool, _ record: String) throws {
         var (caller, called) = try Self.pair(callerHasAES: hasAES, calledHasAES: hasAES)
         #expect(
-            Self.hexadecimal(caller.greeting) == "484c020" + (hasAES ? "1" : "0")
+            Self.hexadecimal(caller.greeting) == "484c020" + (hasAES ? "2" : "0")
                 + "f5978f5773b2d8b76aa9b53660032bc8f5d8bee3a3ae4e3b3a7fd49ade81f7347a34aa68018fc562e8"
         )
         let sealed = Self.seal(&caller, [1, 2, 3])
         #expect(Self.hexadecimal(sealed) == record)
         #expect(try Self.open(&called, sealed).plain == [1, 2, 3])
+    }
+
+    @Test func `the copy of a sealer goes on by itself`() throws {
+        var (caller, called) = try Self.pair(callerHasAES: true, calledHasAES: true)
+        var copy = caller
+        let sealed = Self.seal(&caller, [1, 2, 3])
+        #expect(Self.seal(&copy, [1, 2, 3]) == sealed)
+        #expect(try Self.open(&called, sealed + Self.seal(&copy, [4])).plain == [1, 2, 3, 4])
     }
 
     private static func hexadecimal(_ bytes: [UInt8]) -> String {
@@ -71,6 +79,11 @@ import Testing
         var (caller, called) = try Self.pair(callerHasAES: caller, calledHasAES: called)
         #expect(try Self.open(&called, Self.seal(&caller, [1, 2, 3])).plain == [1, 2, 3])
         #expect(try Self.open(&caller, Self.seal(&called, [4])).plain == [4])
+    }
+
+    @Test func `a record of a tag alone is refused like any other forgery`() throws {
+        var called = try Self.pair(callerHasAES: true, calledHasAES: true).called
+        #expect(throws: LinkSealingError(.forged)) { try Self.open(&called, [16] + Array(repeating: 0, count: 19)) }
     }
 
     @Test func `both sides read each other, in pieces of any size`() throws {

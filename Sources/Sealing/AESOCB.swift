@@ -1,0 +1,69 @@
+internal import CGcrypt
+
+/// AES-256-OCB (RFC 7253) with a key that is made ready once: for a short record that costs more than the cipher.
+///
+/// From libgcrypt, which uses the wide AES instructions of newer processors; cluster/FIGURES.md compares it with GCM.
+struct AESOCB: Sendable {
+    /// Written to by each call, but only by who has the one reference to it: see `begin`.
+    private final class Context: @unchecked Sendable {
+        let handle: gcry_cipher_hd_t
+
+        init(key: [UInt8]) {
+            precondition(AESOCB.isStarted, "libgcrypt does not start")
+            var opened: gcry_cipher_hd_t?
+            gcry_cipher_open(&opened, Int32(GCRY_CIPHER_AES256.rawValue), Int32(GCRY_CIPHER_MODE_OCB.rawValue), 0)
+            guard let opened, gcry_cipher_setkey(opened, key, key.count) == 0 else {
+                preconditionFailure("libgcrypt has no AES-256-OCB for a key of \(key.count) bytes")
+            }
+            handle = opened
+        }
+
+        deinit { gcry_cipher_close(handle) }
+    }
+
+    private static let isStarted = gcry_check_version(nil) != nil
+
+    private let key: [UInt8]
+    private var context: Context
+
+    init(key: [UInt8]) {
+        self.key = key
+        context = Context(key: key)
+    }
+
+    /// Writes `plain`, sealed, and its tag to `output`.
+    mutating func seal(
+        _ plain: UnsafeRawBufferPointer,
+        _ counter: UInt64,
+        authenticating header: UnsafeRawBufferPointer,
+        to output: UnsafeMutableRawPointer
+    ) {
+        let isSealed =
+            begin(counter, header)
+            && gcry_cipher_encrypt(context.handle, output, plain.count, plain.baseAddress, plain.count) == 0
+            && gcry_cipher_gettag(context.handle, output + plain.count, Sodium.tagBytes) == 0
+        precondition(isSealed, "libgcrypt does not seal \(plain.count) bytes")
+    }
+
+    /// Writes what was sealed to `output`; false where it is not authentic, and then nobody may read what is written.
+    mutating func open(
+        _ sealed: UnsafeRawBufferPointer,
+        _ counter: UInt64,
+        authenticating header: UnsafeRawBufferPointer,
+        to output: UnsafeMutableRawPointer
+    ) -> Bool {
+        let count = sealed.count - Sodium.tagBytes
+        guard count >= 0, let start = sealed.baseAddress else { return false }
+        return begin(counter, header) && gcry_cipher_decrypt(context.handle, output, count, start, count) == 0
+            && gcry_cipher_checktag(context.handle, start + count, Sodium.tagBytes) == 0
+    }
+
+    /// Starts a record; nothing of the one before is left.
+    private mutating func begin(_ counter: UInt64, _ header: UnsafeRawBufferPointer) -> Bool {
+        if !isKnownUniquelyReferenced(&context) { context = Context(key: key) }
+        return withUnsafeBytes(of: Nonce(counter)) { gcry_cipher_setiv(context.handle, $0.baseAddress, $0.count) } == 0
+            && gcry_cipher_authenticate(context.handle, header.baseAddress, header.count) == 0
+            // What follows is all of it.
+            && gcry_cipher_ctl(context.handle, Int32(GCRYCTL_FINALIZE.rawValue), nil, 0) == 0
+    }
+}
