@@ -94,7 +94,7 @@ package enum Reach: Hashable, Sendable {
 /// Whether a node may serve, and what it waits for.
 package struct Readiness: Codable, Hashable, Sendable {
     package var ready: Bool
-    /// One line each; empty when ready.
+    /// One line each. A node that is ready may have one too: what all nodes lack.
     package var reasons: [String]
 
     package init(ready: Bool, reasons: [String] = []) {

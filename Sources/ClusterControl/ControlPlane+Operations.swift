@@ -78,6 +78,9 @@ package struct ClusterSnapshot: Sendable {
     package var lifecycle: Lifecycle
     package var isReady: Bool
     package var notReadyBecause: [String]
+    /// Whether clients may be sent here: it is ready, or lacks only holders that every other node lacks too. A balancer that
+    /// took all nodes out for that would turn the loss of some keys into the loss of all.
+    package var takesClients: Bool
     package var outcomes: ControlPlane.Outcomes
     /// The brake on removals from the ring, while it is on.
     package var brake: RingBrake.Engagement?
@@ -577,6 +580,7 @@ extension ControlPlane {
         let away = peers.indices.map { isAway($0) }
         let unavailable = holders.count { away[Int($0.value)] }
         var reasons: [String] = []
+        let unheld = "\(unavailable) slices have no holder"
         if case .seeking(let seeking) = membership.phase {
             reasons.append(Self.text(of: seeking))
         } else {
@@ -587,7 +591,7 @@ extension ControlPlane {
             case .up: break
             }
             if leaseUntil <= now.instant { reasons.append("no serving lease: no majority of voters answers") }
-            if unavailable > 0 { reasons.append("\(unavailable) slices have no holder") }
+            if unavailable > 0 { reasons.append(unheld) }
             if reasons.isEmpty, !hadCopies { reasons.append("copies are being made") }
         }
         if case .running = phase {} else { reasons.append("stopping") }
@@ -613,6 +617,7 @@ extension ControlPlane {
             lifecycle: membership.ownRecord.lifecycle,
             isReady: reasons.isEmpty,
             notReadyBecause: reasons,
+            takesClients: reasons.isEmpty || (hadCopies && reasons == [unheld]),
             outcomes: outcomes,
             brake: ring.brake.engagement,
             brakeLeftMilliseconds: ring.brake.engagement?.until?.milliseconds(since: now.instant),

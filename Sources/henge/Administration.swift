@@ -386,6 +386,6 @@ final class Administration: NodeAdministration {
 
     func readiness() async -> Readiness {
         guard let snapshot = await node.snapshot() else { return Readiness(ready: false, reasons: ["stopped"]) }
-        return Readiness(ready: snapshot.isReady, reasons: snapshot.notReadyBecause)
+        return Readiness(ready: snapshot.takesClients, reasons: snapshot.notReadyBecause)
     }
 }

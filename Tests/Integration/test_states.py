@@ -9,7 +9,7 @@ import socket
 from typing import NamedTuple
 
 import prometheus
-from harness.nodes import Node
+from harness.nodes import Node, http_get
 from support import NetworkTest, reports
 from watched import WatchedTest
 
@@ -131,6 +131,8 @@ class StatesTest(WatchedTest, NetworkTest):
         found = Row(health["level"], status.returncode, strict.returncode, answered(self.watched.node(via)), alerts)
         reports.extend([LINE.format(state, *found[:-1], alerts or "none"), f'    "{health["sentence"]}"'])
         self.assertEqual(found, wanted, state)
+        code, said = http_get(self.watched.node(via).admin, "/readyz?verbose")
+        self.assertEqual(code, 200 if wanted.answered in ("all", "some") else 503, f"{state}: {said}")
 
     def has_verdict(self, via: str, level: str, words: str) -> bool:
         health = self.watched.status(via)["health"]

@@ -271,7 +271,7 @@ class Cluster:
         )
 
     def wait_ready(self, names: list[str] | None = None, timeout: float = 30.0) -> None:
-        """Until `/readyz` of the nodes says yes. A process that ended meanwhile is an error at once."""
+        """Until `/readyz` of the nodes says yes, and that nothing lacks. A process that ended meanwhile is an error at once."""
         deadline = time.monotonic() + timeout
         for name in names or [node.name for node in self.nodes]:
             node = self.node(name)
@@ -279,7 +279,7 @@ class Cluster:
             def ready(node: Node = node) -> bool:
                 if not node.running:
                     raise ClusterError(f"{node.name} has ended\n{self.log_tail(node.name)}")
-                return http_get(node.admin, "/readyz")[0] == 200
+                return http_get(node.admin, "/readyz?verbose") == (200, "ready\n")
 
             try:
                 poll(f"{name} ready", deadline, ready)
