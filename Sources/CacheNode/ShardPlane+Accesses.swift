@@ -15,8 +15,9 @@ package import Replication
 // somebody else changes what a copy evicts, never what it answers.
 
 extension ShardPlane {
-    /// Hashes after which they are told at once, and not only when `accessesMilliseconds` have passed.
-    static let accessesBatch = 64
+    /// Hashes after which they are told at once, and not only when `accessesMilliseconds` have passed. Each time
+    /// wakes the control thread of every copy, while the longer a copy waits the more it evicts that is read.
+    static let accessesBatch = 128
     /// For how many milliseconds fewer hashes may wait. Longer: fuller frames, and copies that lag more.
     static let accessesMilliseconds: UInt64 = 50
     /// Hashes that a copy notes under one hold of its lock, at most.
@@ -40,6 +41,7 @@ extension ShardPlane {
         accessesDueAt = now.advanced(byMilliseconds: Self.accessesMilliseconds)
         var hashes: [UInt64] = []
         store.takeAccesses { hashes = Array($0) }
+        for hash in hashes { Prefetch.read(listeners + (Slice.index(of: hash) - slices.lowerBound)) }
         // By peer, in the order in which they come up: a few of them, so that looking through all is fine.
         var batches: [(peer: PeerNumber, hashes: [UInt64])] = []
         func note(_ hash: UInt64, for peer: PeerNumber) {
@@ -78,6 +80,10 @@ extension ShardPlane {
     /// Reads that a peer has told of, all of this shard's slices. They count where the peer is the holder that this
     /// node copies, or a copy that answers reads; elsewhere they are late, and nothing follows.
     package mutating func receive(_ accesses: AccessesFrame, _ range: Range<Int>, from peer: PeerNumber) {
+        for index in range {
+            store.prefetchPage(hash: accesses[index])
+            Prefetch.read(sources + (Slice.index(of: accesses[index]) - slices.lowerBound))
+        }
         for index in range { store.prefetchIndex(hash: accesses[index]) }
         let isReader = peers.slot(of: peer).map(readers.isReader) ?? false
         for index in range {

@@ -122,6 +122,10 @@ extension ShardPlane {
     /// Deadlines, retries, and housekeeping in bounded steps. `late` gets members for which answers have waited too long.
     package mutating func advance(late: inout Set<PeerNumber>, _ turn: inout Turn) {
         let now = turn.now.instant
+        // Most have been answered long ago, which is known without a look at their states.
+        if !configuration.ablations.contains(.answersAwaitWhatTheyShow) {
+            waiting.removeAll { [underWay, slices] in underWay[$0 - slices.lowerBound] == .max }
+        }
         var index = 0
         while index < waiting.count {
             let slice = waiting[index]

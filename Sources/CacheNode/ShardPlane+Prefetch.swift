@@ -28,23 +28,24 @@ extension ShardPlane {
     func prefetchStreams(_ slice: Int) {
         let local = slice &- slices.lowerBound
         guard service[local] == Service.replicated.rawValue else { return }
-        Self.prefetchStorage(of: states[local].streams)
-        Self.prefetchStorage(of: states[local].keeper.followers)
-        Self.prefetchStorage(of: states[local].answers)
-    }
-
-    /// A list is a pointer to its header, behind which its first element lies. To ask it for that element's address would read
-    /// the header, and wait. Were it laid out otherwise, nothing would be lost but the hint.
-    @inline(__always)
-    private static func prefetchStorage(of list: some Collection) {
-        guard let storage = withUnsafeBytes(of: list, { $0.load(as: UnsafeRawPointer?.self) }) else { return }
-        Prefetch.read(storage)
-        Prefetch.read(storage + 64)
-        Prefetch.read(storage + 128)
+        Prefetch.read(storageOf: &states[local].streams)
+        Prefetch.read(storageOf: &states[local].answers)
+        states[local].keeper.withFollowers { Prefetch.read(storageOf: $0) }
     }
 }
 
 extension Prefetch {
+    /// Asks for the first elements of a list, which is a pointer to a header with these behind it. To ask it for their address
+    /// would read the header, and wait; so would a copy of it, to count the reference. Were it laid out otherwise, nothing would
+    /// be lost but the hint.
+    @inline(__always)
+    static func read(storageOf list: UnsafePointer<some Collection>) {
+        guard let storage = UnsafeRawPointer(list).load(as: UnsafeRawPointer?.self) else { return }
+        read(storage)
+        read(storage + 64)
+        read(storage + 128)
+    }
+
     /// Asks for all lines of a value.
     @inline(__always)
     static func read<Value: ~Copyable>(whole value: UnsafeMutablePointer<Value>) {

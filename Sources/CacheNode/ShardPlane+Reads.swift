@@ -59,7 +59,7 @@ extension ShardPlane {
         let view = state.pointee.view
         guard !isStopping, let own = view.own, view.row.copies.contains(own), let holder = view.row.holder,
             let source = state.pointee.source, source.confirmed == nil, peers[slot: holder].number == source.peer,
-            follows(source.id, of: source.peer, state.pointee)
+            state.pointee.follows(source.id, of: source.peer, peers.life(of: source.peer))
         else {
             reading.follow(local, nil, stream: 0)
             return .none

@@ -57,7 +57,7 @@ extension ShardPlane {
             isAnsweredByCopy: asker != nil && !configuration.ablations.contains(.answersOfCopiesCount)
         )
         return state.pointee.awaitsReaders
-            || state.pointee.keeper.acknowledgedPosition(state.pointee.view) < state.pointee.keeper.mark.position
+            || state.pointee.acknowledgedPosition < state.pointee.keeper.mark.position
     }
 
     /// Has a copy that answers by itself say what it has: somebody waits for it.
@@ -213,7 +213,7 @@ extension ShardPlane {
     ) throws(MalformedBytes) {
         let slice = entry.slice
         let state = states + (slice - slices.lowerBound)
-        guard follows(entry.stream, of: peer, state.pointee) else {
+        guard state.pointee.follows(entry.stream, of: peer, peers.life(of: peer)) else {
             counters.refusals += 1
             refuse(slice, entry.stream, target, &turn)
             return
@@ -262,13 +262,6 @@ extension ShardPlane {
             AcknowledgementFrame(slice: slice, stream: entry.stream, sequence: sequence, position: position)
                 .append(to: &$0)
         }
-    }
-
-    func follows(_ stream: UInt64, of peer: PeerNumber, _ state: borrowing SliceState) -> Bool {
-        guard state.source?.id == stream, state.source?.peer == peer, let life = peers.life(of: peer) else {
-            return false
-        }
-        return state.keeper.follows(stream, of: life, state.view)
     }
 
     func refuse(_ slice: Int, _ stream: UInt64, _ target: Turn.Target, _ turn: inout Turn) {

@@ -491,10 +491,10 @@ package struct ShardPlane: ~Copyable {
     /// and would answer what nobody else has. `copy`: whose acknowledgement has come.
     mutating func complete(_ slice: Int, by copy: NodeSlot? = nil, _ turn: inout Turn) {
         let local = slice - slices.lowerBound
-        guard !states[local].answers.isEmpty, states[local].keeper.servingEpoch > 0, !states[local].awaitsReaders,
+        guard !states[local].answers.isEmpty, states[local].mayAnswer,
             turn.mayServe
         else { return }
-        let acknowledged = states[local].keeper.acknowledgedPosition(states[local].view)
+        let acknowledged = states[local].acknowledgedPosition
         var count = 0
         while let position = states[local].answers.first?.position, position <= acknowledged {
             let first = states[local].answers.removeFirst()
@@ -503,8 +503,8 @@ package struct ShardPlane: ~Copyable {
             longestPauseNanoseconds = max(longestPauseNanoseconds, waited)
             if let copy, Int(copy) < peerFigures.count { peerFigures[Int(copy)].waits.record(nanoseconds: waited) }
             // Where the copy that was to answer is gone, it may have said nothing.
-            let isAnswered = first.answerer.map { states[local].keeper.has($0, upTo: first.position) } ?? false
-            if !isAnswered { turn.completions.append(Turn.Completion(origin: first.origin, reply: first.reply)) }
+            if let answerer = first.answerer, states[local].has(answerer, upTo: first.position) { continue }
+            turn.completions.append(Turn.Completion(origin: first.origin, reply: first.reply))
         }
         guard count > 0 else { return }
         pendingCount -= count

@@ -126,4 +126,24 @@ struct SliceState {
     var requestsKnownSince = Instant(nanoseconds: 0)
     /// No offers before this moment: somebody refused.
     var retryAt = Instant(nanoseconds: 0)
+
+    // What each replicated write asks. Mutating, though they change nothing: else the keeper is copied for the call.
+
+    var mayAnswer: Bool {
+        @inline(never) mutating get { keeper.servingEpoch > 0 && !awaitsReaders }
+    }
+
+    var acknowledgedPosition: UInt64 {
+        @inline(never) mutating get { keeper.acknowledgedPosition(view) }
+    }
+
+    @inline(never)
+    mutating func has(_ copy: NodeSlot, upTo position: UInt64) -> Bool { keeper.has(copy, upTo: position) }
+
+    /// Whether that is the stream that this node follows.
+    @inline(never)
+    mutating func follows(_ stream: UInt64, of peer: PeerNumber, _ life: Life?) -> Bool {
+        guard source?.id == stream, source?.peer == peer, let life else { return false }
+        return keeper.follows(stream, of: life, view)
+    }
 }

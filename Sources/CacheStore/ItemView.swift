@@ -80,6 +80,7 @@ public struct ItemValue {
     }
 
     /// Hands out the bytes in one run, for the call only; chunks are copied for that.
+    @inlinable
     public func withBytes<Result>(_ body: (UnsafeRawBufferPointer) -> Result) -> Result {
         if let whole { return body(whole) }
         return withUnsafeTemporaryAllocation(byteCount: count, alignment: 8) { bytes in

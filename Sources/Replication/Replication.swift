@@ -12,23 +12,25 @@
 // "PacificA", 2008).
 
 /// A node's own short number for one life (id and generation) of a member; 0 is nobody. Never reused in a process.
-package struct PeerNumber: Hashable, Comparable, Sendable {
-    @usableFromInline package var value: UInt32
+///
+/// Public, since comparing two of a `package` type is a call through a witness table in another module.
+public struct PeerNumber: Hashable, Comparable, Sendable {
+    public var value: UInt32
 
     @inlinable
-    package init(_ value: UInt32) {
+    public init(_ value: UInt32) {
         self.value = value
     }
 
     @inlinable
-    package static var none: PeerNumber { PeerNumber(0) }
+    public static var none: PeerNumber { PeerNumber(0) }
 
     // By hand, so that comparisons in other modules are inlined: loops over all slices are made of them.
     @inlinable
-    package static func == (left: PeerNumber, right: PeerNumber) -> Bool { left.value == right.value }
+    public static func == (left: PeerNumber, right: PeerNumber) -> Bool { left.value == right.value }
 
     @inlinable
-    package static func < (left: PeerNumber, right: PeerNumber) -> Bool { left.value < right.value }
+    public static func < (left: PeerNumber, right: PeerNumber) -> Bool { left.value < right.value }
 }
 
 /// What happens on the side of a split that has no majority.

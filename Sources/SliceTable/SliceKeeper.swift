@@ -183,6 +183,11 @@ package struct SliceKeeper: Sendable {
         return result
     }
 
+    /// Shows where `followers` lies, without a look at what it has. Mutating only so that nothing is copied.
+    package mutating func withFollowers(_ body: (UnsafePointer<[Follower]>) -> Void) {
+        withUnsafePointer(to: &followers, body)
+    }
+
     private func follower(_ copy: NodeSlot) -> Follower? { followers.first { $0.copy == copy } }
 
     /// Answers up to this position need not wait: every copy that counts has it.
