@@ -162,9 +162,9 @@ package struct ControlPlane: ~Copyable {
         var dataLanes: UInt64 = 0
         var report = NodeReport()
         var downSince: Instant?
-        /// When a copy there was late the last time.
+        /// When it was told last that a copy there is late.
         var lateAt: Instant?
-        /// How often, where what is less than a second apart is once.
+        /// How often: once a second at most, and again for as long as it goes on.
         var lateCount: UInt64 = 0
 
         var name: String { record?.name ?? hexadecimal(life.node.high) }
@@ -357,7 +357,7 @@ package struct ControlPlane: ~Copyable {
         withMembership(&call) { $0.exchange(with: bytes, now: $1, effects: &$2) }
     }
 
-    /// A connection that this node opened to a member works, or works no longer.
+    /// A connection on which this node asks a member works, or works no longer.
     package mutating func connection(
         to peer: PeerNumber,
         lane: Hello.Lane,
@@ -402,7 +402,7 @@ package struct ControlPlane: ~Copyable {
         }
     }
 
-    /// A connection that the peer opened to a thread of this node has ended, or begins.
+    /// A connection on which the peer asks a thread of this node has ended, or begins.
     ///
     /// Between the two the peer may have said that it follows a stream no more, and nobody heard.
     package mutating func interruption(from peer: PeerNumber, _ call: inout ControlCall) {
@@ -545,9 +545,9 @@ package struct ControlPlane: ~Copyable {
         for peer in late {
             let now = call.now.instant
             let isNews = peers[Int(peer.value)].lateAt.map { now.milliseconds(since: $0) >= 1000 } ?? true
-            peers[Int(peer.value)].lateAt = now
             shards.withEach { $0.noteLate(peer, now: now) }
             guard isNews else { continue }
+            peers[Int(peer.value)].lateAt = now
             peers[Int(peer.value)].lateCount += 1
             call.effects.append(.log(.late(name: peers[Int(peer.value)].name)))
         }
