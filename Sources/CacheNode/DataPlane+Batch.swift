@@ -120,6 +120,7 @@ extension DataPlane {
             }
             let key = storedKey(of: request, in: rest, state.pointee.tenant, at: filled.count)
             enter(request, verb, key, rest, at: offset, length: length, batch + filled.count)
+            place(batch + filled.count)
             filled.count &+= 1
             filled.consumed = offset &+ length
         }
@@ -196,7 +197,6 @@ extension DataPlane {
                 format: ReplyFormat(request, in: bytes)
             )
         )
-        place(entry)
     }
 
     /// Puts keys of a multi-get into the batch, as far as there is room. Its request starts at `filled.consumed`.
@@ -316,77 +316,84 @@ extension DataPlane {
     /// Looks at frames of another node as they came, as many as a batch has, and asks for the memory that they will need. What is
     /// malformed or cut short is left to whoever takes them.
     ///
-    /// - Parameter areAnswers: they came back on a connection that this worker opened.
     /// - Returns: how many bytes that was; once they are taken, the rest is worth another call.
     @discardableResult
-    package mutating func expect(_ frames: UnsafeRawBufferPointer, areAnswers: Bool) -> Int {
-        areAnswers ? expectAnswers(in: frames) : expectRequests(in: frames)
+    package mutating func expect(_ frames: UnsafeRawBufferPointer) -> Int {
+        withUnsafeTemporaryAllocation(of: Answered.self, capacity: BatchKey.countMax) { answers in
+            var (count, answerCount) = (0, 0)
+            var rest = frames
+            while count &+ answerCount < BatchKey.countMax, let (kind, body, consumed) = try? Frame.next(in: rest) {
+                rest = UnsafeRawBufferPointer(rebasing: rest[consumed...])
+                if let answered = expectAnswer(kind, body) {
+                    answers.initializeElement(at: answerCount, to: answered)
+                    answerCount &+= 1
+                } else if expectRequest(kind, body, at: batch + count) {
+                    count &+= 1
+                }
+            }
+            expected = 0..<count
+            if count > 0, count &+ answerCount > 1 { prefetch(batch, count) }
+            for answered in answers[..<answerCount] { prefetchParts(of: answered) }
+            return frames.count - rest.count
+        }
     }
 
-    /// Requests, which are kept for `takeExpected`, and stored items.
-    private mutating func expectRequests(in bytes: UnsafeRawBufferPointer) -> Int {
-        var count = 0
-        var rest = bytes
-        while count < BatchKey.countMax, let (kind, body, consumed) = try? Frame.next(in: rest) {
-            rest = UnsafeRawBufferPointer(rebasing: rest[consumed...])
-            guard let frame = Self.request(kind, body) else { continue }
-            let hash = KeyHash.hash(frame.key)
-            let slice = Slice.index(of: hash)
-            (batch + count).initialize(
-                to: BatchKey(
-                    frame: frame,
-                    hash: hash,
-                    start: kind == .request ? Int(bitPattern: body.baseAddress) : 0,
-                    slice: Int32(truncatingIfNeeded: slice),
-                    shard: Int32(truncatingIfNeeded: shards.index(of: slice)),
-                    isPlainRead: frame.verb == .get
-                )
+    /// Writes a request, which is kept for `takeExpected`, or a stored item into a place of the batch; false for other frames.
+    @inline(__always)
+    private func expectRequest(
+        _ kind: Frame.Kind,
+        _ body: UnsafeRawBufferPointer,
+        at entry: UnsafeMutablePointer<BatchKey>
+    ) -> Bool {
+        guard let frame = Self.request(kind, body) else { return false }
+        let hash = KeyHash.hash(frame.key)
+        let slice = Slice.index(of: hash)
+        entry.initialize(
+            to: BatchKey(
+                frame: frame,
+                hash: hash,
+                start: kind == .request ? Int(bitPattern: body.baseAddress) : 0,
+                slice: Int32(truncatingIfNeeded: slice),
+                shard: Int32(truncatingIfNeeded: shards.index(of: slice)),
+                isPlainRead: frame.verb == .get
             )
-            count &+= 1
-        }
-        expected = 0..<count
-        if count > 1 { prefetch(batch, count) }
-        return bytes.count - rest.count
+        )
+        return true
     }
 
-    /// Responses and acknowledgements. Hundreds of other requests have passed the processor's caches since the one that such a
-    /// frame is about.
-    private func expectAnswers(in bytes: UnsafeRawBufferPointer) -> Int {
-        // What the first pass asks for points to what the second does.
-        _ = passAnswers(in: bytes) {
-            Prefetch.read(whole: $0)
-        } acknowledged: {
-            $0.prefetchSlice($1, isWrite: true)
+    /// What a response or an acknowledgement is about. Hundreds of other requests have passed the processor's caches since.
+    private enum Answered {
+        case request(UnsafeMutablePointer<PendingRequest>)
+        case slice(Int)
+    }
+
+    /// Asks for what a frame answers; nil for other frames.
+    @inline(__always)
+    private func expectAnswer(_ kind: Frame.Kind, _ body: UnsafeRawBufferPointer) -> Answered? {
+        if kind == .response, let id = try? ResponseFrame.id(in: body), let request = requests[id] {
+            Prefetch.read(whole: request)
+            return .request(request)
         }
-        return passAnswers(in: bytes) {
-            if let frame = $0.pointee.bytes.baseAddress {
+        guard kind == .acknowledgement, let slice = try? AcknowledgementFrame(body).slice else { return nil }
+        shards.withShard(shards.index(of: slice)) { $0.prefetchSlice(slice, isWrite: true) }
+        return .slice(slice)
+    }
+
+    /// Asks for what that points to; best some time after `expectAnswer`.
+    @inline(__always)
+    private func prefetchParts(of answered: Answered) {
+        switch answered {
+        case .request(let request):
+            if let frame = request.pointee.bytes.baseAddress {
                 Prefetch.read(frame)
                 Prefetch.read(frame + 64)
             }
-            $0.pointee.session._withUnsafeGuaranteedRef { Prefetch.read(whole: $0.state) }
-        } acknowledged: {
-            $0.prefetchStreams($1)
-        }
-    }
-
-    /// Visits the requests and slices that the first frames are about, as many as a batch has. Returns the bytes of those frames.
-    @inline(__always)
-    private func passAnswers(
-        in bytes: UnsafeRawBufferPointer,
-        answered: (UnsafeMutablePointer<PendingRequest>) -> Void,
-        acknowledged: (inout ShardPlane, _ slice: Int) -> Void
-    ) -> Int {
-        var rest = bytes
-        for _ in 0..<BatchKey.countMax {
-            guard let (kind, body, consumed) = try? Frame.next(in: rest) else { break }
-            rest = UnsafeRawBufferPointer(rebasing: rest[consumed...])
-            if kind == .response, let id = try? ResponseFrame.id(in: body), let request = requests[id] {
-                answered(request)
-            } else if kind == .acknowledgement, let slice = try? AcknowledgementFrame(body).slice {
-                shards.withShard(shards.index(of: slice)) { acknowledged(&$0, slice) }
+            request.pointee.session._withUnsafeGuaranteedRef {
+                Prefetch.read(whole: $0.state)
+                Prefetch.read(storageOf: &$0.state.pointee.places)
             }
+        case .slice(let slice): shards.withShard(shards.index(of: slice)) { $0.prefetchStreams(slice) }
         }
-        return bytes.count - rest.count
     }
 
     /// The request about one key that a frame is, or that needs the same memory.
@@ -501,6 +508,8 @@ extension DataPlane {
         let count = gathered.pointee.count
         if count == 0 { return }
         gathered.pointee.count = 0
+        // Here and not as they came: in one loop the lines of `roles` arrive side by side.
+        for index in 0..<count { place(gathered.pointee.keys + index) }
         if count > 1 { prefetch(gathered.pointee.keys, count) }
         for index in 0..<count {
             gathered.pointee.sessions[index]._withUnsafeGuaranteedRef { session in

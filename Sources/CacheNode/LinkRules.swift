@@ -7,10 +7,15 @@ package import Replication
 //   called ──its machine answers──▶ reached ──it says who it is──▶ works     opened by this thread: frames go out on it
 //                                                                  works     opened by the member: answers go back on it
 //
-// Each thread has one connection of its own to every member, and one from every thread of theirs; so what two threads say
-// to each other keeps its order, and what a connection takes with it can be told. The sockets are others': the node's event
-// loops and the simulator's network say what became of a connection, which they number as they like, and do what is
-// answered.
+// Each thread has one connection for what it has to say to a member; so what two threads say to each other keeps its order,
+// and what a connection takes with it can be told. *Twins*, the workers of the same number in two nodes, share one, whoever
+// opened it: then the requests of one and its answers to the other are one packet. Other threads have one for each direction.
+//
+// Twins that call each other at once keep the call of the lesser node, as Erlang's nodes do. A twin that calls later has given
+// up what there was, and its call takes the place of that; the serial in a hello tells a later call from a late one.
+//
+// The sockets are others': the node's event loops and the simulator's network say what became of a connection, which they
+// number as they like, and do what is answered.
 
 /// The rules of one thread's connections with other members.
 package struct LinkRules: Sendable {
@@ -26,10 +31,10 @@ package struct LinkRules: Sendable {
     /// Who stands still for so long may have missed that its lease was given back.
     package static let pauseMilliseconds: UInt64 = 50
 
-    /// What the end of a connection means.
-    package enum Loss: Hashable, Sendable {
-        /// Nothing can be sent to the member before the next one works.
-        case connection(to: PeerNumber)
+    /// What the beginning or the end of a connection means.
+    package enum Change: Hashable, Sendable {
+        /// Frames can be sent to the member, or none before the next connection works.
+        case connection(to: PeerNumber, isUp: Bool)
         /// What the member had to say may be lost.
         case interruption(from: PeerNumber)
     }
@@ -52,21 +57,28 @@ package struct LinkRules: Sendable {
 
     private struct Link: Sendable {
         var peer: PeerNumber
-        /// Which of the member's threads opened it; nil where this one did.
+        var life: Life
+        /// Which of the member's threads asks on it; nil where only this one does.
         var caller: UInt8?
         var stage: Stage
+        /// Of the twin's hello; 0 where it is not shared.
+        var serial: UInt64 = 0
     }
 
     private let clusterName: String
+    private let ablations: ReplicationAblations
     private var topology: Topology?
     private var links: [UInt32: Link] = [:]
+    /// Those on which this thread asks, or is about to.
     private var outgoing: [PeerNumber: UInt32] = [:]
+    private var serial: UInt64 = 0
     private var retryAt: [PeerNumber: Instant] = [:]
     /// When `overdue` or `due` may have something next, no later.
     package private(set) var nextDeadline = Instant.distantFuture
 
-    package init(clusterName: String) {
+    package init(clusterName: String, ablations: ReplicationAblations = []) {
         self.clusterName = clusterName
+        self.ablations = ablations
     }
 
     // MARK: - Calling
@@ -79,8 +91,12 @@ package struct LinkRules: Sendable {
         retryAt = retryAt.filter { topology.peer($0.key) != nil }
         var gone: [UInt32] = []
         for (number, link) in links where topology.peer(link.peer) == nil {
+            if topology.peers.contains(where: { isOutlived(link, by: $0.life) }) {
+                gone.append(number)
+                continue
+            }
             switch link.stage {
-            case .works where link.caller == nil:
+            case .works where outgoing[link.peer] == number:
                 links[number]?.stage = .lingers(until: now.advanced(byMilliseconds: Self.farewellMilliseconds))
             case .lingers: break
             case .called, .reached, .works: gone.append(number)
@@ -88,6 +104,13 @@ package struct LinkRules: Sendable {
         }
         refreshDeadline()
         return gone.sorted()
+    }
+
+    /// Whether the connection is with an earlier life of that node. A process that goes on in another life asks again what it
+    /// had asked there: read after that, a write would take effect twice.
+    private func isOutlived(_ link: Link, by life: Life) -> Bool {
+        link.life.node == life.node && link.life.generation < life.generation
+            && !ablations.contains(.earlierLivesUnheard)
     }
 
     /// Attempts that have taken too long, and connections to members that are gone for long enough, to be closed.
@@ -117,52 +140,103 @@ package struct LinkRules: Sendable {
     // MARK: - What becomes of connections
 
     /// A member is being called.
-    package mutating func called(_ peer: PeerNumber, as link: UInt32, now: Instant) {
+    package mutating func called(_ peer: Topology.Peer, as link: UInt32, now: Instant) {
         let until = now.advanced(byMilliseconds: Self.attemptMilliseconds)
-        links[link] = Link(peer: peer, caller: nil, stage: .called(until: until))
-        outgoing[peer] = link
+        links[link] = Link(peer: peer.number, life: peer.life, caller: nil, stage: .called(until: until))
+        outgoing[peer.number] = link
         nextDeadline = min(nextDeadline, until)
     }
 
     /// The member's machine has taken the call.
-    package mutating func reached(_ link: UInt32) { links[link]?.stage = .reached }
-
-    /// The other side of a connection says who it is.
     ///
-    /// - Returns: whether the connection works now; if not, it is to be closed.
-    package mutating func greeted(_ link: UInt32, by hello: Hello) -> Bool {
-        guard let called = links[link], case .reached = called.stage, hello.clusterName == clusterName,
-            topology?.peer(called.peer)?.life == Life(node: hello.node, generation: hello.generation)
-        else { return false }
-        links[link]?.stage = .works
-        return true
+    /// - Parameter own: who this thread is.
+    /// - Returns: what is to be said first.
+    package mutating func reached(_ link: UInt32, own: Hello) -> Hello {
+        links[link]?.stage = .reached
+        guard own.lane == .data, let life = links[link]?.life else { return own }
+        return sharing(own, with: life)
     }
 
-    /// A thread of a member, its worker `caller` on the data lane, has opened a connection to this one.
-    ///
-    /// - Returns: its earlier ones, to be closed before anything is taken from this one. What was sent there must not be read
-    ///   after what comes here: the member has given that up, and asked others, or asks again.
-    package mutating func accepted(from peer: PeerNumber, caller: UInt8, as link: UInt32) -> [UInt32] {
-        let earlier = links.filter { $0.value.peer == peer && $0.value.caller == caller }.keys.sorted()
-        links[link] = Link(peer: peer, caller: caller, stage: .works)
-        return earlier
+    private mutating func sharing(_ own: Hello, with addressee: Life) -> Hello {
+        serial += 1
+        var hello = own
+        hello.sharing = Hello.Sharing(serial: serial, addressee: addressee)
+        return hello
     }
 
-    /// A connection has ended, whoever ended it. Nil where that means nothing to others: it never worked.
-    package mutating func ended(_ link: UInt32, now: Instant) -> Loss? {
-        guard let ended = links.removeValue(forKey: link) else { return nil }
-        guard ended.caller == nil else { return .interruption(from: ended.peer) }
+    /// The side that was called says who it is.
+    ///
+    /// - Returns: what it means that the connection works now; nil where it is to be closed.
+    package mutating func greeted(_ link: UInt32, by hello: Hello) -> [Change]? {
+        guard var called = links[link], case .reached = called.stage, hello.clusterName == clusterName,
+            topology?.peer(called.peer)?.life == hello.life
+        else { return nil }
+        called.stage = .works
+        if let sharing = hello.sharing { (called.caller, called.serial) = (hello.worker, sharing.serial) }
+        links[link] = called
+        return changes(of: link, isUp: true)
+    }
+
+    /// A thread of a member has opened a connection to this one.
+    ///
+    /// - Returns: nil where it is to be closed. Else earlier ones, to be closed before it is `accepted`. What was sent there must
+    ///   not be read after what comes here: the member has given that up, and asked others, or asks again.
+    package func displaced(by hello: Hello, from peer: PeerNumber, own: Hello) -> [UInt32]? {
+        if let sharing = hello.sharing, sharing.addressee != own.life { return nil }
+        var earlier = link(from: peer, caller: hello.worker)
+        if let serial = Self.serial(ofTwin: hello, own: own), let number = outgoing[peer], let present = links[number] {
+            if case .reached = present.stage, own.node < hello.node { return nil }
+            guard serial > present.serial else { return nil }
+            earlier = number
+        }
+        return links.filter { $0.key == earlier || isOutlived($0.value, by: hello.life) }.keys.sorted()
+    }
+
+    private static func serial(ofTwin hello: Hello, own: Hello) -> UInt64? {
+        hello.worker == own.worker ? hello.sharing?.serial : nil
+    }
+
+    /// Takes a member's connection, once those that it has `displaced` have ended.
+    ///
+    /// - Returns: what is to be said first, and what it means that the connection works.
+    package mutating func accepted(
+        _ hello: Hello,
+        from peer: PeerNumber,
+        as link: UInt32,
+        own: Hello
+    ) -> (greeting: Hello, changes: [Change]) {
+        let serial = Self.serial(ofTwin: hello, own: own)
+        links[link] = Link(peer: peer, life: hello.life, caller: hello.worker, stage: .works, serial: serial ?? 0)
+        guard serial != nil else { return (own, changes(of: link, isUp: true)) }
+        precondition(outgoing[peer] == nil, "two connections with a twin")
+        outgoing[peer] = link
+        return (sharing(own, with: hello.life), changes(of: link, isUp: true))
+    }
+
+    /// A connection has ended, whoever ended it. That means nothing to others where it never worked.
+    package mutating func ended(_ link: UInt32, now: Instant) -> [Change] {
+        let changes = changes(of: link, isUp: false)
+        guard let ended = links.removeValue(forKey: link), outgoing[ended.peer] == link else { return changes }
         outgoing[ended.peer] = nil
         let again = now.advanced(byMilliseconds: Self.retryMilliseconds)
         retryAt[ended.peer] = again
         nextDeadline = min(nextDeadline, again)
-        switch ended.stage {
-        case .works, .lingers: return .connection(to: ended.peer)
-        case .called, .reached: return nil
-        }
+        return changes
     }
 
-    /// Connections that this thread opened, to be closed where it is to say who it is anew.
+    private func changes(of number: UInt32, isUp: Bool) -> [Change] {
+        guard let link = links[number] else { return [] }
+        switch link.stage {
+        case .called, .reached: return []
+        case .works, .lingers: break
+        }
+        let heard: [Change] = link.caller == nil ? [] : [.interruption(from: link.peer)]
+        let said: [Change] = outgoing[link.peer] == number ? [.connection(to: link.peer, isUp: isUp)] : []
+        // Streams end while there is no way, so that none begins only to end again.
+        return isUp ? heard + said : said + heard
+    }
+
+    /// Connections on which this thread asks, to be closed where it is to say who it is anew.
     package var outgoingLinks: [UInt32] { outgoing.values.sorted() }
 
     /// The connection on which frames for a member leave; nil where none works.
@@ -171,7 +245,10 @@ package struct LinkRules: Sendable {
         return link
     }
 
-    /// The connection that a member's worker opened.
+    /// Whether answers to a member leave on the connection.
+    package func carriesAnswers(_ link: UInt32) -> Bool { links[link]?.caller != nil }
+
+    /// The connection on which a member's worker asks.
     package func link(from peer: PeerNumber, caller: UInt8) -> UInt32? {
         links.first { $0.value.peer == peer && $0.value.caller == caller }?.key
     }

@@ -23,11 +23,11 @@ package struct Turn: ~Copyable {
     package var context: Context
     /// Where a frame goes.
     package enum Target: Hashable, Sendable {
-        /// To a member, over the connection that this thread opened to it.
+        /// To a member, over the connection on which this thread asks it.
         case peer(PeerNumber)
         /// Back over the connection that a frame came on.
         case link(UInt32)
-        /// Back over the connection that the member's worker opened, of whatever came on it.
+        /// Back over the connection on which the member's worker asks, of whatever came on it.
         case caller(PeerNumber, worker: UInt8)
     }
 
@@ -102,7 +102,7 @@ package struct Turn: ~Copyable {
     package mutating func removeAll() {
         bytes.removeAll(shrinkingTo: 1 << 20)
         sends.removeAll(keepingCapacity: true)
-        completions.removeAll(keepingCapacity: true)
-        signals.removeAll(keepingCapacity: true)
+        if !completions.isEmpty { completions.removeAll(keepingCapacity: true) }
+        if !signals.isEmpty { signals.removeAll(keepingCapacity: true) }
     }
 }

@@ -547,16 +547,16 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
         release(greeting)
         switch caller.lane {
         case .control:
-            linkTable.accept(greeting.descriptor, peer: peer, bytes: rest, seal: seal?.handOver())
+            linkTable.accept(greeting.descriptor, peer: peer, hello: caller, bytes: rest, seal: seal?.handOver())
         case .data:
             let worker = shared.workers[Int(caller.worker) % shared.workers.count]
-            worker.post(.link(greeting.descriptor, peer, worker: caller.worker, rest, seal?.handOver()))
+            worker.post(.link(greeting.descriptor, peer, caller, rest, seal?.handOver()))
         case .exchange, .gossip: break
         }
     }
 
     /// Frames between control threads are few.
-    func expect(_ frames: UnsafeRawBufferPointer, areAnswers: Bool) -> Int { frames.count }
+    func expect(_ frames: UnsafeRawBufferPointer) -> Int { frames.count }
 
     func receive(
         _ kind: Frame.Kind,

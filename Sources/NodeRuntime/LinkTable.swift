@@ -9,8 +9,7 @@ import Sealing
 protocol LinkOwner: AnyObject {
     var loop: EventLoop { get }
     /// Frames, of which the last may be cut short, before they are taken one by one. Returns how many bytes it looked at.
-    /// `areAnswers`: they came back on a connection that this thread opened.
-    func expect(_ frames: UnsafeRawBufferPointer, areAnswers: Bool) -> Int
+    func expect(_ frames: UnsafeRawBufferPointer) -> Int
     /// A whole frame. `link` is where answers go back. Malformed bytes end the link.
     func receive(
         _ kind: Frame.Kind,
@@ -18,20 +17,16 @@ protocol LinkOwner: AnyObject {
         from peer: PeerNumber,
         link: UInt32
     ) throws(MalformedBytes)
-    /// A connection that this thread opened works, or works no longer.
+    /// A connection on which this thread asks works, or works no longer.
     func linkChanged(to peer: PeerNumber, isUp: Bool)
-    /// A connection that the peer opened has ended, or begins: what the peer had to say in between is lost.
+    /// A connection on which the peer asks has ended, or begins: what the peer had to say in between is lost.
     func linkInterrupted(from peer: PeerNumber)
-    /// What an outgoing connection says first.
+    /// Who this thread is.
     var hello: Hello { get }
     var shared: SharedState { get }
 }
 
-/// One TCP connection between two nodes.
-///
-/// The side that opened it sends on it what is addressed to the peer; the other side sends back only answers to what
-/// came on it. So each thread of a node has one connection of its own to every member, and one from every member's
-/// thread.
+/// One TCP connection between two nodes; `LinkRules` says what it is for.
 final class Link: EventHandler {
     /// Bytes that a peer has not taken, at most; beyond it the connection is given up.
     static let outputBytesMax = 256 * 1024 * 1024
@@ -40,7 +35,6 @@ final class Link: EventHandler {
 
     let number: UInt32
     let peer: PeerNumber
-    let isOutgoing: Bool
     let descriptor: Int32
     /// Outlives its links: whoever has it closes all of them before it goes.
     private unowned(unsafe) let table: LinkTable
@@ -70,7 +64,6 @@ final class Link: EventHandler {
         self.seal = seal
         self.number = number
         self.peer = peer
-        self.isOutgoing = isOutgoing
         self.descriptor = descriptor
         self.endpoint = endpoint
         self.table = table
@@ -99,12 +92,11 @@ final class Link: EventHandler {
                 return
             }
             isConnecting = false
-            table.rules.reached(number)
-            table.owner.hello.append(to: &output.pointee.buffer)
+            table.rules.reached(number, own: table.owner.hello).append(to: &output.pointee.buffer)
         }
         if events.contains(.readable) || events.contains(.hangup) || events.contains(.error) { read() }
-        // Frames that wait for others leave with those of this turn.
-        if !isClosed, !isPatient || events.contains(.writable) { flush() }
+        // Frames that wait for others leave with those.
+        if events.contains(.writable) || (!isPatient && !isDirty && unsentBytes > 0) { flush() }
     }
 
     /// Frames that came behind the first one, before the link was a link.
@@ -147,7 +139,7 @@ final class Link: EventHandler {
             {
                 if consumed == expected {
                     let frames = UnsafeRawBufferPointer(rebasing: input.pointee.bytes[consumed...])
-                    expected += table.owner.expect(frames, areAnswers: isOutgoing)
+                    expected += table.owner.expect(frames)
                 }
                 consumed += count
                 if kind == .hello {
@@ -200,10 +192,13 @@ final class LinkTable {
     unowned(unsafe) let owner: any LinkOwner
     fileprivate var rules: LinkRules
     private var links: [UInt32: Link] = [:]
-    /// Members for which too much waits on the connection that this thread opened.
+    /// Members for which too much waits on the connection on which this thread asks.
     private(set) var congested: Set<PeerNumber> = []
-    private var dirty: [Link] = []
-    private var flushing: [Link] = []
+    /// Links that have something for `flush`, and how much of it is urgent frames.
+    private let dirty = ConnectionList<Link>()
+    private(set) var urgentBytes = 0
+    /// Links that are closed, as long as `dirty` names them.
+    private var departed: [Link] = []
     /// Links with frames that wait for others, and until when.
     private var patient: [Link] = []
     private var patientUntil = Instant.distantFuture
@@ -241,39 +236,35 @@ final class LinkTable {
             guard let descriptor = try? MemberSocket.connect(to: peer.cluster) else { continue }
             let seal = owner.shared.sealer(.caller).map { SealedConnection($0) }
             let link = add(descriptor, peer: peer.number, isOutgoing: true, endpoint: peer.cluster, seal: seal)
-            if !link.isClosed { rules.called(peer.number, as: link.number, now: now) }
+            if !link.isClosed { rules.called(peer, as: link.number, now: now) }
         }
     }
 
     /// The other side of a connection has said who it is.
     fileprivate func greet(_ link: Link, _ hello: Hello) {
-        if rules.greeted(link.number, by: hello) {
-            owner.linkChanged(to: link.peer, isUp: true)
+        if let changes = rules.greeted(link.number, by: hello) {
+            tell(changes)
         } else {
             close(link)
         }
     }
 
-    /// Takes a connection that a member opened, by its worker `caller` where it is one of the data lane; `bytes` came
-    /// behind its first frame.
-    func accept(
-        _ descriptor: Int32,
-        peer: PeerNumber,
-        caller: UInt8 = 0,
-        bytes: [UInt8],
-        seal: SealedConnection.Handed?
-    ) {
-        guard let endpoint = try? Socket.peerEndpoint(of: descriptor) else {
+    /// Takes a connection that a member opened; `bytes` came behind its `hello`.
+    func accept(_ descriptor: Int32, peer: PeerNumber, hello: Hello, bytes: [UInt8], seal: SealedConnection.Handed?) {
+        guard let endpoint = try? Socket.peerEndpoint(of: descriptor),
+            let earlier = rules.displaced(by: hello, from: peer, own: owner.hello)
+        else {
             Socket.close(descriptor)
             return
         }
         let sealed = seal.map { SealedConnection($0) }
         let link = add(descriptor, peer: peer, isOutgoing: false, endpoint: endpoint, seal: sealed)
         if link.isClosed { return }
-        close(rules.accepted(from: peer, caller: caller, as: link.number))
-        owner.hello.append(to: &link.output.pointee.buffer)
+        close(earlier)
+        let (greeting, changes) = rules.accepted(hello, from: peer, as: link.number, own: owner.hello)
+        greeting.append(to: &link.output.pointee.buffer)
         touch(link)
-        owner.linkInterrupted(from: peer)
+        tell(changes)
         link.accept(bytes)
     }
 
@@ -314,13 +305,20 @@ final class LinkTable {
         link.isClosed = true
         if let registration = link.registration { owner.loop.remove(registration) }
         Socket.close(link.descriptor)
+        if link.isDirty { departed.append(link) }
         links[link.number] = nil
         forgetRecent()
-        if link.isOutgoing { congested.remove(link.peer) }
-        switch rules.ended(link.number, now: owner.loop.now.instant) {
-        case .connection(let peer): owner.linkChanged(to: peer, isUp: false)
-        case .interruption(let peer): owner.linkInterrupted(from: peer)
-        case nil: break
+        tell(rules.ended(link.number, now: owner.loop.now.instant))
+    }
+
+    private func tell(_ changes: [LinkRules.Change]) {
+        for change in changes {
+            switch change {
+            case .connection(let peer, let isUp):
+                congested.remove(peer)
+                owner.linkChanged(to: peer, isUp: isUp)
+            case .interruption(let peer): owner.linkInterrupted(from: peer)
+            }
         }
     }
 
@@ -352,6 +350,7 @@ final class LinkTable {
     private func put(_ bytes: UnsafeRawBufferPointer, on link: Link, _ isUrgent: Bool) {
         link.output.pointee.buffer.append(bytes)
         if isUrgent {
+            urgentBytes += bytes.count
             touch(link)
         } else if !link.isDirty, !link.isPatient {
             link.isPatient = true
@@ -362,10 +361,11 @@ final class LinkTable {
     }
 
     fileprivate func noteBacklog(of link: Link) {
-        guard link.isOutgoing else { return }
-        if link.unsentBytes > Turn.backlogBytesMax {
+        let isCongested = link.unsentBytes > Turn.backlogBytesMax
+        guard isCongested || !congested.isEmpty, rules.link(to: link.peer) == link.number else { return }
+        if isCongested {
             congested.insert(link.peer)
-        } else if !congested.isEmpty {
+        } else {
             congested.remove(link.peer)
         }
     }
@@ -383,28 +383,30 @@ final class LinkTable {
     }
 
     private func touch(_ link: Link) {
-        guard !link.isDirty else { return }
+        guard !link.isDirty, !link.isClosed else { return }
         link.isDirty = true
         dirty.append(link)
     }
 
     /// One send for each link that has something.
     func flush() {
-        if patientUntil <= owner.loop.now.instant {
+        // Where all that waited leaves anyway, nobody need wake up for it.
+        if patientUntil != .distantFuture, patientUntil <= owner.loop.now.instant || patient.allSatisfy(\.isDirty) {
             patientUntil = .distantFuture
             for link in patient {
                 link.isPatient = false
-                if !link.isClosed, !link.output.pointee.isEmpty { touch(link) }
+                if !link.output.pointee.isEmpty { touch(link) }
             }
             patient.removeAll(keepingCapacity: true)
         }
         guard !dirty.isEmpty else { return }
-        swap(&dirty, &flushing)
-        for link in flushing {
-            link.isDirty = false
+        dirty.empty { link in
+            // In this order: one that fails is kept among the departed.
             link.flush()
+            link.isDirty = false
         }
-        flushing.removeAll(keepingCapacity: true)
+        urgentBytes = 0
+        if !departed.isEmpty { departed = [] }
     }
 
     /// Whether a link has something to send.
@@ -412,7 +414,7 @@ final class LinkTable {
 
     /// Ends the connections on which answers to other nodes are about to leave, unsent: they may be outdated.
     func abandonAnswers() {
-        for link in dirty where !link.isOutgoing { close(link) }
+        for link in dirty.all where rules.carriesAnswers(link.number) { close(link) }
     }
 
     /// Goes over to the key in use, and ends connections whose other side shows only one that is not trusted any more.

@@ -22,6 +22,8 @@ package struct NodeFigures: Sendable {
     package var certificateExpiresAt: Int64?
     /// Turns whose answers were dropped because the node had slept beyond its lease.
     package var staleTurns: UInt64
+    /// Times that frames left a busy worker at a limit of `LinkCork`.
+    package var linkCorkLimits: UInt64
     /// The longest that an answer has waited for copies.
     package var longestPauseNanoseconds: UInt64
 
@@ -61,6 +63,7 @@ extension SharedState {
             handshakesFailed: handshakesFailed.load(ordering: .relaxed),
             certificateExpiresAt: certificates?.expiresAt,
             staleTurns: staleTurns.load(ordering: .relaxed),
+            linkCorkLimits: linkCorkLimits.load(ordering: .relaxed),
             longestPauseNanoseconds: longestPauseNanoseconds
         )
     }

@@ -32,6 +32,7 @@ package final class SharedState: Sendable {
     let bytesWritten = Atomic<UInt64>(0)
     /// Connections closed because the node was paused in the middle of answering.
     let staleTurns = Atomic<UInt64>(0)
+    let linkCorkLimits = Atomic<UInt64>(0)
     /// When the control loop last turned, for `/livez`.
     let controlTurnedAt = Atomic<UInt64>(0)
     package let startedAt: Instant
@@ -213,7 +214,7 @@ final class WorkerPort: Sendable {
         case refreshed(UInt64, isDone: Bool)
         case users(Users)
         /// A connection of the data lane that a member's worker opened; the bytes came behind its first frame.
-        case link(Int32, PeerNumber, worker: UInt8, [UInt8], SealedConnection.Handed?)
+        case link(Int32, PeerNumber, Hello, [UInt8], SealedConnection.Handed?)
         /// Connections go over to these keys.
         case keys(KeyRing)
         case topology(Topology)

@@ -45,13 +45,14 @@ final class Worker: LinkOwner, ValueSender {
     /// Connections that are closed, as long as lists may name them: some of those last into the next turn.
     private var departed: [ClientConnection] = []
     /// Connections that have something to send, or to be looked at.
-    private let touched = ConnectionList()
+    private let touched = ConnectionList<ClientConnection>()
     /// Connections that go on in the next turn: their share of this one is used up.
-    private let unfinished = ConnectionList()
-    private let resumed = ConnectionList()
+    private let unfinished = ConnectionList<ClientConnection>()
+    private let resumed = ConnectionList<ClientConnection>()
     /// Connections whose answers wait for more, and when the first must leave (`ClientSession.cork`).
-    private let corked = ConnectionList()
+    private let corked = ConnectionList<ClientConnection>()
     private var uncorkAt = Instant.distantFuture
+    private var linkCork = LinkCork()
     private var sweepAt = Instant(nanoseconds: 0)
     private var tellAt = Instant(nanoseconds: 0)
     private var messages: [WorkerPort.Message] = []
@@ -109,6 +110,7 @@ final class Worker: LinkOwner, ValueSender {
     func run() {
         loop.run { _ in self.advance() }
         while let connection = connections.last { close(connection) }
+        links.flush()
         links.closeAll()
     }
 
@@ -125,9 +127,11 @@ final class Worker: LinkOwner, ValueSender {
     private func advance() -> Instant {
         let began = loop.now.instant
         plane.pointee.executeGathered(&turn.pointee)
-        port.mailbox.drain(into: &messages)
-        for message in messages { take(message) }
-        messages.removeAll(keepingCapacity: true)
+        if !port.mailbox.isEmpty {
+            port.mailbox.drain(into: &messages)
+            for message in messages { take(message) }
+            messages.removeAll(keepingCapacity: true)
+        }
         unfinished.exchange(with: resumed)
         resumed.empty { connection in
             connection.goesOn = false
@@ -162,7 +166,7 @@ final class Worker: LinkOwner, ValueSender {
             }
             deliver()
         }
-        links.flush()
+        let areFramesWaiting = flushLinks(began: began, isUrgent: mustConfirm || isDraining)
         if readBytes > 0 || writtenBytes > 0 {
             shared.bytesRead.add(readBytes, ordering: .relaxed)
             shared.bytesWritten.add(writtenBytes, ordering: .relaxed)
@@ -181,8 +185,21 @@ final class Worker: LinkOwner, ValueSender {
             shared.control.post(.confirmed)
         }
         port.turnedAt.store(began.nanoseconds, ordering: .relaxed)
-        guard unfinished.isEmpty else { return Instant(nanoseconds: 0) }
+        guard unfinished.isEmpty, !areFramesWaiting else { return Instant(nanoseconds: 0) }
         return min(min(plane.pointee.nextDeadline, links.nextDeadline), min(sweepAt, uncorkAt))
+    }
+
+    /// Sends what there is for other nodes, unless it is to wait for the next turn; returns whether it does.
+    private func flushLinks(began: Instant, isUrgent: Bool) -> Bool {
+        let bytes = links.urgentBytes
+        let now = bytes > 0 ? loop.readMonotonicClock() : began
+        switch linkCork.endTurn(began: began, now: now, eventCount: isUrgent ? 0 : loop.eventCount, bytes: bytes) {
+        case .wait: return true
+        case .limit: shared.linkCorkLimits.add(1, ordering: .relaxed)
+        case .send: break
+        }
+        links.flush()
+        return false
     }
 
     /// Whether what this turn has answered must not leave.
@@ -211,7 +228,9 @@ final class Worker: LinkOwner, ValueSender {
         case .refreshed(let id, let isDone): plane.pointee.finishRefresh(id, isDone: isDone)
         case .users(let users): adopt(users)
         case .link(let descriptor, let peer, let caller, let bytes, let seal):
-            links.accept(descriptor, peer: peer, caller: caller, bytes: bytes, seal: seal)
+            // What is meant for a connection that this one displaces is lost with that.
+            deliver()
+            links.accept(descriptor, peer: peer, hello: caller, bytes: bytes, seal: seal)
         case .keys(let ring): links.adopt(ring)
         case .topology(let topology):
             plane.pointee.adopt(topology, &turn.pointee)
@@ -239,8 +258,9 @@ final class Worker: LinkOwner, ValueSender {
     private func deliver() {
         while !room.pointee.isEmpty {
             links.send(room.pointee)
-            room.pointee.exchangeCompletions(with: &completions)
             if !room.pointee.signals.isEmpty { shared.control.post(.signals(room.pointee.signals)) }
+            if room.pointee.completions.isEmpty { return room.pointee.removeAll() }
+            room.pointee.exchangeCompletions(with: &completions)
             room.pointee.removeAll()
             for place in completions.indices where shared.worker(for: completions[place].origin) == Int(index) {
                 plane.pointee.complete(completions[place], &turn.pointee)
@@ -252,8 +272,8 @@ final class Worker: LinkOwner, ValueSender {
 
     // MARK: - Links
 
-    func expect(_ frames: UnsafeRawBufferPointer, areAnswers: Bool) -> Int {
-        plane.pointee.expect(frames, areAnswers: areAnswers)
+    func expect(_ frames: UnsafeRawBufferPointer) -> Int {
+        plane.pointee.expect(frames)
     }
 
     func receive(
@@ -456,59 +476,6 @@ final class Worker: LinkOwner, ValueSender {
 
     func countRead(_ count: Int) { readBytes &+= UInt64(count) }
     func countWritten(_ count: Int) { writtenBytes &+= UInt64(count) }
-}
-
-/// A list of connections, without owning them: the worker does.
-final class ConnectionList {
-    /// In memory of its own, as in `ClientSession.State`.
-    private struct State {
-        var items: UnsafeMutablePointer<Unmanaged<ClientConnection>>
-        var capacity = 64
-        var count = 0
-    }
-
-    private let state: UnsafeMutablePointer<State>
-
-    init() {
-        state = .allocate(capacity: 1)
-        state.initialize(to: State(items: .allocate(capacity: 64)))
-    }
-
-    deinit {
-        state.pointee.items.deallocate()
-        state.deallocate()
-    }
-
-    var isEmpty: Bool { state.pointee.count == 0 }
-
-    func append(_ connection: ClientConnection) {
-        let count = state.pointee.count
-        if count == state.pointee.capacity {
-            let replacement = UnsafeMutablePointer<Unmanaged<ClientConnection>>.allocate(capacity: count * 2)
-            replacement.update(from: state.pointee.items, count: count)
-            state.pointee.items.deallocate()
-            state.pointee.items = replacement
-            state.pointee.capacity = count * 2
-        }
-        state.pointee.items[count] = .passUnretained(connection)
-        state.pointee.count = count + 1
-    }
-
-    /// Takes all connections, oldest first; what `body` appends is taken too.
-    func empty(_ body: (ClientConnection) -> Void) {
-        var index = 0
-        while index < state.pointee.count {
-            state.pointee.items[index]._withUnsafeGuaranteedRef { body($0) }
-            index += 1
-        }
-        state.pointee.count = 0
-    }
-
-    func exchange(with other: ConnectionList) {
-        let mine = state.pointee
-        state.pointee = other.state.pointee
-        other.state.pointee = mine
-    }
 }
 
 /// Answers that belong to other workers go to their mailboxes.

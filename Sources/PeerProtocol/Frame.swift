@@ -121,12 +121,30 @@ package struct Hello: Hashable, Sendable {
         case gossip = 3
     }
 
+    /// The offer, or the consent, to use the connection for what either side has to say.
+    package struct Sharing: Hashable, Sendable {
+        /// From 1, rises with each hello of the sender's thread: of two connections the one with the greater is the later one.
+        package var serial: UInt64
+        /// Whom the sender takes the other side for.
+        package var addressee: Life
+
+        package init(serial: UInt64, addressee: Life) {
+            self.serial = serial
+            self.addressee = addressee
+        }
+    }
+
     package var clusterName: String
     package var node: NodeID
     package var generation: UInt64
     /// Which of the caller's threads this is, from 0 for each kind of lane.
     package var lane: Lane
     package var worker: UInt8
+    /// The last of the fields. A node that does not know it passes over it, and so does not consent.
+    package var sharing: Sharing?
+
+    /// Who says it.
+    package var life: Life { Life(node: node, generation: generation) }
 
     package init(clusterName: String, node: NodeID, generation: UInt64, lane: Lane, worker: UInt8) {
         self.clusterName = clusterName
@@ -148,6 +166,8 @@ package struct Hello: Hashable, Sendable {
         buffer.appendInteger(generation)
         buffer.append(lane.rawValue)
         buffer.append(worker)
+        buffer.appendInteger(sharing?.serial ?? 0)
+        if let sharing { buffer.append(sharing.addressee) }
         Frame.endFields(start, in: &buffer)
         buffer.appendShortText(clusterName)
         Frame.end(start, in: &buffer)
@@ -165,6 +185,8 @@ package struct Hello: Hashable, Sendable {
         guard let lane = Lane(rawValue: try fields.integer()) else { throw MalformedBytes() }
         self.lane = lane
         worker = try fields.integer()
+        let serial: UInt64 = fields.remaining > 0 ? try fields.integer() : 0
+        if serial > 0 { sharing = Sharing(serial: serial, addressee: try fields.life()) }
         clusterName = try reader.shortText()
         guard reader.remaining == 0 else { throw MalformedBytes() }
     }

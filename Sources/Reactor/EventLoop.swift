@@ -65,6 +65,7 @@ public final class EventLoop {
         var firstFree = -1
         /// See `EventLoop.now`.
         var now: Now
+        var eventCount = 0
     }
 
     /// The waker's token: no slot has this number.
@@ -77,6 +78,8 @@ public final class EventLoop {
         get { table.pointee.now }
         set { table.pointee.now = newValue }
     }
+    /// How many events this turn had.
+    package var eventCount: Int { table.pointee.eventCount }
     /// Events that were dropped because their registration had been removed in the same turn.
     package private(set) var staleEvents: UInt64 = 0
     /// How many descriptors are watched.
@@ -245,6 +248,8 @@ public final class EventLoop {
     }
 
     private func dispatch(_ count: Int) {
+        table.pointee.eventCount = count
+        if count == 0 { return }
         isDispatching = true
         for position in 0..<count {
             let token = events[position].token

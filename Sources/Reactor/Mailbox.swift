@@ -41,6 +41,14 @@ public final class Mailbox<Message: Sendable>: @unchecked Sendable {
         return count == 0 ? .first : .queued
     }
 
+    /// Whether nothing waits: cheaper than to take nothing.
+    @inlinable
+    public var isEmpty: Bool {
+        lock.lock()
+        defer { lock.unlock() }
+        return pending.isEmpty
+    }
+
     /// Takes all messages, oldest first.
     @inlinable
     public func drain() -> [Message] {

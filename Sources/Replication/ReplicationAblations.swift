@@ -21,6 +21,8 @@ package struct ReplicationAblations: OptionSet, Hashable, Sendable {
     package static let lateWritesRefused = ReplicationAblations(rawValue: 1 << 3)
     /// What may have been carried out already is carried out again.
     package static let requestsOnce = ReplicationAblations(rawValue: 1 << 4)
+    /// What a node asked in an earlier life is read after what it asks in a later one.
+    package static let earlierLivesUnheard = ReplicationAblations(rawValue: 1 << 15)
 
     // MARK: - Copies
 

@@ -32,6 +32,11 @@ final class Connection {
         /// Frames that this end has not sent, and whether they leave with the present turn.
         var output: [UInt8] = []
         var isDirty = false
+
+        mutating func takeOutput() -> [UInt8] {
+            isDirty = false
+            return exchange(&output, with: [])
+        }
     }
 
     let id: UInt32
@@ -60,19 +65,23 @@ final class SimulatedThread {
     let index: Int
     /// Of the control thread; workers use its turn only.
     var call = ControlCall(now: Now(instant: Instant(nanoseconds: 0), unixMilliseconds: 0))
-    var rules = LinkRules(clusterName: World.clusterName)
+    var rules: LinkRules
     var links: [UInt32: Connection] = [:]
     /// Connections that have output of this turn, in order.
     var dirty: [Connection] = []
     /// Connections with frames that wait for others, and until when.
     var patient: [Connection] = []
     var patientUntil = UInt64.max
+    /// Of a worker; and when the next turn ends at the latest, where frames wait for it.
+    var cork = LinkCork()
+    var corkedUntil = UInt64.max
     /// When the wake that is scheduled comes; nil: none.
     var wakeAt: UInt64?
     var lastPost: UInt64 = 0
 
-    init(index: Int) {
+    init(index: Int, ablations: ReplicationAblations) {
         self.index = index
+        rules = LinkRules(clusterName: World.clusterName, ablations: ablations)
     }
 
     var turn: Turn {

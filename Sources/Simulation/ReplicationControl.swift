@@ -83,6 +83,12 @@ package struct ReplicationControl: Sendable {
             in: "nodes=3 replicas=1 clients=40; late 20; run 100; reset n1 n2; run 300"
         ),
         ReplicationControl(
+            "earlierLivesUnheard",
+            RulesOff(.earlierLivesUnheard),
+            breaks: .nothingTwice,
+            in: "nodes=3 replicas=1 clients=40; partition n1 | n2 n3; run 2500"
+        ),
+        ReplicationControl(
             "deletesReachCopies",
             RulesOff(.deletesReachCopies),
             breaks: .nothingStale,

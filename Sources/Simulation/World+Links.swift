@@ -4,7 +4,7 @@ import ClusterCore
 import PeerProtocol
 import Replication
 
-// TCP between nodes as the shell keeps it: each thread has a connection of its own to every member.
+// TCP between nodes as the shell keeps it: each thread has a connection with every member.
 
 extension World {
     static let clusterName = "simulated"
@@ -31,7 +31,7 @@ extension World {
         for peer in thread.rules.due(now) {
             guard let target = nodes.firstIndex(where: { $0.endpoint == peer.cluster }) else { continue }
             let connection = newConnection(process, thread, peer: peer.number, target: target)
-            thread.rules.called(peer.number, as: connection.id, now: now)
+            thread.rules.called(peer, as: connection.id, now: now)
             thread.links[connection.id] = connection
             let lost = network.retransmissionDelay(first: 1_000_000_000, using: &random)
             schedule(.called(connection), after: network.delay(using: &random) + lost)
@@ -57,9 +57,8 @@ extension World {
         connection.atAcceptor.isOpen = true
         let opener = connection.opener
         let thread = opener.threads[connection.openerThread]
-        thread.rules.reached(connection.id)
         var buffer = ByteBuffer()
-        hello(opener, thread).append(to: &buffer)
+        thread.rules.reached(connection.id, own: hello(opener, thread)).append(to: &buffer)
         transmit(buffer.array(), connection, toOpener: false, extraDelay: network.delay(using: &random))
     }
 
@@ -111,26 +110,31 @@ extension World {
             for connection in thread.patient { touch(connection, process, thread) }
             thread.patient.removeAll(keepingCapacity: true)
         }
+        let areOutdated = thread.index > 0 && !thread.dirty.isEmpty && areAnswersOutdated(process)
+        if thread.index > 0, cork(process, thread, isUrgent: areOutdated || process.isClosing) { return }
         let list = thread.dirty
         thread.dirty.removeAll(keepingCapacity: true)
-        let areOutdated = thread.index > 0 && !list.isEmpty && areAnswersOutdated(process)
         for connection in list {
-            if isOpener(connection, process, thread) {
-                let bytes = connection.atOpener.output
-                connection.atOpener.output = []
-                connection.atOpener.isDirty = false
-                if !bytes.isEmpty { transmit(bytes, connection, toOpener: false) }
-            } else {
-                let bytes = connection.atAcceptor.output
-                connection.atAcceptor.output = []
-                connection.atAcceptor.isDirty = false
-                if areOutdated {
-                    close(connection, by: process, thread)
-                } else if !bytes.isEmpty {
-                    transmit(bytes, connection, toOpener: true)
-                }
+            let isOpener = isOpener(connection, process, thread)
+            let bytes = isOpener ? connection.atOpener.takeOutput() : connection.atAcceptor.takeOutput()
+            if areOutdated, thread.rules.carriesAnswers(connection.id) {
+                close(connection, by: process, thread)
+            } else if !bytes.isEmpty, thread.links[connection.id] != nil {
+                transmit(bytes, connection, toOpener: !isOpener)
             }
         }
+    }
+
+    /// Whether a worker's frames wait for its next turn. Here a turn has one event: now and then it is taken for a busy one.
+    private func cork(_ process: Process, _ thread: SimulatedThread, isUrgent: Bool) -> Bool {
+        let bytes = thread.dirty.reduce(0) {
+            $0 + (isOpener($1, process, thread) ? $1.atOpener.output.count : $1.atAcceptor.output.count)
+        }
+        let isBusy = bytes > 0 && !isUrgent && Int.random(in: 0..<8, using: &random) == 0
+        let now = now(process).instant
+        let waits = thread.cork.endTurn(began: now, now: now, eventCount: isBusy ? 2 : 0, bytes: bytes) == .wait
+        thread.corkedUntil = waits ? time + UInt64.random(in: 1...LinkCork.nanosecondsMax, using: &random) : .max
+        return waits
     }
 
     /// Bytes leave one end for the other, in order.
@@ -211,7 +215,7 @@ extension World {
         note(connection, bytes)
         var thread = process.threads[toOpener ? connection.openerThread : connection.acceptorThread]
         bytes.withUnsafeBytes { raw in
-            if thread.index > 0 { process.workers[thread.index - 1].plane.expect(raw, areAnswers: toOpener) }
+            if thread.index > 0 { process.workers[thread.index - 1].plane.expect(raw) }
             var offset = 0
             do throws(MalformedBytes) {
                 while process.isAlive, toOpener ? connection.atOpener.isOpen : connection.atAcceptor.isOpen,
@@ -249,8 +253,8 @@ extension World {
     }
 
     private func greet(_ connection: Connection, _ hello: Hello, _ process: Process, _ thread: SimulatedThread) {
-        if thread.rules.greeted(connection.id, by: hello) {
-            linkChanged(connection.peer, true, process, thread)
+        if let changes = thread.rules.greeted(connection.id, by: hello) {
+            follow(changes, process, thread)
         } else {
             close(connection, by: process, thread)
         }
@@ -258,26 +262,26 @@ extension World {
 
     private func accept(_ connection: Connection, _ hello: Hello, _ process: Process) {
         let peer = process.control.number(of: hello)
-        guard peer != .none else {
-            connection.atAcceptor.isOpen = false
-            schedule(.closed(connection, toOpener: true), after: network.delay(using: &random))
-            return
-        }
         let thread: SimulatedThread
         switch hello.lane {
         case .control, .exchange, .gossip: thread = process.threads[0]
         case .data: thread = process.threads[1 + Int(hello.worker) % process.workers.count]
         }
+        let own = self.hello(process, thread)
+        guard peer != .none, let earlier = thread.rules.displaced(by: hello, from: peer, own: own) else {
+            connection.atAcceptor.isOpen = false
+            schedule(.closed(connection, toOpener: true), after: network.delay(using: &random))
+            return
+        }
         connection.acceptorThread = thread.index
         connection.acceptorPeer = peer
-        for earlier in thread.rules.accepted(from: peer, caller: hello.worker, as: connection.id) {
-            close(earlier, by: process, thread)
-        }
+        for number in earlier { close(number, by: process, thread) }
+        let (greeting, changes) = thread.rules.accepted(hello, from: peer, as: connection.id, own: own)
         thread.links[connection.id] = connection
-        linkInterrupted(peer, process, thread)
         var buffer = ByteBuffer()
-        self.hello(process, thread).append(to: &buffer)
+        greeting.append(to: &buffer)
         append(buffer.bytes, to: connection, process, thread)
+        follow(changes, process, thread)
     }
 
     private func handle(
@@ -348,10 +352,15 @@ extension World {
     }
 
     private func noteEnd(of connection: Connection, _ process: Process, _ thread: SimulatedThread) {
-        switch thread.rules.ended(connection.id, now: now(process).instant) {
-        case .connection(let peer): linkChanged(peer, false, process, thread)
-        case .interruption(let peer): linkInterrupted(peer, process, thread)
-        case nil: break
+        follow(thread.rules.ended(connection.id, now: now(process).instant), process, thread)
+    }
+
+    private func follow(_ changes: [LinkRules.Change], _ process: Process, _ thread: SimulatedThread) {
+        for change in changes {
+            switch change {
+            case .connection(let peer, let isUp): linkChanged(peer, isUp, process, thread)
+            case .interruption(let peer): linkInterrupted(peer, process, thread)
+            }
         }
     }
 

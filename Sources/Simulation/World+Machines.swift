@@ -93,7 +93,9 @@ extension World {
                 )
             )
         }
-        for thread in 0...options.workers { process.threads.append(SimulatedThread(index: thread)) }
+        for thread in 0...options.workers {
+            process.threads.append(SimulatedThread(index: thread, ablations: dataPlane.ablations))
+        }
         processes.append(process)
         node.process = process
         log("\(node.name) starts in generation \(node.generation)")

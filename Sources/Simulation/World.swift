@@ -337,7 +337,7 @@ package final class World {
         } else {
             next = process.node.time(of: process.workers[thread.index - 1].plane.nextDeadline)
         }
-        next = min(next, process.node.time(of: thread.rules.nextDeadline), thread.patientUntil)
+        next = min(next, process.node.time(of: thread.rules.nextDeadline), thread.patientUntil, thread.corkedUntil)
         guard next != .max else { return }
         // An event loop cannot turn in no time, and not before its last turn is over.
         next = max(next, time + 1000, thread.index > 0 ? process.workersTurn.upperBound : 0)

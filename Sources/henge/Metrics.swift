@@ -121,6 +121,11 @@ enum Metrics {
             "Turns whose answers were dropped because the node had slept.",
             facts.staleTurns
         )
+        page.counter(
+            "henge_link_cork_limits_total",
+            "Times that a worker was still busy when its frames to other nodes had waited 0.5 ms, or were 64 KiB.",
+            facts.linkCorkLimits
+        )
         page.gauge("henge_tombstones", "Deletions that are remembered.", UInt64(facts.store.tombstones))
         page.counter("henge_floor_raises_total", "Tombstones dropped early.", facts.store.floorRaises)
         page.gauge("henge_store_index_bytes", "Bytes of the index.", UInt64(facts.store.indexBytes))

@@ -134,19 +134,17 @@ import Testing
         #expect(crowd.clients[1].take() == "END\r\n")
     }
 
-    @Test(arguments: [false, true])
-    func `a long read is looked at batch by batch`(areAnswers: Bool) {
+    @Test func `a long read is looked at batch by batch`() {
         let worker = TestWorker()
         var buffer = ByteBuffer()
         for _ in 0..<(2 * BatchKey.countMax) {
             Array("k".utf8).withUnsafeBytes { RequestFrame(id: 1, epoch: 1, verb: .get, key: $0).append(to: &buffer) }
         }
         let bytes = buffer.array()
-        #expect(bytes.withUnsafeBytes { worker.plane.expect($0, areAnswers: areAnswers) } == bytes.count / 2)
+        #expect(bytes.withUnsafeBytes { worker.plane.expect($0) } == bytes.count / 2)
     }
 
-    @Test(arguments: [false, true])
-    func `asking for memory ahead changes nothing, whatever the frames are`(areAnswers: Bool) {
+    @Test func `asking for memory ahead changes nothing, whatever the frames are`() {
         let worker = TestWorker()
         for seed in 1...200 as ClosedRange<UInt64> {
             var random = Xoshiro256(seed: seed)
@@ -164,7 +162,7 @@ import Testing
                 bytes[Int.random(in: bytes.indices, using: &random)] = UInt8.random(in: 0...255, using: &random)
             }
             bytes.removeLast(Int.random(in: 0...min(bytes.count, 5), using: &random))
-            bytes.withUnsafeBytes { _ = worker.plane.expect($0, areAnswers: areAnswers) }
+            bytes.withUnsafeBytes { _ = worker.plane.expect($0) }
         }
         #expect(worker.turn.sends.isEmpty)
         #expect(worker.plane.counters == CommandCounters())

@@ -15,10 +15,10 @@ import Testing
         Life(node: NodeID(high: 0, low: UInt64(number)), generation: generation)
     }
 
-    private func topology(_ numbers: [UInt32]) -> Topology {
+    private func topology(_ numbers: [UInt32], own: UInt32 = 1, more: [Topology.Peer] = []) -> Topology {
         Topology(
             version: 1,
-            own: PeerNumber(1),
+            own: PeerNumber(own),
             ringHash: 0,
             peers: numbers.map {
                 Topology.Peer(
@@ -27,7 +27,7 @@ import Testing
                     name: "n\($0)",
                     cluster: Endpoint(.v4($0), port: 1)
                 )
-            },
+            } + more,
             holders: [],
             epochs: [],
             copies: 1,
@@ -45,16 +45,26 @@ import Testing
         var rules = LinkRules(clusterName: "c")
         _ = rules.adopt(topology([1] + numbers), now: at(0))
         #expect(rules.due(at(0)).map(\.number.value) == numbers)
-        for number in numbers { rules.called(PeerNumber(number), as: number * 10, now: at(0)) }
+        for peer in topology(numbers).peers { rules.called(peer, as: peer.number.value * 10, now: at(0)) }
         return rules
     }
 
     private func connected(_ number: UInt32) -> LinkRules {
         var rules = calling([number])
-        rules.reached(number * 10)
-        let works = rules.greeted(number * 10, by: hello(number))
+        _ = rules.reached(number * 10, own: hello(1))
+        let works = rules.greeted(number * 10, by: hello(number)) != nil
         #expect(works)
         return rules
+    }
+
+    /// Takes a connection that is not to be shared; those that it displaces.
+    @discardableResult
+    private func accept(_ rules: inout LinkRules, from number: UInt32, caller: UInt8, as link: UInt32) -> [UInt32]? {
+        var said = hello(number)
+        said.worker = caller
+        let earlier = rules.displaced(by: said, from: PeerNumber(number), own: hello(1))
+        _ = rules.accepted(said, from: PeerNumber(number), as: link, own: hello(1))
+        return earlier
     }
 
     @Test func `every member is called once, but not this node`() {
@@ -70,8 +80,8 @@ import Testing
     @Test func `another life, another node and another cluster are not who was called`() {
         for stranger in [hello(2, generation: 2), hello(3), hello(2, cluster: "d")] {
             var rules = calling([2])
-            rules.reached(20)
-            let works = rules.greeted(20, by: stranger)
+            _ = rules.reached(20, own: hello(1))
+            let works = rules.greeted(20, by: stranger) != nil
             #expect(!works, "\(stranger)")
             #expect(rules.link(to: PeerNumber(2)) == nil)
         }
@@ -79,7 +89,7 @@ import Testing
 
     @Test func `nobody says who it is twice, or before it was reached`() {
         for var rules in [calling([2]), connected(2)] {
-            let works = rules.greeted(20, by: hello(2))
+            let works = rules.greeted(20, by: hello(2)) != nil
             #expect(!works)
         }
     }
@@ -90,7 +100,7 @@ import Testing
         let end = at(LinkRules.attemptMilliseconds)
         #expect(rules.nextDeadline <= end)
         #expect(rules.overdue(end) == [20])
-        #expect(rules.ended(20, now: end) == nil, "it never worked")
+        #expect(rules.ended(20, now: end) == [], "it never worked")
         #expect(rules.due(end).isEmpty)
         let again = end.advanced(byMilliseconds: LinkRules.retryMilliseconds)
         #expect(rules.nextDeadline <= again)
@@ -99,35 +109,35 @@ import Testing
 
     @Test func `who was reached in time may take longer to say who it is`() {
         var rules = calling([2])
-        rules.reached(20)
+        _ = rules.reached(20, own: hello(1))
         #expect(rules.overdue(at(60_000)).isEmpty)
     }
 
     @Test func `the end of a connection of one's own takes away the way to the member`() {
         var rules = connected(2)
-        #expect(rules.ended(20, now: at(5)) == .connection(to: PeerNumber(2)))
+        #expect(rules.ended(20, now: at(5)) == [.connection(to: PeerNumber(2), isUp: false)])
         #expect(rules.link(to: PeerNumber(2)) == nil)
-        #expect(rules.ended(20, now: at(6)) == nil, "it ends once")
+        #expect(rules.ended(20, now: at(6)) == [], "it ends once")
     }
 
     @Test func `the end of a member's connection takes away what it had to say`() {
         var rules = connected(2)
-        #expect(rules.accepted(from: PeerNumber(2), caller: 0, as: 7) == [])
-        #expect(rules.ended(7, now: at(5)) == .interruption(from: PeerNumber(2)))
+        #expect(accept(&rules, from: 2, caller: 0, as: 7) == [])
+        #expect(rules.ended(7, now: at(5)) == [.interruption(from: PeerNumber(2))])
         #expect(rules.link(to: PeerNumber(2)) == 20)
     }
 
     @Test func `a thread's later connection ends its earlier one, and no other`() {
         var rules = connected(2)
-        _ = rules.accepted(from: PeerNumber(2), caller: 0, as: 7)
-        _ = rules.accepted(from: PeerNumber(3), caller: 0, as: 8)
-        _ = rules.accepted(from: PeerNumber(2), caller: 1, as: 9)
-        #expect(rules.accepted(from: PeerNumber(2), caller: 0, as: 11) == [7])
+        accept(&rules, from: 2, caller: 0, as: 7)
+        accept(&rules, from: 3, caller: 0, as: 8)
+        accept(&rules, from: 2, caller: 1, as: 9)
+        #expect(accept(&rules, from: 2, caller: 0, as: 11) == [7])
     }
 
     @Test func `connections with members that are gone are to be closed`() {
         var rules = calling([2, 3])
-        _ = rules.accepted(from: PeerNumber(2), caller: 0, as: 7)
+        accept(&rules, from: 2, caller: 0, as: 7)
         #expect(rules.adopt(topology([1, 3]), now: at(0)) == [7, 20])
     }
 
@@ -140,7 +150,7 @@ import Testing
         #expect(rules.adopt(topology([1]), now: at(20)).isEmpty, "news does not prolong it")
         #expect(rules.overdue(at(20)).isEmpty)
         #expect(rules.overdue(end) == [20])
-        #expect(rules.ended(20, now: end) == .connection(to: PeerNumber(2)))
+        #expect(rules.ended(20, now: end) == [.connection(to: PeerNumber(2), isUp: false)])
         #expect(rules.due(at(60_000)).isEmpty)
     }
 
@@ -160,5 +170,151 @@ import Testing
         #expect(areOutdated(began: 100, now: 111, leaseUntil: 900, permittedUntil: 111))
         // It may have had one that was given back meanwhile.
         #expect(areOutdated(began: 100, now: 100 + LinkRules.pauseMilliseconds, leaseUntil: 0))
+    }
+}
+
+// MARK: - Twins
+
+extension LinkRulesTests {
+    /// A worker of member 1 or 2, which does with connections to the other what a shell does. Both number them alike.
+    private struct Side {
+        var rules = LinkRules(clusterName: "c")
+        var own: Hello
+        let peer: Topology.Peer
+        var changes: [LinkRules.Change] = []
+
+        var other: PeerNumber { peer.number }
+        var way: UInt32? { rules.link(to: other) }
+
+        mutating func call(as link: UInt32) -> Hello {
+            rules.called(peer, as: link, now: start)
+            return rules.reached(link, own: own)
+        }
+
+        /// The greeting; nil where the call is refused.
+        mutating func take(_ hello: Hello, as link: UInt32) -> Hello? {
+            guard let earlier = rules.displaced(by: hello, from: other, own: own) else { return nil }
+            for number in earlier { end(number) }
+            let accepted = rules.accepted(hello, from: other, as: link, own: own)
+            changes += accepted.changes
+            return accepted.greeting
+        }
+
+        mutating func hear(_ greeting: Hello?, on link: UInt32) {
+            guard let greeting, let news = rules.greeted(link, by: greeting) else { return end(link) }
+            changes += news
+        }
+
+        mutating func end(_ link: UInt32) { changes += rules.ended(link, now: start) }
+
+        var beginning: [LinkRules.Change] { [.interruption(from: other), .connection(to: other, isUp: true)] }
+        var ending: [LinkRules.Change] { [.connection(to: other, isUp: false), .interruption(from: other)] }
+    }
+
+    private func side(_ number: UInt32, worker: UInt8 = 3) -> Side {
+        var side = Side(own: hello(number), peer: topology([3 - number]).peers[0])
+        (side.own.lane, side.own.worker) = (.data, worker)
+        _ = side.rules.adopt(topology([1, 2], own: number), now: at(0))
+        return side
+    }
+
+    private func connect(_ caller: inout Side, _ called: inout Side, as link: UInt32) {
+        caller.hear(called.take(caller.call(as: link), as: link), on: link)
+    }
+
+    @Test(arguments: [1, 2] as [UInt32])
+    func `twins ask and answer on one connection, whoever called, and lose both with it`(_ number: UInt32) {
+        var (caller, called) = (side(number), side(3 - number))
+        connect(&caller, &called, as: 7)
+        for var side in [caller, called] {
+            #expect(side.way == 7)
+            #expect(side.rules.link(from: side.other, caller: 3) == 7)
+            #expect(side.rules.carriesAnswers(7))
+            #expect(side.rules.due(at(1000)).isEmpty)
+            side.end(7)
+            #expect(side.changes == side.beginning + side.ending)
+            #expect(side.rules.due(at(1000)).map(\.number) == [side.other])
+        }
+    }
+
+    @Test(arguments: [false, true])
+    func `twins that call at once keep the call of the lesser node, however late the other comes`(isLate: Bool) {
+        var (lesser, greater) = (side(1), side(2))
+        let (kept, vain) = (lesser.call(as: 7), greater.call(as: 8))
+        if !isLate { #expect(lesser.take(vain, as: 8) == nil) }
+        lesser.hear(greater.take(kept, as: 7), on: 7)
+        if isLate { #expect(lesser.take(vain, as: 8) == nil) }
+        for side in [lesser, greater] {
+            #expect(side.way == 7)
+            #expect(side.changes == side.beginning, "nothing that worked has ended")
+        }
+    }
+
+    @Test func `a call that has reached nobody gives way to the twin's`() {
+        var (lesser, greater) = (side(1), side(2))
+        lesser.rules.called(lesser.peer, as: 7, now: at(0))
+        connect(&greater, &lesser, as: 8)
+        #expect(lesser.way == 8 && greater.way == 8)
+    }
+
+    @Test(arguments: [1, 2] as [UInt32], [false, true])
+    func `a twin that has given a connection up is not kept waiting by the other's half`(
+        _ number: UInt32,
+        hadCalled: Bool
+    ) {
+        var (impatient, unaware) = (side(number), side(3 - number))
+        if hadCalled { connect(&impatient, &unaware, as: 7) } else { connect(&unaware, &impatient, as: 7) }
+        impatient.end(7)
+        connect(&impatient, &unaware, as: 8)
+        #expect(impatient.way == 8 && unaware.way == 8)
+        #expect(unaware.changes == unaware.beginning + unaware.ending + unaware.beginning)
+    }
+
+    @Test func `a call for another life at this address displaces nothing`() {
+        var (caller, called) = (side(1), side(2))
+        connect(&caller, &called, as: 7)
+        var stray = caller.own
+        stray.sharing = Hello.Sharing(serial: 99, addressee: life(2, generation: 0))
+        #expect(called.take(stray, as: 8) == nil)
+        #expect(called.way == 7)
+    }
+
+    @Test func `workers of different numbers share nothing`() {
+        var (caller, called) = (side(1, worker: 3), side(2, worker: 1))
+        connect(&caller, &called, as: 7)
+        #expect(caller.way == 7 && !caller.rules.carriesAnswers(7))
+        #expect(called.way == nil && called.rules.carriesAnswers(7))
+    }
+
+    @Test func `with a node that knows nothing of sharing there is a connection for each direction`() {
+        var new = side(1)
+        let old = side(2).own
+        _ = new.call(as: 7)
+        #expect(new.take(old, as: 8) == new.own)
+        new.hear(old, on: 7)
+        #expect(new.way == 7 && new.rules.link(from: new.other, caller: 3) == 8)
+    }
+
+    @Test func `a later life ends the connection with the earlier one, whether it calls or is heard of first`() {
+        var (caller, called) = (side(2), side(1))
+        connect(&caller, &called, as: 7)
+        caller.own.generation = 2
+        #expect(called.rules.displaced(by: caller.call(as: 8), from: PeerNumber(3), own: called.own) == [7])
+        #expect(called.rules.adopt(topology([1]), now: at(0)).isEmpty, "it lingers")
+        let later = Topology.Peer(
+            number: PeerNumber(3),
+            life: caller.own.life,
+            name: "n2",
+            cluster: called.peer.cluster
+        )
+        #expect(called.rules.adopt(topology([1], more: [later]), now: at(0)) == [7])
+    }
+
+    @Test func `a twin that is gone may answer on the connection that it opened`() {
+        var (caller, called) = (side(2), side(1))
+        connect(&caller, &called, as: 7)
+        #expect(called.rules.adopt(topology([1]), now: at(0)).isEmpty)
+        #expect(called.way == nil)
+        #expect(called.rules.overdue(at(LinkRules.farewellMilliseconds)) == [7])
     }
 }

@@ -139,13 +139,18 @@ enum FrameSamples {
     }
 
     static func hello(_ random: inout Xoshiro256) -> Hello {
-        Hello(
+        var hello = Hello(
             clusterName: text(40, &random),
             node: NodeID(using: &random),
             generation: random.next(),
             lane: [.control, .data, .exchange].randomElement(using: &random) ?? .data,
             worker: UInt8(truncatingIfNeeded: random.next())
         )
+        if Bool.random(using: &random) {
+            let addressee = Life(node: NodeID(using: &random), generation: random.next())
+            hello.sharing = Hello.Sharing(serial: random.next() | 1, addressee: addressee)
+        }
+        return hello
     }
 
     /// The frames of all families, as bytes.

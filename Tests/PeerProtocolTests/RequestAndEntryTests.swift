@@ -279,15 +279,24 @@ import Testing
         }
     }
 
-    @Test func `a lane that does not exist is malformed`() {
+    /// As nodes say it that know nothing of shared connections.
+    private func shortHello(lane: UInt8) throws -> Hello {
         let hello = body { buffer in
             buffer.appendInteger(Frame.version)
             buffer.appendInteger(Frame.oldestVersion)
             buffer.append(NodeID(high: 1, low: 2))
             buffer.appendInteger(UInt64(1))
-            buffer.append(4)
+            buffer.append(lane)
             buffer.append(0)
         }
-        #expect(throws: MalformedBytes.self) { try (hello + [0]).withUnsafeBytes { _ = try Hello($0) } }
+        return try (hello + [0]).withUnsafeBytes { try Hello($0) }
+    }
+
+    @Test func `a hello that ends with the worker shares nothing`() throws {
+        #expect(try shortHello(lane: 1).sharing == nil)
+    }
+
+    @Test func `a lane that does not exist is malformed`() {
+        #expect(throws: MalformedBytes.self) { try shortHello(lane: 4) }
     }
 }

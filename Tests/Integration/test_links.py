@@ -1,0 +1,36 @@
+"""Connections between nodes: workers of the same number share one, the others have their own."""
+
+from __future__ import annotations
+
+import subprocess
+import time
+
+from harness.nodes import Cluster, poll
+from support import ClusterTest
+
+
+def connection_count(cluster: Cluster) -> int:
+    ports = " or ".join(f"sport = :{node.cluster[1]}" for node in cluster.nodes)
+    listed = subprocess.run(["ss", "-Htn", "state", "established", ports], capture_output=True, text=True, check=True)
+    return len(listed.stdout.splitlines())
+
+
+class LinksTest(ClusterTest):
+    def test_nodes_with_different_numbers_of_workers_share_the_connections_that_they_can(self) -> None:
+        cluster = self.cluster(start=False)
+        for workers, node in enumerate(cluster.nodes, 1):
+            node.arguments = ("--workers", str(workers))
+        cluster.start_all()
+        self.wait_connected(cluster)
+        checker, keys = self.filled(cluster, 1000)
+        cluster.stop("n2")
+        cluster.start("n2")
+        self.wait_connected(cluster)
+        self.assert_all_there(cluster, checker, keys)
+
+    def wait_connected(self, cluster: Cluster) -> None:
+        cluster.wait_ready()
+        cluster.wait_settled()
+        # Each pair has two for its control threads, and one for each worker of the node that has more.
+        wanted = 3 * 2 + 2 + 3 + 3
+        poll(f"{wanted} connections", time.monotonic() + 10, lambda: connection_count(cluster) == wanted)
