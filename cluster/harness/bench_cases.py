@@ -104,6 +104,9 @@ CASES = [
     Case("cluster-3-r1", Side("henge-3-r1"), Side("nutcracker"), get_share=0.9, goal=at_most(0.60)),
     Case("cluster-3-r1-16", Side("henge-3-r1"), Side("nutcracker"), get_share=0.9, depth=16, goal=Goal(0.24, 0.38)),
     Case("cluster-3-r1-set", Side("henge-3-r1"), Side("nutcracker"), get_share=0.0, goal=at_most(0.75)),
+    Case("cluster-3-r0-set", Side("henge-3-r0"), Side("nutcracker"), get_share=0.0),
+    Case("alone", HENGE, Side("nutcracker"), get_share=0.9),
+    Case("alone-set", HENGE, Side("nutcracker"), get_share=0.0),
     Case("multiget-3-r1", Side("henge-3-r1"), Side("nutcracker"), keys_per_get=10),
     Case("nearest-3-r1", Side("henge-3-r1-nearest"), Side("nutcracker"), get_share=0.9, goal=at_most(0.60)),
     Case(
@@ -121,6 +124,7 @@ CASES = [
 # Measured in a way of their own, each by a function of `bench_special`.
 SPECIAL = {
     "latency": "open loop at 25, 50 and 75 % of saturation, 9 gets to 1 set",
+    "latency-3-r1": "the same of three nodes with one replica; beside nutcracker and three memcacheds",
     "memory": "resident bytes an item beyond key and value",
     "hit-ratio": "misses of replayed and drawn sequences at equal growth of resident size",
     "promoted": "what a copy that took over would have of its holder's hits, in-process",
@@ -140,7 +144,10 @@ DESCRIPTIONS = {
     "cluster-3-r1": "three nodes with one replica, any node asked; beside nutcracker and three memcacheds",
     "cluster-3-r1-16": "the same, 16 in flight",
     "cluster-3-r1-set": "the same, sets alone, one in flight",
-    "multiget-3-r1": "the same, gets of 10 keys, one in flight",
+    "cluster-3-r0-set": "the same without replicas",
+    "alone": "one node, which neither forwards nor copies; beside nutcracker and three memcacheds: no cluster costs less",
+    "alone-set": "the same, sets alone",
+    "multiget-3-r1": "three nodes with one replica, gets of 10 keys, one in flight",
     "nearest-3-r1": "three nodes with one replica that answer reads from copies too; beside nutcracker and the memcacheds",
     "nearest-3-r1-16": "the same, 16 in flight",
     "sealed-3-r1": "three nodes with one replica, any node asked, with a cluster key; beside the same without",

@@ -12,7 +12,7 @@ import time
 from typing import Any, Callable, ContextManager
 
 from .bench import CONNECTIONS, Bench, spread
-from .bench_cases import BEFORE, Skipped
+from .bench_cases import BEFORE, Side, Skipped
 from .bench_servers import Henge, Server, has_memcached, resident_bytes, run_seconds
 from .bench_servers import statistics as server_statistics
 from .nodes import ClusterError
@@ -33,10 +33,19 @@ def contenders(bench: Bench, megabytes: int) -> dict[str, Callable[[], ContextMa
 # MARK: latency
 
 
-def latency(bench: Bench) -> dict[str, Any]:
+def node_latency(bench: Bench) -> dict[str, Any]:
+    return latency(bench, Henge(bench.henge, bench.numbers), bench.peer())
+
+
+def cluster_latency(bench: Bench) -> dict[str, Any]:
+    peer = Side("henge-3-r1", before=True) if bench.before else Side("nutcracker")
+    return latency(bench, bench.start(Side("henge-3-r1")), bench.start(peer))
+
+
+def latency(bench: Bench, first: ContextManager[Server], second: ContextManager[Server]) -> dict[str, Any]:
     """Both sides at the same rates: shares of what the slower one answers in a closed loop."""
     load = ["--connections", CONNECTIONS, "--keys", bench.scaled(100_000), "--get-share", 0.9]
-    with Henge(bench.henge, bench.numbers) as henge, bench.peer() as peer:
+    with first as henge, second as peer:
         sides = (henge, peer)
         for side in sides:
             bench.generate(side, "fill", "--keys", bench.scaled(100_000), "--depth", 4, watch=False)
@@ -366,7 +375,8 @@ def store(bench: Bench) -> dict[str, Any]:
 
 
 RUN: dict[str, Callable[[Bench], dict[str, Any]]] = {
-    "latency": latency,
+    "latency": node_latency,
+    "latency-3-r1": cluster_latency,
     "memory": memory,
     "hit-ratio": hit_ratio,
     "promoted": promoted,
