@@ -19,7 +19,7 @@ package enum ClusterKeyText {
     package static func read(_ name: String, _ text: String) throws(SettingsError) -> ClusterKey {
         guard let key = key(text) else {
             throw SettingsError(
-                "\(name) holds no cluster key, which is 32 bytes in base64: 'henge keyring generate' makes one"
+                "\(name) does not contain a cluster key (32 bytes in base64): create one with 'henge keyring generate'"
             )
         }
         return key

@@ -9,37 +9,48 @@ extension NodeSettings {
     /// What is out of range or contradicts something else.
     package var faults: [SettingsError] {
         var list = FaultList()
-        list.check(Self.isName(name), "name '\(name)' is not 1 to 63 letters, digits, '.', '_' or '-'")
+        list.check(
+            Self.isName(name),
+            "name '\(name)' must be 1 to 63 letters, digits, '.', '_' or '-', and must not start with '.'"
+        )
         list.check(
             !clusterName.isEmpty && clusterName.utf8.count <= Self.nameBytesMax && Self.isPrintable(clusterName),
-            "cluster name '\(clusterName)' is not 1 to 63 printable bytes"
+            "cluster name '\(clusterName)' must be 1 to 63 printable bytes"
         )
         list.check(
             zone.utf8.count <= Self.nameBytesMax && Self.isPrintable(zone),
-            "zone '\(zone)' is longer than 63 bytes or not printable"
+            "zone '\(zone)' must be at most 63 printable bytes"
         )
         list.check(
             !dataDirectory.isEmpty && !dataDirectory.utf8.contains(0),
-            "data-dir is empty: give a directory to write to"
+            "data-dir is empty: set it to a writable directory"
         )
         checkClients(&list)
-        list.check(seeds.count <= Self.seedsMax, "cluster.seeds has more than \(Self.seedsMax) places")
-        list.check((0...4).contains(replicas), "replicas \(replicas) is not from 0 to 4")
-        list.check((1...100_000).contains(weightThousandths), "weight is not from 0.001 to 100")
-        list.check((1...Self.workersMax).contains(workers), "workers \(workers) is not from 1 to \(Self.workersMax)")
-        list.check((1...1_000_000).contains(maxConnections), "max-connections is not from 1 to 1000000")
-        list.check((0...86_400).contains(idleTimeoutSeconds), "idle-timeout is not from 0 to 86400 seconds")
-        list.check((0...86_400).contains(fillDelaySeconds), "fill-delay is not from 0 to 86400 seconds")
+        list.check(seeds.count <= Self.seedsMax, "cluster.seeds has more than \(Self.seedsMax) addresses")
+        list.check((0...4).contains(replicas), "replicas must be from 0 to 4, not \(replicas)")
+        list.check((1...100_000).contains(weightThousandths), "weight must be from 0.001 to 100")
+        list.check(
+            (1...Self.workersMax).contains(workers),
+            "workers must be from 1 to \(Self.workersMax), not \(workers)"
+        )
+        list.check((1...1_000_000).contains(maxConnections), "max-connections must be from 1 to 1000000")
+        list.check((0...86_400).contains(idleTimeoutSeconds), "idle-timeout must be from 0 to 86400 seconds")
+        list.check((0...86_400).contains(fillDelaySeconds), "fill-delay must be from 0 to 86400 seconds")
         list.check(
             memoryBytes >= Self.memoryBytesMin,
-            "memory \(Units.text(bytes: memoryBytes)) is less than \(Units.text(bytes: Self.memoryBytesMin))"
+            """
+            memory \(Units.text(bytes: memoryBytes)) is less than the minimum of \
+            \(Units.text(bytes: Self.memoryBytesMin))
+            """
         )
         list.check(
             memoryBytes <= memoryBytesAvailable,
-            "memory \(Units.text(bytes: memoryBytes)) is more than the \(memoryBytesAvailable >> 20)MiB that this machine, or "
-                + "its limit for the process, allows"
+            """
+            memory \(Units.text(bytes: memoryBytes)) is more than the \(memoryBytesAvailable >> 20)MiB that this \
+            machine or the process's cgroup limit allows: lower --memory
+            """
         )
-        list.check((1024...(128 << 20)).contains(itemBytesMax), "max-item-size is not from 1 KiB to 128 MiB")
+        list.check((1024...(128 << 20)).contains(itemBytesMax), "max-item-size must be from 1 KiB to 128 MiB")
         list.check(
             itemBytesMax <= memoryBytes / shardCount / 2,
             "max-item-size \(Units.text(bytes: itemBytesMax)) is more than half of memory "
@@ -55,7 +66,7 @@ extension NodeSettings {
     package var warnings: [String] {
         var warnings: [String] = []
         if tlsListen.isEmpty, tlsCertificate != nil {
-            warnings.append("a certificate is given, but nobody connects by TLS: say where in client.listen-tls")
+            warnings.append("client.tls-certificate is set, but there is no TLS listener: set client.listen-tls")
         }
         return warnings
     }
@@ -63,7 +74,7 @@ extension NodeSettings {
     private func checkClients(_ list: inout FaultList) {
         list.check(
             !clientListen.isEmpty || !tlsListen.isEmpty || unixSocket != nil,
-            "nobody can connect: give an address in client.listen, client.listen-tls or client.unix-socket"
+            "no client listener is configured: set client.listen, client.listen-tls or client.unix-socket"
         )
         for (name, places) in [("client.listen", clientListen), ("client.listen-tls", tlsListen)] {
             list.check(places.count <= Self.listenersMax, "\(name) has more than \(Self.listenersMax) addresses")
@@ -75,25 +86,32 @@ extension NodeSettings {
         let pathBytes = unixSocket?.utf8.count ?? 0
         list.check(
             pathBytes <= Self.socketPathBytesMax,
-            "client.unix-socket has \(pathBytes) bytes: a socket's path has \(Self.socketPathBytesMax) at most"
+            """
+            client.unix-socket is \(pathBytes) bytes long, but the limit for a socket path is \
+            \(Self.socketPathBytesMax): choose a shorter path
+            """
         )
     }
 
     private func checkAdmin(_ list: inout FaultList) {
         list.check(
             isAdminInsecure || Self.isLoopback(adminListen) || (tokensFile != nil && adminCertificate != nil),
-            "admin.listen \(adminListen) is open beyond loopback: give admin.tokens-file and admin.tls-certificate, or say "
-                + "--admin-insecure; probes and scrapers have --metrics-listen"
+            """
+            admin.listen \(adminListen) is not a loopback address: set admin.tokens-file and admin.tls-certificate, or \
+            pass --admin-insecure; for health probes and metrics scrapers, use --metrics-listen instead
+            """
         )
         list.check(
             (adminCertificate == nil) == (adminKey == nil),
-            "admin.tls-certificate and admin.tls-key are of use together only"
+            "admin.tls-certificate and admin.tls-key must be set together"
         )
         let bytes = adminSocket.utf8.count
         list.check(
             bytes <= Self.socketPathBytesMax,
-            "the admin socket \(adminSocket) has \(bytes) bytes, and a socket's path \(Self.socketPathBytesMax) at most: "
-                + "give a shorter one by --admin-socket"
+            """
+            the admin socket path \(adminSocket) is \(bytes) bytes long, but the limit is \(Self.socketPathBytesMax): \
+            set a shorter path with --admin-socket
+            """
         )
     }
 
@@ -126,7 +144,7 @@ extension NodeSettings {
         if let advertise {
             list.check(
                 IPAddress(advertise) != nil || Self.isHostName(advertise),
-                "advertise '\(advertise)' is neither an address nor a host name (it has no port)"
+                "advertise '\(advertise)' must be an IP address or a host name, without a port"
             )
         }
         let address = IPAddress(advertise ?? clusterListen.host)
@@ -134,15 +152,18 @@ extension NodeSettings {
         if advertise != nil {
             list.check(
                 address?.isUnspecified != true,
-                "\(source) is no address that others can reach: leave it at auto or give the node's address"
+                "\(source) is a wildcard address, which other nodes cannot reach: use auto or this node's address"
             )
         }
         guard let remote = seeds.first(where: { !Self.isLoopback($0) }) else { return }
         let isLocal = address?.isLoopback == true || advertise == "localhost" || clusterListen.host == "localhost"
-        list.check(!isLocal, "\(source) is a loopback address, which seed \(remote) cannot reach")
+        list.check(
+            !isLocal,
+            "\(source) is a loopback address, which seed \(remote) cannot reach: use a routable address"
+        )
         list.check(
             !Self.isLinkLocal(address),
-            "\(source) is a link-local address, which seed \(remote) may not reach"
+            "\(source) is a link-local address, which seed \(remote) may not reach: use a routable address"
         )
     }
 

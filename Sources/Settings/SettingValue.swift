@@ -35,7 +35,9 @@ package enum SettingValue: Hashable, Sendable {
     /// One that a key of the text protocol may have.
     func asCharacter() throws(SettingsError) -> UInt8 {
         let bytes = Array(try asString().utf8)
-        guard bytes.count == 1, (0x21...0x7e).contains(bytes[0]) else { throw mismatch("one visible ASCII character") }
+        guard bytes.count == 1, (0x21...0x7e).contains(bytes[0]) else {
+            throw mismatch("one printable, non-space ASCII character")
+        }
         return bytes[0]
     }
 
@@ -53,7 +55,7 @@ package enum SettingValue: Hashable, Sendable {
     /// Permissions of a file, in octal.
     func asMode() throws(SettingsError) -> Int {
         guard let words, let mode = Int(words, radix: 8), (0...0o777).contains(mode) else {
-            throw mismatch("permissions in octal, such as 0700 or 0770")
+            throw mismatch("an octal file mode such as 0700 or 0770")
         }
         return mode
     }
@@ -105,7 +107,7 @@ package enum SettingValue: Hashable, Sendable {
         let value: Int?
         if let whole, let words, words.hasSuffix("%") {
             guard let percent = Int(words.dropLast()), (1...100).contains(percent) else {
-                throw mismatch("a share from 1% to 100%")
+                throw mismatch("a percentage from 1% to 100%")
             }
             value = whole / 100 * percent
         } else {
@@ -134,7 +136,7 @@ package enum SettingValue: Hashable, Sendable {
             default: nil
             }
         guard let value, range.contains(value) else {
-            throw mismatch("a time such as 30s, 5m or 1h, from \(range.lowerBound) to \(range.upperBound) seconds")
+            throw mismatch("a duration such as 30s, 5m or 1h, from \(range.lowerBound) to \(range.upperBound) seconds")
         }
         return value
     }
@@ -157,7 +159,9 @@ package enum SettingValue: Hashable, Sendable {
         case .list(let texts): parts = texts
         default: throw mismatch("a list of strings")
         }
-        guard parts.count <= limit else { throw SettingsError("\(parts.count) places are more than \(limit)") }
+        guard parts.count <= limit else {
+            throw SettingsError("too many addresses: \(parts.count), but the limit is \(limit)")
+        }
         var places: [HostAndPort] = []
         for part in parts { places.append(try SettingValue.text(part).asPlace(defaultPort: defaultPort)) }
         return places

@@ -8,8 +8,8 @@ package enum SettingsDocument {
     ) -> String {
         let defaults = NodeSettings(host: host)
         let head = """
-            # Settings of a Henge node. Flags come before environment variables, those before this file.
-            # What is commented out shows the default, or an example where the default depends on the host.
+            # Settings of a Henge node. Flags override environment variables, which override this file.
+            # Each commented-out setting shows its default, or an example if the default depends on the host.
 
 
             """

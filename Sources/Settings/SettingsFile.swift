@@ -16,7 +16,7 @@ package struct SettingsFile: Sendable {
     /// Throws `file:line:column: …` for what is no TOML. Keys that do not exist are `faults`.
     package init(name: String, text: String) throws(SettingsError) {
         self.name = name
-        guard !text.utf8.contains(0) else { throw SettingsError("\(name): a zero byte is no TOML") }
+        guard !text.utf8.contains(0) else { throw SettingsError("\(name): invalid TOML: contains a NUL byte") }
         if let fault = TOMLGuard.fault(in: text) { throw SettingsError(name + fault) }
         let root: TOMLTable
         do {
@@ -66,7 +66,7 @@ package struct SettingsFile: Sendable {
         } else if let elsewhere = SettingsTable.all.first(where: { $0.lastKey == key }) {
             guess =
                 "; did you mean '\(key)' "
-                + (elsewhere.section.isEmpty ? "above all sections?" : "in [\(elsewhere.section)]?")
+                + (elsewhere.section.isEmpty ? "before the first section?" : "in [\(elsewhere.section)]?")
         } else if section.isEmpty, let near = Spelling.nearest(to: key, among: Self.sections.sorted()) {
             guess = "; did you mean [\(near)]?"
         }
@@ -83,7 +83,7 @@ package struct SettingsFile: Sendable {
         case .array:
             var texts: [String] = []
             for element in node.array ?? [] {
-                guard let text = element.string else { return .other("list of other things than strings") }
+                guard let text = element.string else { return .other("list with non-string elements") }
                 texts.append(text)
             }
             return .list(texts)

@@ -83,7 +83,7 @@ package struct SettingsLayers: Sendable {
                 preconditionFailure("flag \(flag.flag) is for \(flag.key), which is not in the table")
             }
             if case .flag(let earlier)? = resolved.origins[flag.key] {
-                faults.append(SettingsError("\(earlier) and \(flag.flag) set the same thing: give one of them"))
+                faults.append(SettingsError("\(earlier) and \(flag.flag) set the same thing: use only one of them"))
             }
             apply(setting, .text(flag.text), .flag(flag.flag))
         }

@@ -17,7 +17,7 @@ package enum SettingsTable {
             "name",
             "--name",
             .text,
-            help: "the node's name, unique in the cluster; the host's name by default",
+            help: "node name, unique in the cluster; defaults to the host name",
             computed: true,
             show: { quoted($0.name) },
             apply: { value, settings throws(SettingsError) in settings.name = try value.asString() }
@@ -26,7 +26,10 @@ package enum SettingsTable {
             "data-dir",
             "--data-dir",
             .text,
-            help: "where the node keeps its id and generation, a few KB",
+            help: """
+                directory for the node's persistent state: its id and generation, the cluster log and the cluster \
+                keys; cached items are never written to disk
+                """,
             computed: true,
             show: { quoted($0.dataDirectory) },
             apply: { value, settings throws(SettingsError) in settings.dataDirectory = try value.asString() }
@@ -36,7 +39,7 @@ package enum SettingsTable {
             "--workers",
             .integer,
             unit: "threads",
-            help: "worker threads; one for each processor by default",
+            help: "number of worker threads, 1 to 256; defaults to one per CPU",
             computed: true,
             show: { String($0.workers) },
             apply: { value, settings throws(SettingsError) in
@@ -47,7 +50,10 @@ package enum SettingsTable {
             "zone",
             "--zone",
             .text,
-            help: "the failure domain: copies go to distinct zones where there are enough",
+            help: """
+                failure domain of this node, such as a rack or availability zone; a primary and its replicas are \
+                placed in different zones when there are enough zones
+                """,
             show: { quoted($0.zone) },
             apply: { value, settings throws(SettingsError) in settings.zone = try value.asString() }
         ),
@@ -55,7 +61,7 @@ package enum SettingsTable {
             "weight",
             "--weight",
             .decimal,
-            help: "the node's share of the slices relative to others; 0.001 to 100",
+            help: "this node's share of the slices (key ranges) relative to the other nodes, 0.001 to 100",
             show: { Units.decimal(thousandths: $0.weightThousandths) },
             apply: { value, settings throws(SettingsError) in
                 settings.weightThousandths = try value.asThousandths(in: 1...100_000)
@@ -65,7 +71,10 @@ package enum SettingsTable {
             "witness",
             "--witness",
             .boolean,
-            help: "only vote, without items and clients: two nodes and a witness survive the loss of any one",
+            help: """
+                run as a witness, which votes in the quorum but stores no items and serves no clients; two data nodes \
+                and a witness survive the loss of any one of the three
+                """,
             show: { String($0.isWitness) },
             apply: { value, settings throws(SettingsError) in settings.isWitness = try value.asBoolean() }
         ),
@@ -76,7 +85,10 @@ package enum SettingsTable {
             "client.listen",
             "--listen",
             .places,
-            help: "where memcache clients connect (port 11211 unless given); none: only by TLS or a unix socket",
+            help: """
+                addresses for unencrypted memcached clients (default port 11211); 'none' accepts clients only over TLS \
+                or the unix socket
+                """,
             show: { list($0.clientListen) },
             apply: { value, settings throws(SettingsError) in
                 settings.clientListen = try value.asListeners(defaultPort: 11211)
@@ -86,7 +98,10 @@ package enum SettingsTable {
             "client.listen-tls",
             "--listen-tls",
             .places,
-            help: "where memcache clients connect by TLS (port 11214 unless given)",
+            help: """
+                addresses for memcached clients that use TLS (default port 11214); requires --tls-certificate and \
+                --tls-key
+                """,
             show: { list($0.tlsListen) },
             apply: { value, settings throws(SettingsError) in
                 settings.tlsListen = try value.asListeners(defaultPort: 11214)
@@ -96,8 +111,7 @@ package enum SettingsTable {
             "client.tls-certificate",
             "--tls-certificate",
             .text,
-            help:
-                "the PEM file with the certificate that TLS clients are shown, and its chain; read again by 'henge reload'",
+            help: "PEM file with the server certificate and its chain for TLS clients; reloaded by 'henge reload'",
             show: { quoted($0.tlsCertificate ?? "") },
             apply: { value, settings throws(SettingsError) in settings.tlsCertificate = try value.asOptionalString() }
         ),
@@ -105,7 +119,7 @@ package enum SettingsTable {
             "client.tls-key",
             "--tls-key",
             .text,
-            help: "the PEM file with the certificate's private key; read again by 'henge reload'",
+            help: "PEM file with the private key for --tls-certificate; reloaded by 'henge reload'",
             show: { quoted($0.tlsKey ?? "") },
             apply: { value, settings throws(SettingsError) in settings.tlsKey = try value.asOptionalString() }
         ),
@@ -113,7 +127,10 @@ package enum SettingsTable {
             "client.tls-client-ca",
             "--tls-client-ca",
             .text,
-            help: "the PEM file with those who sign clients' certificates; without a users file each client needs one",
+            help: """
+                PEM file with the CA certificates that verify client certificates; without a users file, every TLS \
+                client must present a certificate
+                """,
             show: { quoted($0.tlsClientAuthority ?? "") },
             apply: { value, settings throws(SettingsError) in
                 settings.tlsClientAuthority = try value.asOptionalString()
@@ -123,7 +140,7 @@ package enum SettingsTable {
             "client.tls-minimum",
             "--tls-minimum",
             .choice,
-            help: "the oldest version of TLS that is spoken: 1.2 or 1.3",
+            help: "minimum TLS version to accept: 1.2 or 1.3",
             show: { quoted($0.tlsMinimum.rawValue) },
             apply: { value, settings throws(SettingsError) in settings.tlsMinimum = try value.asChoice(TLSVersion.self)
             }
@@ -132,7 +149,7 @@ package enum SettingsTable {
             "client.unix-socket",
             "--unix-socket",
             .text,
-            help: "a path where memcache clients on this host connect, for half of what TCP costs",
+            help: "path of a unix socket for memcached clients on this host; uses less CPU per request than TCP",
             show: { quoted($0.unixSocket ?? "") },
             apply: { value, settings throws(SettingsError) in settings.unixSocket = try value.asOptionalString() }
         ),
@@ -140,7 +157,7 @@ package enum SettingsTable {
             "client.unix-mode",
             "--unix-mode",
             .text,
-            help: "the permissions of that path, in octal: who may write to it may connect",
+            help: "file permissions of --unix-socket, in octal; clients need write permission to connect",
             show: { quoted("0" + String($0.unixMode, radix: 8)) },
             apply: { value, settings throws(SettingsError) in settings.unixMode = try value.asMode() }
         ),
@@ -148,7 +165,10 @@ package enum SettingsTable {
             "client.users-file",
             "--users-file",
             .text,
-            help: "the file that says who may use the cache, equal on all nodes, of 'henge user'; none: everybody",
+            help: """
+                file with client users, passwords and permissions, managed with 'henge user'; must be the same on all \
+                nodes; if unset, clients need no password
+                """,
             show: { quoted($0.usersFile ?? "") },
             apply: { value, settings throws(SettingsError) in settings.usersFile = try value.asOptionalString() }
         ),
@@ -157,7 +177,7 @@ package enum SettingsTable {
             "--max-connections",
             .integer,
             unit: "connections",
-            help: "client connections at a time; further ones are refused",
+            help: "maximum number of simultaneous client connections; further connections are refused",
             show: { String($0.maxConnections) },
             apply: { value, settings throws(SettingsError) in
                 settings.maxConnections = try value.asInteger(in: 1...1_000_000)
@@ -168,7 +188,7 @@ package enum SettingsTable {
             "--idle-timeout",
             .seconds,
             unit: "seconds",
-            help: "how long a client may be silent before it is disconnected; 0 is for ever",
+            help: "close a client connection after it has been idle for this long; 0 disables the timeout",
             show: { quoted("\($0.idleTimeoutSeconds)s") },
             apply: { value, settings throws(SettingsError) in
                 settings.idleTimeoutSeconds = try value.asSeconds(in: 0...86_400)
@@ -181,7 +201,7 @@ package enum SettingsTable {
             "cluster.name",
             "--cluster-name",
             .text,
-            help: "the cluster's name, equal on all nodes",
+            help: "cluster name; must be the same on all nodes",
             show: { quoted($0.clusterName) },
             apply: { value, settings throws(SettingsError) in settings.clusterName = try value.asString() }
         ),
@@ -189,8 +209,10 @@ package enum SettingsTable {
             "cluster.key-file",
             "--cluster-key-file",
             .text,
-            help:
-                "the file with the cluster's key, of 'henge keyring generate', equal on all nodes; none: in the clear",
+            help: """
+                file with the key that encrypts and authenticates traffic between nodes, created with 'henge keyring \
+                generate'; must be the same on all nodes; if unset, that traffic is not encrypted
+                """,
             show: { quoted($0.clusterKeyFile ?? "") },
             apply: { value, settings throws(SettingsError) in settings.clusterKeyFile = try value.asOptionalString() }
         ),
@@ -198,7 +220,9 @@ package enum SettingsTable {
             "cluster.gossip",
             "--gossip",
             .choice,
-            help: "how nodes gossip, equal on all of them: udp, or tcp where the network drops UDP",
+            help: """
+                transport for membership gossip: udp, or tcp if the network drops UDP; must be the same on all nodes
+                """,
             show: { quoted($0.gossip.rawValue) },
             apply: { value, settings throws(SettingsError) in
                 settings.gossip = try value.asChoice(GossipTransport.self)
@@ -208,7 +232,10 @@ package enum SettingsTable {
             "cluster.insecure",
             "--insecure",
             .boolean,
-            help: "without a key, talk to nodes beyond loopback all the same, in the clear",
+            help: """
+                allow unencrypted traffic between nodes on non-loopback addresses when no cluster key is set; anyone \
+                who can reach the cluster port can then take over the cluster
+                """,
             show: { String($0.isInsecure) },
             apply: { value, settings throws(SettingsError) in settings.isInsecure = try value.asBoolean() }
         ),
@@ -216,7 +243,7 @@ package enum SettingsTable {
             "cluster.listen",
             "--cluster",
             .place,
-            help: "where other nodes connect, UDP and TCP (port 11212 unless given)",
+            help: "address for traffic from other nodes, both UDP and TCP (default port 11212)",
             show: { quoted($0.clusterListen.description) },
             apply: { value, settings throws(SettingsError) in
                 settings.clusterListen = try value.asPlace(defaultPort: 11212)
@@ -226,7 +253,7 @@ package enum SettingsTable {
             "cluster.advertise",
             "--advertise",
             .text,
-            help: "auto, or the address by which other nodes reach this one",
+            help: "IP address or host name, without a port, that other nodes use to reach this node; 'auto' detects it",
             show: { quoted($0.advertise ?? "auto") },
             apply: { value, settings throws(SettingsError) in
                 let text = try value.asString()
@@ -237,7 +264,7 @@ package enum SettingsTable {
             "cluster.seeds",
             "--seeds",
             .places,
-            help: "nodes to ask for the cluster (port 11212 unless given)",
+            help: "addresses of nodes to contact in order to join the cluster (default port 11212)",
             show: { list($0.seeds) },
             apply: { value, settings throws(SettingsError) in
                 settings.seeds = try value.asPlaces(defaultPort: 11212, atMost: NodeSettings.seedsMax)
@@ -248,7 +275,7 @@ package enum SettingsTable {
             "--replicas",
             .integer,
             unit: "copies",
-            help: "copies of every item beyond the first, equal on all nodes; 0 to 4",
+            help: "number of replicas of each item in addition to the primary, 0 to 4; must be the same on all nodes",
             show: { String($0.replicas) },
             apply: { value, settings throws(SettingsError) in settings.replicas = try value.asInteger(in: 0...4) }
         ),
@@ -256,7 +283,11 @@ package enum SettingsTable {
             "cluster.partition",
             "--partition",
             .choice,
-            help: "who serves when the cluster is split, equal on all nodes: auto, safe or available",
+            help: """
+                behavior during a network partition: safe (only the side with a quorum serves), available (both sides \
+                serve, and reads may be stale) or auto (available until the cluster has had three members, then safe); \
+                must be the same on all nodes
+                """,
             show: { quoted($0.partition.rawValue) },
             apply: { value, settings throws(SettingsError) in
                 settings.partition = try value.asChoice(PartitionPolicy.self)
@@ -266,7 +297,10 @@ package enum SettingsTable {
             "cluster.reads",
             "--reads",
             .choice,
-            help: "who answers reads: primary, the node that has the item first; nearest, this node's copy too",
+            help: """
+                where this node gets the items that its clients read: primary (always from the key's primary) or \
+                nearest (from this node's own replica when it has a usable one, otherwise from the primary)
+                """,
             show: { quoted($0.reads.rawValue) },
             apply: { value, settings throws(SettingsError) in settings.reads = try value.asChoice(ReadPlace.self) }
         ),
@@ -275,7 +309,10 @@ package enum SettingsTable {
             "--fill-delay",
             .seconds,
             unit: "seconds",
-            help: "how long an absent node's copies are waited for before new ones are made",
+            help: """
+                re-replication delay: how long to wait for an absent node to return before its replicas are rebuilt on \
+                other nodes
+                """,
             show: { quoted("\($0.fillDelaySeconds)s") },
             apply: { value, settings throws(SettingsError) in
                 settings.fillDelaySeconds = try value.asSeconds(in: 0...86_400)
@@ -289,8 +326,10 @@ package enum SettingsTable {
             "--memory",
             .bytes,
             unit: "bytes",
-            help:
-                "memory for items and their index, as a size or as a share of the machine's, such as 75%; at least 8 MiB",
+            help: """
+                memory for items and their index, as a size such as 4GiB or a percentage of the machine's memory such \
+                as 75%; at least 8 MiB
+                """,
             show: { quoted(Units.text(bytes: $0.memoryBytes)) },
             apply: { value, settings throws(SettingsError) in
                 settings.memoryBytes = try value.asBytes(
@@ -304,7 +343,7 @@ package enum SettingsTable {
             "--max-item-size",
             .bytes,
             unit: "bytes",
-            help: "the largest item, key and value together; 1 KiB to 128 MiB",
+            help: "maximum size of an item, key and value together, 1 KiB to 128 MiB",
             show: { quoted(Units.text(bytes: $0.itemBytesMax)) },
             apply: { value, settings throws(SettingsError) in
                 settings.itemBytesMax = try value.asBytes(in: 1024...(128 << 20))
@@ -317,7 +356,11 @@ package enum SettingsTable {
             "stop.on-stop",
             "--on-stop",
             .choice,
-            help: "what SIGTERM does: hand-over, drain or none",
+            help: """
+                what the node does on SIGTERM: hand-over (hand off its primary slices to their replicas, then exit), \
+                drain (move all its data to other nodes and leave the cluster) or none (exit at once; the other nodes \
+                fail over as after a crash)
+                """,
             show: { quoted($0.onStop.rawValue) },
             apply: { value, settings throws(SettingsError) in settings.onStop = try value.asChoice(StopPolicy.self) }
         ),
@@ -325,7 +368,10 @@ package enum SettingsTable {
             "admin.listen",
             "--admin",
             .place,
-            help: "where henge commands connect by TCP; there, changes need a token, and beyond loopback all does",
+            help: """
+                TCP address of the admin port, which henge commands connect to (default port 11213); changes require a \
+                token, and on a non-loopback address so do reads
+                """,
             show: { quoted($0.adminListen.description) },
             apply: { value, settings throws(SettingsError) in
                 settings.adminListen = try value.asPlace(defaultPort: 11213)
@@ -335,7 +381,10 @@ package enum SettingsTable {
             "admin.socket",
             "--admin-socket",
             .text,
-            help: "the node's own socket, where whoever may write to its file may do everything",
+            help: """
+                path of the admin unix socket; anyone with write permission on it has full admin access without a \
+                token
+                """,
             computed: true,
             show: { quoted($0.adminSocket) },
             apply: { value, settings throws(SettingsError) in settings.adminSocket = try value.asString() }
@@ -344,7 +393,10 @@ package enum SettingsTable {
             "admin.tokens-file",
             "--tokens-file",
             .text,
-            help: "the file that says who may do what at the admin port, equal on all nodes, of 'henge token'",
+            help: """
+                file with the tokens and roles for the admin port, managed with 'henge token'; must be the same on all \
+                nodes
+                """,
             show: { quoted($0.tokensFile ?? "") },
             apply: { value, settings throws(SettingsError) in settings.tokensFile = try value.asOptionalString() }
         ),
@@ -352,8 +404,10 @@ package enum SettingsTable {
             "admin.tls-certificate",
             "--admin-tls-certificate",
             .text,
-            help:
-                "the PEM file with the certificate of the admin port, which speaks TLS then; read again by 'henge reload'",
+            help: """
+                PEM file with the certificate for the admin port; setting it enables TLS on that port; reloaded by \
+                'henge reload'
+                """,
             show: { quoted($0.adminCertificate ?? "") },
             apply: { value, settings throws(SettingsError) in settings.adminCertificate = try value.asOptionalString() }
         ),
@@ -361,7 +415,7 @@ package enum SettingsTable {
             "admin.tls-key",
             "--admin-tls-key",
             .text,
-            help: "the PEM file with that certificate's private key; read again by 'henge reload'",
+            help: "PEM file with the private key for --admin-tls-certificate; reloaded by 'henge reload'",
             show: { quoted($0.adminKey ?? "") },
             apply: { value, settings throws(SettingsError) in settings.adminKey = try value.asOptionalString() }
         ),
@@ -369,7 +423,10 @@ package enum SettingsTable {
             "admin.metrics-listen",
             "--metrics-listen",
             .text,
-            help: "where probes and scrapers connect, without a token, for /livez, /readyz, /version and /metrics only",
+            help: """
+                extra HOST:PORT for health probes and metrics scrapers; serves only /livez, /readyz, /version and \
+                /metrics, and requires no token
+                """,
             show: { quoted($0.metricsListen?.description ?? "") },
             apply: { value, settings throws(SettingsError) in
                 settings.metricsListen = try value.asOptionalString() == nil ? nil : value.asPlace(defaultPort: nil)
@@ -379,7 +436,7 @@ package enum SettingsTable {
             "admin.prefix-separator",
             "--prefix-separator",
             .text,
-            help: "the character that ends a key's prefix, by which 'henge top' and the page count requests",
+            help: "character that ends a key prefix; 'henge top' and the dashboard group requests by prefix",
             show: { quoted(String(Unicode.Scalar($0.prefixSeparator))) },
             apply: { value, settings throws(SettingsError) in settings.prefixSeparator = try value.asCharacter() }
         ),
@@ -387,7 +444,10 @@ package enum SettingsTable {
             "admin.insecure",
             "--admin-insecure",
             .boolean,
-            help: "have the admin port open beyond loopback without TLS and tokens: whoever comes may read",
+            help: """
+                allow the admin port on a non-loopback address without TLS and tokens; anyone who can reach it then \
+                has read access
+                """,
             show: { String($0.isAdminInsecure) },
             apply: { value, settings throws(SettingsError) in settings.isAdminInsecure = try value.asBoolean() }
         ),
@@ -395,7 +455,7 @@ package enum SettingsTable {
             "log.level",
             "--log-level",
             .choice,
-            help: "the least severe messages logged: trace, debug, info, notice, warning, error or critical",
+            help: "minimum severity of log messages: trace, debug, info, notice, warning, error or critical",
             show: { quoted($0.logLevel.rawValue) },
             apply: { value, settings throws(SettingsError) in settings.logLevel = try value.asChoice(LogLevel.self) }
         ),

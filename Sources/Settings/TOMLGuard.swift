@@ -29,9 +29,9 @@ struct TOMLGuard {
             case "\r" where index + 1 < scalars.count && scalars[index + 1] == "\n": break
             case "\t", "\n", " ": break
             case _ where !(0x20...0x7e).contains(scalar.value):
-                return fault("a character that is allowed in strings only (U+\(String(scalar.value, radix: 16)))")
-            case "}" where before == "[" || before == ",": return fault("'}' where a value should be")
-            case "[" where isLineEmpty && depth == 0 && !isSection: return fault("no name of a section")
+                return fault("character U+\(String(scalar.value, radix: 16)) is only allowed in strings")
+            case "}" where before == "[" || before == ",": return fault("expected a value, found '}'")
+            case "[" where isLineEmpty && depth == 0 && !isSection: return fault("expected a section name")
             case "[", "{": depth += 1
             case "]", "}": depth -= 1
             default: break

@@ -185,7 +185,7 @@ private func expectOthers(_ settings: NodeSettings) {
         ("cluster.replica = 1", "n1.toml:1:1: unknown key 'replica' in [cluster]; did you mean 'replicas'?"),
         ("cluster = 3", "n1.toml:1:1: 'cluster' is a section: write [cluster]"),
         ("store = {memry = 3}", "n1.toml: unknown key 'memry' in [store]; did you mean 'memory'?"),
-        ("a\0b = 3", "n1.toml: a zero byte is no TOML"),
+        ("a\0b = 3", "n1.toml: invalid TOML: contains a NUL byte"),
         (
             "[cluster]\nreplicas = 9",
             "n1.toml:2:1: cluster.replicas: 9 is not a whole number from 0 to 4"
@@ -198,7 +198,7 @@ private func expectOthers(_ settings: NodeSettings) {
         ("name = true", "n1.toml:1:1: name: true is not a string"),
         (
             "[client]\nlisten = [1]",
-            "n1.toml:2:1: client.listen: a list of other things than strings is not a list of strings"
+            "n1.toml:2:1: client.listen: a list with non-string elements is not a list of strings"
         ),
         (
             "[store]\nmemory = \"64X\"",
@@ -241,20 +241,20 @@ private func expectOthers(_ settings: NodeSettings) {
         )
         #expect(
             message { _ = try resolve(environment: ["HENGE_CLUSTER_FILL_DELAY": "2d"]) }
-                == "HENGE_CLUSTER_FILL_DELAY: '2d' is not a time such as 30s, 5m or 1h, from 0 to 86400 seconds"
+                == "HENGE_CLUSTER_FILL_DELAY: '2d' is not a duration such as 30s, 5m or 1h, from 0 to 86400 seconds"
         )
         #expect(
             message {
                 _ = try resolve(flags: [
                     flag("workers", "2"), FlagValue(key: "workers", flag: "-t", text: "3"),
                 ])
-            } == "--workers and -t set the same thing: give one of them"
+            } == "--workers and -t set the same thing: use only one of them"
         )
     }
 
     @Test(arguments: [
         ([("name", "a/b")], "name 'a/b'"), ([("name", "")], "name ''"), ([("name", ".x")], "name '.x'"),
-        ([("cluster.name", "")], "cluster name"), ([("client.listen", "none")], "nobody can connect"),
+        ([("cluster.name", "")], "cluster name"), ([("client.listen", "none")], "no client listener is configured"),
         ([("client.listen-tls", "h")], "needs client.tls-certificate"),
         (
             [("store.memory", "8M"), ("store.max-item-size", "5M")],
@@ -264,9 +264,9 @@ private func expectOthers(_ settings: NodeSettings) {
             [("client.listen", "127.0.0.1:11212")],
             "client.listen 127.0.0.1:11212 and cluster.listen 0.0.0.0:11212 share"
         ),
-        ([("cluster.advertise", "0.0.0.0")], "advertise 0.0.0.0 is no address"),
-        ([("cluster.advertise", "a b")], "advertise 'a b' is neither"),
-        ([("cluster.advertise", "10.0.0.1:5")], "advertise '10.0.0.1:5' is neither"),
+        ([("cluster.advertise", "0.0.0.0")], "advertise 0.0.0.0 is a wildcard address"),
+        ([("cluster.advertise", "a b")], "advertise 'a b' must be an IP address or a host name"),
+        ([("cluster.advertise", "10.0.0.1:5")], "advertise '10.0.0.1:5' must be an IP address or a host name"),
         (
             [("cluster.advertise", "127.0.0.1"), ("cluster.seeds", "10.0.0.1")],
             "loopback address, which seed 10.0.0.1:11212"
@@ -329,10 +329,13 @@ private func expectOthers(_ settings: NodeSettings) {
     }
 
     @Test(arguments: [
-        ("zone = [}", "n1.toml:1:9: '}' where"), ("a = [1, # }\n }]", "n1.toml:2:2: '}' where"),
-        ("[\u{2028}cluster]", "n1.toml:1:1: no name"), ("[\rcluster]", "n1.toml:1:1: no name"),
-        ("zone = 'a' \u{85}", "n1.toml:1:12: a character"), ("a = [\n[1]]\n[\nb]", "n1.toml:3:1: no name"),
-        ("zone = \"\"\"\n[}\"\"\"\" [}", "n1.toml:2:9: '}' where"),
+        ("zone = [}", "n1.toml:1:9: expected a value, found '}'"),
+        ("a = [1, # }\n }]", "n1.toml:2:2: expected a value, found '}'"),
+        ("[\u{2028}cluster]", "n1.toml:1:1: expected a section name"),
+        ("[\rcluster]", "n1.toml:1:1: expected a section name"),
+        ("zone = 'a' \u{85}", "n1.toml:1:12: character U+85 is only allowed in strings"),
+        ("a = [\n[1]]\n[\nb]", "n1.toml:3:1: expected a section name"),
+        ("zone = \"\"\"\n[}\"\"\"\" [}", "n1.toml:2:9: expected a value, found '}'"),
     ])
     func `what the library would end the process over is an error`(_ text: String, _ start: String) {
         let found = message { _ = try resolve(file: text) }
