@@ -48,7 +48,8 @@ final class AdminConnection: ChannelInboundHandler {
                     return
                 }
                 feed.gate.noteRefusedFeed()
-                let detail = "\(table.limits.feedsMax) pages are open at this node: close one, or ask another node"
+                let detail =
+                    "this node already serves \(table.limits.feedsMax) dashboards; close one or use another node"
                 response = AdminRouter.problem(ProblemDocument(.unavailable(detail)))
             }
             AdminConnection.write(response, version: version, keepAlive: isKeptAlive, to: channel)
@@ -64,8 +65,8 @@ final class AdminConnection: ChannelInboundHandler {
         // The query may name a key, and those are in no log.
         let path = Query.split(request.target).path
         guard request.body.count <= limits.bodyBytesMax || path == Route.valueSet.rawValue else {
-            let detail = "a body has \(limits.bodyBytesMax) bytes at most"
-            return AdminRouter.problem(ProblemDocument("size", title: "Too large", status: 413, detail: detail))
+            let detail = "the request body exceeds the limit of \(limits.bodyBytesMax) bytes"
+            return AdminRouter.problem(ProblemDocument("size", title: "Request too large", status: 413, detail: detail))
         }
         let response = await router.respond(to: request)
         if request.method == "POST" {

@@ -88,22 +88,25 @@ package final class AdminGate: Sendable {
         }
         guard let authorization else {
             if role == .read, address.isLoopback || (isOpenToReaders && !showsKeys) { return .admitted("-") }
-            let detail =
-                "this needs a token of the role \(role.rawValue) in HENGE_TOKEN, or the node's own socket: -n unix:PATH"
-            return .refused(Self.refusal(401, "Token needed", detail), isLate: false)
+            let detail = """
+                this request needs a token with the role \(role.rawValue); \
+                set HENGE_TOKEN, or use the node's admin socket with -n unix:PATH
+                """
+            return .refused(Self.refusal(401, "Token required", detail), isLate: false)
         }
         return state.withLock { state in
             guard let holder = Self.holder(authorization, state.tokens) else {
                 let place = GuessCounter.Place(address)
                 state.guesses.note(place, now)
                 return .refused(
-                    Self.refusal(401, "Unknown token", "this node knows no such token"),
+                    Self.refusal(401, "Unknown token", "authentication failed: no such token on this node"),
                     isLate: state.guesses.isOver(place, now)
                 )
             }
             guard holder.role >= role else {
-                let detail = "\(holder.name) has the role \(holder.role.rawValue), and this needs \(role.rawValue)"
-                return .refused(Self.refusal(403, "Not allowed", detail), isLate: false)
+                let detail =
+                    "\(holder.name) has the role \(holder.role.rawValue), but this request needs \(role.rawValue)"
+                return .refused(Self.refusal(403, "Permission denied", detail), isLate: false)
             }
             return .admitted("token \(holder.name)")
         }
@@ -173,10 +176,10 @@ package final class AdminGate: Sendable {
     /// For `/metrics`.
     var metrics: String {
         """
-        # HELP henge_admin_refused_total Requests to the admin port without the right for them.
+        # HELP henge_admin_refused_total Admin requests refused because of a missing or insufficient token.
         # TYPE henge_admin_refused_total counter
         henge_admin_refused_total \(state.withLock { $0.refused })
-        # HELP henge_admin_feeds_refused_total Pages that got no live figures, since too many were open.
+        # HELP henge_admin_feeds_refused_total Dashboard streams refused because too many were open.
         # TYPE henge_admin_feeds_refused_total counter
         henge_admin_feeds_refused_total \(state.withLock { $0.feedsRefused })
 

@@ -110,7 +110,7 @@ package struct AdminRouter: Sendable {
                     "not-found",
                     title: "No such resource",
                     status: 404,
-                    detail: "there is nothing at this path"
+                    detail: "no resource exists at this path; see 'man henge-http'"
                 )
             )
         }
@@ -121,7 +121,7 @@ package struct AdminRouter: Sendable {
                     "method",
                     title: "Method not allowed",
                     status: 405,
-                    detail: "\(path) takes \(method)"
+                    detail: "\(path) accepts only \(method)"
                 )
             )
             response.allow = method
@@ -217,7 +217,9 @@ package struct AdminRouter: Sendable {
             return fields["tenant"]
         }
 
-        private var wrongBody: AdministrationError { .malformed("the body is not as wanted. " + route.terms.about) }
+        private var wrongBody: AdministrationError {
+            .malformed("the request body is invalid. Usage: " + route.terms.about)
+        }
     }
 
     private struct Version: Codable {
@@ -230,7 +232,7 @@ package struct AdminRouter: Sendable {
         let wanted = call.route == .valueSet ? Self.rawType : "application/json"
         let type = call.request.contentType?.split(separator: ";").first?.lowercased().filter { $0 != " " }
         if call.request.method == "POST", type != wanted {
-            let detail = "send Content-Type: \(wanted)"
+            let detail = "the request must have Content-Type: \(wanted)"
             return Self.problem(
                 ProblemDocument("media-type", title: "Unsupported media type", status: 415, detail: detail)
             )
@@ -265,7 +267,8 @@ package struct AdminRouter: Sendable {
     private func carryOut(_ call: Call) async throws(AdministrationError) -> AdminResponse {
         let (node, query) = (administration, call.query)
         switch call.route {
-        case .livez: return await node.liveness() ? Self.text("live\n") : Self.text("a loop is stuck\n", status: 503)
+        case .livez:
+            return await node.liveness() ? Self.text("live\n") : Self.text("an event loop is stalled\n", status: 503)
         case .readyz: return await readiness(verbose: query.has("verbose"))
         case .version: return Self.json(Version(name: "henge", version: version))
         case .metrics: return Self.text(await node.metrics() + gate.metrics, contentType: Self.metricsType)
@@ -347,11 +350,13 @@ package struct AdminRouter: Sendable {
 
     private func preview(_ query: Query) async throws(AdministrationError) -> Preview {
         guard let act = try query.text("act").flatMap(Preview.Act.init) else {
-            throw .malformed("act: one of " + Preview.Act.allCases.map(\.rawValue).joined(separator: ", "))
+            throw .malformed(
+                "parameter 'act' must be one of " + Preview.Act.allCases.map(\.rawValue).joined(separator: ", ")
+            )
         }
         let target = try query.text("target")
         guard target != nil || act == .flush || act == .form else {
-            throw .malformed("target: a node's name or address")
+            throw .malformed("parameter 'target' must be a node name or address")
         }
         let force = query.has("force") && (try? query.text("force")) != "false"
         return try await administration.preview(act, target: target, force: force)
@@ -368,7 +373,7 @@ package struct AdminRouter: Sendable {
     private func refusal(host: String?) -> AdminResponse? {
         guard let host else { return Self.problem(ProblemDocument(.malformed("the Host header is missing"))) }
         guard let place = HostAndPort(host, defaultPort: 80) else {
-            return Self.problem(ProblemDocument(.malformed("the Host header is no HOST or HOST:PORT")))
+            return Self.problem(ProblemDocument(.malformed("the Host header must be HOST or HOST:PORT")))
         }
         if IPAddress(place.host) != nil || hostNames.contains(place.host.lowercased()) { return nil }
         return Self.problem(
@@ -376,7 +381,7 @@ package struct AdminRouter: Sendable {
                 "host",
                 title: "Misdirected request",
                 status: 421,
-                detail: "this node is not called '\(place.host)': use its address or its name"
+                detail: "the Host header '\(place.host)' does not match this node; use its name or IP address"
             )
         )
     }
@@ -421,7 +426,7 @@ package struct AdminRouter: Sendable {
             )
         } catch {
             // Strings, numbers, lists and objects of them are all there is, and all of them have a form in JSON.
-            preconditionFailure("\(type(of: value)) has no form in JSON: \(error)")
+            preconditionFailure("\(type(of: value)) cannot be encoded as JSON: \(error)")
         }
     }
 }

@@ -110,7 +110,7 @@ package final class AdminServer: Sendable {
                     let pipeline = channel.pipeline.syncOperations
                     if case .secured = place {
                         guard let certificates = gate.certificates else {
-                            preconditionFailure("\(place) speaks TLS, and there is no certificate")
+                            preconditionFailure("\(place) uses TLS, but no certificate is configured")
                         }
                         try pipeline.addHandler(TLSHandler(certificates))
                     }

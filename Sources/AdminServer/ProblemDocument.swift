@@ -27,7 +27,7 @@ package struct ProblemDocument: Codable, Hashable, Sendable {
         case .unknownNode(let node, let members):
             var detail = "no member is called '\(node)' or has that address"
             if !members.isEmpty {
-                detail += "; there are " + members.prefix(Self.membersNamedMax).joined(separator: ", ")
+                detail += "; the members are " + members.prefix(Self.membersNamedMax).joined(separator: ", ")
                 if members.count > Self.membersNamedMax {
                     detail += " and \(members.count - Self.membersNamedMax) more"
                 }
@@ -38,7 +38,7 @@ package struct ProblemDocument: Codable, Hashable, Sendable {
         case .malformed(let detail): self.init("bad-request", title: "Bad request", status: 400, detail: detail)
         case .miss: self.init("miss", title: "No such item", status: 404, detail: "there is no such item")
         case .unavailable(let detail):
-            self.init("unavailable", title: "Not possible now", status: 503, detail: detail)
+            self.init("unavailable", title: "Temporarily unavailable", status: 503, detail: detail)
         }
     }
 }

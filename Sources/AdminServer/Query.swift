@@ -23,20 +23,24 @@ package struct Query: Sendable {
     /// Nil where the parameter is missing; throws where it has no value that is text.
     func text(_ name: String) throws(AdministrationError) -> String? {
         guard let pair = pairs.first(where: { $0.name == name }) else { return nil }
-        guard let value = pair.value, !value.isEmpty else { throw .malformed("\(name): UTF-8, percent-encoded") }
+        guard let value = pair.value, !value.isEmpty else {
+            throw .malformed("parameter '\(name)' must be non-empty, percent-encoded UTF-8")
+        }
         return value
     }
 
     /// 0 where the parameter is missing.
     func number<Number: FixedWidthInteger & UnsignedInteger>(_ name: String) throws(AdministrationError) -> Number {
-        guard let number = Number(try text(name) ?? "0") else { throw .malformed("\(name): 0 to \(Number.max)") }
+        guard let number = Number(try text(name) ?? "0") else {
+            throw .malformed("parameter '\(name)' must be an integer from 0 to \(Number.max)")
+        }
         return number
     }
 
     /// What `key` and `tenant` name.
     func key() throws(AdministrationError) -> NamedKey {
         guard let key = try? text("key"), key.utf8.count <= NamedKey.bytesMax else {
-            throw .malformed("key: 1 to \(NamedKey.bytesMax) bytes of UTF-8, percent-encoded")
+            throw .malformed("parameter 'key' must be 1 to \(NamedKey.bytesMax) bytes of percent-encoded UTF-8")
         }
         return NamedKey(key, tenant: try text("tenant"))
     }

@@ -40,41 +40,52 @@ enum Route: String, CaseIterable {
     /// Its method; the role that is needed, if any; and a sentence for the manual.
     var terms: (method: String, role: Role?, about: String) {
         switch self {
-        case .livez: ("GET", nil, "Whether all loops of the node turn: 200, or 503.")
-        case .readyz: ("GET", nil, "Whether clients may be sent here: 200, or 503; '?verbose' says why not.")
-        case .version: ("GET", nil, "The program's name and version.")
-        case .metrics: ("GET", .read, "Counters, gauges and histograms in Prometheus' text format.")
-        case .access: ("GET", nil, "What whoever asks may do.")
-        case .status: ("GET", .read, "The cluster as this node sees it.")
-        case .ring: ("GET", .read, "Who owns how much of the ring; with '?key=KEY&tenant=TENANT' where a key lives.")
-        case .tasks: ("GET", .read, "Drains that go on, and the last 50 that have ended.")
-        case .events: ("GET", .read, "What happened to the members, and who changed what through any of them.")
-        case .settings: ("GET", .read, "What this node runs with, and where each value came from.")
-        case .keyring: ("GET", .read, "The ids of the cluster's keys, and who has them.")
-        case .figures: ("GET", .read, "What this node does and has: requests, latencies, memory.")
-        case .overview: ("GET", .read, "The status, and what each node does now.")
-        case .history: ("GET", .read, "The last hour of all nodes together; '?since=UNIX-SECONDS' for less.")
-        case .traffic: ("GET", .read, "Hot keys, prefixes and tenants of the last minute.")
-        case .live: ("GET", .read, "Overview, events, history and traffic as server-sent events.")
-        case .log: ("GET", .read, "The end of this node's log.")
-        case .preview: ("GET", .read, "What an act would do: '?act=drain|undrain|forget|flush|form&target=NAME&force'.")
-        case .key: ("GET", .read, "What each owner has of '?key=KEY&tenant=TENANT', but the value.")
-        case .value: ("GET", .admin, "The value of '?key=KEY&tenant=TENANT' as it is; 404 for a miss.")
-        case .valueSet: ("POST", .admin, "Stores the body: '?key=KEY&tenant=TENANT&seconds=N&flags=N'.")
-        case .valueDelete: ("POST", .admin, "Deletes '?key=KEY&tenant=TENANT'; 404 where it was not there.")
-        case .flush: ("POST", .admin, #"Drops all items: {}, or {"tenant":"NAME"}."#)
-        case .doctor: ("POST", .read, "What the members need from each other, tested now.")
-        case .settingsCompare: ("POST", .read, "What all members run with.")
-        case .reload: ("POST", .operate, "Reads this node's settings again.")
+        case .livez: ("GET", nil, "Liveness probe: 200 if all event loops are running, otherwise 503.")
+        case .readyz:
+            (
+                "GET", nil,
+                "Readiness probe: 200 if the node can serve clients, otherwise 503; '?verbose' adds the reasons."
+            )
+        case .version: ("GET", nil, "Returns the program's name and version.")
+        case .metrics: ("GET", .read, "Returns metrics in the Prometheus text format.")
+        case .access: ("GET", nil, "Returns the caller's identity and role.")
+        case .status: ("GET", .read, "Returns the cluster status as seen by this node.")
+        case .ring:
+            (
+                "GET", .read,
+                "Returns each node's share of the ring; '?key=KEY&tenant=TENANT' adds the placement of a key."
+            )
+        case .tasks: ("GET", .read, "Lists running drains and the last 50 finished ones.")
+        case .events: ("GET", .read, "Lists membership events and the admin changes made through any node.")
+        case .settings: ("GET", .read, "Lists this node's settings and the source of each value.")
+        case .keyring: ("GET", .read, "Lists the ids of the cluster keys and the nodes that have each key.")
+        case .figures: ("GET", .read, "Returns this node's request, latency and memory statistics.")
+        case .overview: ("GET", .read, "Returns the cluster status and each node's current statistics.")
+        case .history:
+            ("GET", .read, "Returns cluster-wide statistics for the last hour; '?since=UNIX-SECONDS' limits the range.")
+        case .traffic: ("GET", .read, "Returns the hot keys, prefixes and tenants of the last minute.")
+        case .live: ("GET", .read, "Streams the overview, events, history and traffic as server-sent events.")
+        case .log: ("GET", .read, "Returns this node's most recent log lines.")
+        case .preview:
+            ("GET", .read, "Previews an operation: '?act=drain|undrain|forget|flush|form&target=NAME&force'.")
+        case .key: ("GET", .read, "Returns the metadata of '?key=KEY&tenant=TENANT' on its primary and replicas.")
+        case .value: ("GET", .admin, "Returns the raw value of '?key=KEY&tenant=TENANT', or 404 on a miss.")
+        case .valueSet:
+            ("POST", .admin, "Stores the request body as an item: '?key=KEY&tenant=TENANT&seconds=N&flags=N'.")
+        case .valueDelete: ("POST", .admin, "Deletes '?key=KEY&tenant=TENANT'; returns 404 if the item does not exist.")
+        case .flush: ("POST", .admin, #"Flushes all items with {}, or the items of one tenant with {"tenant":"NAME"}."#)
+        case .doctor: ("POST", .read, "Runs diagnostic checks between the members.")
+        case .settingsCompare: ("POST", .read, "Returns the settings of all members for comparison.")
+        case .reload: ("POST", .operate, "Reloads this node's settings.")
         case .drain:
-            ("POST", .operate, #"Moves all that a node has elsewhere, then ends it: {"node":"NAME","force":false}."#)
+            ("POST", .operate, #"Moves a node's data to other nodes, then stops it: {"node":"NAME","force":false}."#)
         case .undrain: ("POST", .operate, #"Cancels a drain: {"node":"NAME"}."#)
-        case .brakeRelease: ("POST", .operate, "Takes members that are down out of the ring now.")
-        case .forget: ("POST", .admin, #"Says that a member that is down will not return: {"node":"NAME"}."#)
-        case .form: ("POST", .admin, "Forms a cluster without a majority of the seeds.")
-        case .keyringInstall: ("POST", .admin, #"Adds a key: {"key":"BASE64"}, or {} to have one drawn."#)
-        case .keyringUse: ("POST", .admin, #"Has all nodes seal with a key: {"id":"ID","force":false}."#)
-        case .keyringRemove: ("POST", .admin, #"Has all nodes trust a key no more: {"id":"ID","force":false}."#)
+        case .brakeRelease: ("POST", .operate, "Ends a rebalance pause and removes down members from the ring.")
+        case .forget: ("POST", .admin, #"Permanently removes a member that is down: {"node":"NAME"}."#)
+        case .form: ("POST", .admin, "Force-bootstraps a cluster without a quorum. This can cause a split brain.")
+        case .keyringInstall: ("POST", .admin, #"Installs a cluster key: {"key":"BASE64"}, or {} to generate one."#)
+        case .keyringUse: ("POST", .admin, #"Makes all nodes encrypt with a key: {"id":"ID","force":false}."#)
+        case .keyringRemove: ("POST", .admin, #"Removes a cluster key from all nodes: {"id":"ID","force":false}."#)
         }
     }
 

@@ -18,7 +18,7 @@ package final class TLSHandler: ChannelDuplexHandler {
     /// Throws where there is no memory.
     package init(_ context: TLSContext, to host: String? = nil) throws {
         guard let connection = TLSConnection(context, to: host) else {
-            throw ListenError(description: "there is no memory for another connection")
+            throw ListenError(description: "cannot create a TLS connection: out of memory")
         }
         self.connection = connection
         isClient = host != nil

@@ -105,7 +105,9 @@ private let operating = changes.prefix(3)
         let found = visitor.gate.changes
         #expect(found.map(\.what) == ["drain n3", "forget n3"] && found.map(\.times) == [1, 3])
         #expect(found.map(\.who) == ["user 7 (ann)", "-"] && found.map(\.from) == ["socket", "10.0.0.9"])
-        #expect(found[0].result == "done" && found[1].result == "operate has the role operate, and this needs admin")
+        #expect(
+            found[0].result == "done" && found[1].result == "operate has the role operate, but this request needs admin"
+        )
         // However many tries there are, what was done stays.
         for index in 0...AdminGate.changesMax {
             var attempt = found[1]

@@ -118,7 +118,7 @@ private func text(_ response: AdminResponse) -> String { String(decoding: respon
         let unknown = await ask("POST", "/v1/forget", type: json, body: "{\"node\":\"n9\"}")
         let problem = try JSONDecoder().decode(ProblemDocument.self, from: Data(unknown.body))
         #expect(unknown.status == 404)
-        #expect(problem.detail == "no member is called 'n9' or has that address; there are n1, n3")
+        #expect(problem.detail == "no member is called 'n9' or has that address; the members are n1, n3")
         var node = FakeNode()
         node.refusal = .refused(check: "liveness", detail: "n3 is alive")
         #expect(await ask("POST", "/v1/forget", node: node, type: json, body: body).status == 409)
@@ -153,7 +153,10 @@ private func text(_ response: AdminResponse) -> String { String(decoding: respon
         }
         for (path, body) in [("install", "[]"), ("use", "{}"), ("remove", "{\"force\":true}")] {
             let refused = await ask("POST", "/v1/keyring/" + path, type: json, body: body)
-            #expect(refused.status == 400 && text(refused).contains("the body is not"), "\(path): \(text(refused))")
+            #expect(
+                refused.status == 400 && text(refused).contains("the request body is invalid"),
+                "\(path): \(text(refused))"
+            )
         }
         var node = FakeNode()
         node.refusal = .refused(check: "key", detail: "n3 does not have it")

@@ -137,7 +137,7 @@ class PageTest(Visits):
             ("gone", cluster.kill, cluster.start),
         ):
             lose("n1")
-            page.shows("#connection", "No connection: all below is")
+            page.shows("#connection", "No connection: the data below is")
             self.assertIn("was at risk", page.text(".old .level"))
             self.assertNotIn("live", page.text("#about"))
             page.check(title, unanswered=title == "gone")
@@ -169,7 +169,7 @@ class PageTest(Visits):
 
         page.press("#tenants [data-act=flush]")
         page.press("#confirmation", "shop")
-        page.shows("#act", "The items are dropped")
+        page.shows("#act", "The items were flushed")
         page.shows("#events", "flush shop by token admin")
         page.type(ESCAPE)
         page.press("[data-do=sign-out]")
@@ -192,7 +192,7 @@ class PageTest(Visits):
         self.assertEqual(page.count("#act .main:disabled"), 1)
         self.assertEqual(talk.get("user:42"), "hello")
         page.type("p")
-        self.go_on(page, "The items are dropped")
+        self.go_on(page, "The items were flushed")
         self.assertIsNone(talk.get("user:42"))
 
         cluster.kill("n3")
@@ -201,7 +201,7 @@ class PageTest(Visits):
         page.shows("#command", "henge forget n3")
         page.type("n3")
         page.check("forget")
-        self.go_on(page, "The node is forgotten")
+        self.go_on(page, "The node was removed")
         page.lacks(".stones[data-id=n3]")
 
         page.press("#nodes [value=n2]")
@@ -212,7 +212,7 @@ class PageTest(Visits):
         page.press("[data-do=force]")
         page.shows("#command", "--force")
         page.type("n2")
-        self.go_on(page, "The drain has begun")
+        self.go_on(page, "The drain has started")
 
     def test_page_costs_at_most_5_kb_a_second_with_ten_nodes(self) -> None:
         cluster = self.cluster(10, memory="16MiB")
@@ -271,7 +271,7 @@ class RemotePageTest(Visits, NetworkTest):
         page.check("drain-preview")
         # Only a few slices move at a time, so distance makes the drain last until it has been seen and cancelled.
         cluster.network.set(cluster.network.names, cluster.network.names, delay=0.1)
-        self.go_on(page, "The drain has begun")
+        self.go_on(page, "The drain has started")
         page.shows("#verdict", "n3 is draining")
         page.shows(".stream", "iB/s")
         page.shows(".stones.pale", "n3 draining")
@@ -280,7 +280,7 @@ class RemotePageTest(Visits, NetworkTest):
         page.check("drain")
 
         page.press("[data-act=undrain]")
-        self.go_on(page, "The drain is cancelled")
+        self.go_on(page, "The drain was canceled")
         page.press("#tasks [data-do=more]")
         page.shows("#tasks", "cancelled")
         page.wait("older tasks are asked for", lambda: page.address + "v1/tasks" in page.requests())

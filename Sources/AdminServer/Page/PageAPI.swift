@@ -18,10 +18,10 @@ extension Page {
             headers: {...token && {authorization: `Bearer ${token}`}, ...body && {'content-type': 'application/json'}},
             body: JSON.stringify(body),
             signal: signal ?? AbortSignal.timeout(PATIENCE_MILLISECONDS),
-          }).catch(() => { throw new Error('the node does not answer'); });
+          }).catch(() => { throw new Error('the node is not responding'); });
           if (answer.ok) return answer;
           const problem = await answer.json().catch(() => ({}));
-          throw new Error(problem.detail ?? `the answer has status ${answer.status}`);
+          throw new Error(problem.detail ?? `the request failed with HTTP status ${answer.status}`);
         }
 
         export const ask = async (resource, options) => (await request(resource, options)).json();

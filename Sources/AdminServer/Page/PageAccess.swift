@@ -12,7 +12,7 @@ extension Page {
         function visitor({who, role, tokens, isRevoked}) {
           if (who) return listed(printable(who, 40), role);
           if (isRevoked) return 'your token is no longer valid';
-          return role && (tokens ? 'read only' : 'read only: this node has no tokens');
+          return role && (tokens ? 'read-only' : 'read-only: no tokens are configured');
         }
 
         export function showAccess() {
@@ -37,7 +37,7 @@ extension Page {
         onSubmit('sign-in', async () => {
           const token = byId('token').value.trim();
           try {
-            if (!(await ask('access', {token})).who) throw new Error('this node knows no such token');
+            if (!(await ask('access', {token})).who) throw new Error('sign-in failed: no such token on this node');
             keepToken(token);
             byId('sign-in').close();
             connect();

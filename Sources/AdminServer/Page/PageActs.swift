@@ -9,10 +9,10 @@ extension Page {
 
         // `subject` is what the request's body calls the target.
         const ACTS = {
-          drain: {verb: 'Drain', role: 'operate', subject: 'node', outcome: 'The drain has begun.'},
-          undrain: {verb: 'Undrain', role: 'operate', subject: 'node', outcome: 'The drain is cancelled.'},
-          forget: {verb: 'Forget', role: 'admin', subject: 'node', outcome: 'The node is forgotten.'},
-          flush: {verb: 'Flush', role: 'admin', subject: 'tenant', outcome: 'The items are dropped.'},
+          drain: {verb: 'Drain', role: 'operate', subject: 'node', outcome: 'The drain has started.'},
+          undrain: {verb: 'Undrain', role: 'operate', subject: 'node', outcome: 'The drain was canceled.'},
+          forget: {verb: 'Forget', role: 'admin', subject: 'node', outcome: 'The node was removed.'},
+          flush: {verb: 'Flush', role: 'admin', subject: 'tenant', outcome: 'The items were flushed.'},
         };
 
         // What the dialogue is about, {act, target, force}, and how far it has come.
@@ -31,15 +31,15 @@ extension Page {
         const previewView = ({lines, refusal, command, confirmation}) => [
           refusal && html('p.bad', {role: 'alert'}, html('strong', 'Refused: '), printable(refusal)),
           facts('lines', lines.map(({label, text}) => [label, text])),
-          html('small', 'The same from the command line'),
+          html('small', 'Equivalent command'),
           html('div.command', html('code', {id: 'command'}, command), button('copy', current.copied ?? 'Copy')),
           confirmation && !refusal && html('label',
-            'Type ', html('strong', confirmation), ' to go on',
+            'Type ', html('strong', confirmation), ' to confirm',
             html('input', {id: 'confirmation', 'data-do': 'confirm'})),
         ];
 
         function nextStep({act, force, preview}) {
-          if (preview.refusal) return act === 'drain' && !force && button('force', 'Preview by force');
+          if (preview.refusal) return act === 'drain' && !force && button('force', 'Preview with --force');
           return html('button.main', {class: preview.confirmation && 'grave', disabled: !isReady(current)},
             ACTS[act].verb);
         }
@@ -47,8 +47,8 @@ extension Page {
         function showDialogue() {
           const {act, target, force, preview, failure, isDone} = current;
           show(byId('act-form'),
-            html('h2', {id: 'act-title'}, titleOf(act, target), force && ' by force'),
-            !preview && !failure && note('Asking what this would do …'),
+            html('h2', {id: 'act-title'}, titleOf(act, target), force && ' (forced)'),
+            !preview && !failure && note('Loading preview …'),
             isDone ? html('p', {role: 'alert'}, ACTS[act].outcome) : preview && previewView(preview),
             problem(failure),
             html('footer', button('close', current.isSent ? 'Close' : 'Cancel'),

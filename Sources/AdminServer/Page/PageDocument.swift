@@ -22,7 +22,7 @@ extension Page {
             <h2>Ring</h2>
             <svg id="ring" viewBox="-180 -180 360 360" role="img"></svg>
             <form id="find" autocomplete="off" spellcheck="false" autocapitalize="off">
-              <label>Where does a key live? <input id="key" maxlength="250" placeholder="user:42"></label>
+              <label>Look up a key <input id="key" maxlength="250" placeholder="user:42"></label>
               <label id="whose" hidden>Tenant <input id="tenant" placeholder="none"></label>
               <button hidden>Find</button>
             </form>
@@ -39,7 +39,7 @@ extension Page {
         <dialog id="sign-in" aria-labelledby="sign-in-title">
           <form>
             <h2 id="sign-in-title">Sign in</h2>
-            <p class="soft"><code>henge token add</code> makes a token. It is kept until this tab is closed.</p>
+            <p class="soft">Create a token with <code>henge token add</code>. This tab stores it until closed.</p>
             <label>Token <input id="token" type="password" autocomplete="off" required pattern=" *[!-~]+ *"></label>
             <p id="sign-in-problem" class="bad" role="alert"></p>
             <footer>

@@ -13,7 +13,7 @@ extension Page {
           `${member ? `${member} ` : ''}${type.replaceAll('-', ' ')}${detail ? `: ${detail}` : ''}`;
 
         const done = ({what, who, from, node, result, times}) =>
-          `${what}${who === '-' ? '' : ` by ${who}`} from ${from}${node ? ` at ${node}` : ''}: ${result}`
+          `${what}${who === '-' ? '' : ` by ${who}`} from ${from}${node ? ` via ${node}` : ''}: ${result}`
           + (times > 1 ? ` (${times} times)` : '');
 
         // What happened and what was done as one list of {at, text}, the newest first.
@@ -30,7 +30,7 @@ extension Page {
           const {events, open} = state;
           show(byId('events'),
             heading('Events', events.length > ROWS_MAX && more('events', `all ${events.length} events`)),
-            events.length ? eventList(open.events ? events : events.slice(0, ROWS_MAX)) : note('None so far.'));
+            events.length ? eventList(open.events ? events : events.slice(0, ROWS_MAX)) : note('No events yet.'));
         }
         """#
 }

@@ -18,10 +18,10 @@ extension Page {
         const EVENTS_MAX = 8;
 
         const FIGURES = [
-          {title: 'Requests a second', value: requests, words: amount},
-          {title: 'Hits', value: rates => rates.hitRatio, words: ratio},
+          {title: 'Requests per second', value: requests, words: amount},
+          {title: 'Hit ratio', value: rates => rates.hitRatio, words: ratio},
           {title: 'Latency, p99', value: rates => rates.p99, words: latency},
-          {title: 'Evictions a second', value: rates => rates.evictions, words: amount},
+          {title: 'Evictions per second', value: rates => rates.evictions, words: amount},
         ];
 
         const historyOfNode = onDemand('history');
@@ -49,7 +49,7 @@ extension Page {
         function source(node) {
           const {report, failure} = historyOfNode(node && !node.silent && {node: node.name}, state.samples);
           if (!node) return {samples: state.samples, now: state.overview.total};
-          if (node.silent) return {samples: [], failure: `${node.name} does not answer, and only it knows its hour`};
+          if (node.silent) return {samples: [], failure: `${node.name} is not responding; its history is unavailable`};
           // Of itself a node tells all, however many members there were.
           return {samples: report?.samples.map(sample => ({...sample, members: 1})) ?? [], now: node.rates, failure};
         }
@@ -59,7 +59,7 @@ extension Page {
           const figure = words(rates && value(rates)), when = moment ? clock(moment * 1000) : 'latest';
           return html('figure',
             html('figcaption', title),
-            html('p', html('strong', figure), scale && html('small', {title: 'top of the scale'}, words(scale))),
+            html('p', html('strong', figure), scale && html('small', {title: 'axis maximum'}, words(scale))),
             chart({...picture, value, scale, moment}, {
               'data-do': 'point', tabindex: 0, role: 'slider', 'aria-label': title, 'aria-valuemin': span.start,
               'aria-valuemax': span.end, 'aria-valuenow': moment ?? span.end, 'aria-valuetext': `${when}: ${figure}`,
@@ -70,18 +70,18 @@ extension Page {
         function momentView(sample) {
           const events = state.events.filter(event => Math.abs(endOfInterval(event.at) - moment) <= INTERVAL);
           return [
-            html('p', listed(`At ${clock(moment * 1000)}`, !sample && 'no figures',
-              sample && isPartial(sample) && `figures of only ${sample.told} of ${sample.members} nodes`,
+            html('p', listed(`At ${clock(moment * 1000)}`, !sample && 'no data',
+              sample && isPartial(sample) && `data from only ${sample.told} of ${sample.members} nodes`,
               !events.length && 'no events')),
             eventList(events.slice(0, EVENTS_MAX)),
             events.length > EVENTS_MAX && note(`and ${events.length - EVENTS_MAX} more`),
           ];
         }
 
-        const legend = samples => note(listed('Point at a moment, or use the arrow keys', 'ticks are events',
-          samples.some(isPartial) && 'dotted: the figures of some nodes are missing'));
+        const legend = samples => note(listed('Hover over a chart or use the arrow keys', 'ticks mark events',
+          samples.some(isPartial) && 'dotted line: data from some nodes is missing'));
 
-        const chooser = nodes => html('select', {'data-do': 'whose-hour', 'aria-label': 'Whose history'},
+        const chooser = nodes => html('select', {'data-do': 'whose-hour', 'aria-label': 'Show history for'},
           html('option', {value: ''}, 'all nodes'),
           nodes.map(({name}) => html('option', {value: name, 'data-id': name}, shortName(name))));
 

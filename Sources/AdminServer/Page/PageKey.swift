@@ -20,28 +20,28 @@ extension Page {
         export const foundKey = () => inspect(state.access.keys && wanted.key && query(), state.overview);
 
         function contents({silent, item}) {
-          if (silent) return note('does not answer');
-          if (!item) return note('has no such item');
+          if (silent) return note('not responding');
+          if (!item) return note('item not found');
           const expiry = item.secondsLeft === undefined ? 'never expires' : `expires in ${duration(item.secondsLeft)}`;
           return [note(item.deleted ? 'deleted' : listed(bytes(item.bytes), expiry)), note(`version ${item.version}`)];
         }
 
         const ownerLine = (owner, holder) => html('li', {'data-id': owner.name},
-          owner.name === holder ? 'Held by ' : 'Copy on ', nameTag(owner),
+          owner.name === holder ? 'Primary ' : 'Replica ', nameTag(owner),
           owner.inSync ? ', in sync' : html('span.warn', ', not in sync'), contents(owner));
 
         function valueView({data, size, readAt, failure}) {
           if (failure) return problem(failure);
           const text = new TextDecoder().decode(data).split('\n').map(escaped).join('\n');
           return html('div', html('pre', {tabindex: 0}, text),
-            note(listed(`as read at ${clock(readAt)}`, size > VALUE_BYTES_MAX && `cut: ${bytes(size)} in all`)));
+            note(listed(`read at ${clock(readAt)}`, size > VALUE_BYTES_MAX && `truncated, ${bytes(size)} total`)));
         }
 
         function reportView({key, slice, holder, owners}) {
           const {value} = wanted, hasValue = owners.some(({item}) => item && !item.deleted);
           return [
             html('p', html('code', printable(key, 80)), html('span.soft', ` is in slice ${whole(slice)}`),
-              !holder && html('span.bad', ', which has no holder')),
+              !holder && html('span.bad', ', which has no primary')),
             html('ul', owners.map(owner => ownerLine(owner, holder))),
             may('admin') && (hasValue || value) && button('value', value ? 'Hide value' : 'Show value'),
             value && valueView(value),

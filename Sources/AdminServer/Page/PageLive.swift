@@ -33,14 +33,14 @@ extension Page {
         }
 
         // A node that hangs, or a cable that is pulled, closes nothing.
-        const expectBytes = () => after(SILENCE_MILLISECONDS, () => retry('the node is silent'));
+        const expectBytes = () => after(SILENCE_MILLISECONDS, () => retry('the node is not responding'));
 
         // Server-sent events, read by hand since EventSource cannot send a token.
         async function* messages(answer) {
           const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
           for (let rest = ''; ;) {
             const {done, value} = await reader.read().catch(() => ({done: true}));
-            if (done) throw new Error('the connection has ended');
+            if (done) throw new Error('the connection was closed');
             expectBytes();
             const blocks = (rest + value).split('\n\n');
             rest = blocks.pop();

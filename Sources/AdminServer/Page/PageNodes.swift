@@ -19,8 +19,9 @@ extension Page {
           {class: 'plain', value: node.name, 'aria-expanded': `${node.name === chosen}`});
 
         function stateCell({condition, tone, silent, isAway, ageMilliseconds}) {
-          const age = ageMilliseconds !== undefined && `figures ${duration(ageMilliseconds / 1000)} old`;
-          return [html('span', {class: tone}, condition, silent && !isAway && ', silent'), age && html('small', age)];
+          const age = ageMilliseconds !== undefined && `data ${duration(ageMilliseconds / 1000)} old`;
+          return [html('span', {class: tone}, condition, silent && !isAway && ', no response'),
+            age && html('small', age)];
         }
 
         const whilePresent = cell => node => node.isAway ? '–' : cell(node);
@@ -35,7 +36,7 @@ extension Page {
           {title: 'p99', cell: node => latency(node.rates?.p99), kind: 'wide'},
           {title: 'cpu', cell: node => percent(node.rates?.processor), kind: 'wider'},
           {title: 'clients', cell: node => whole(node.connections), kind: 'wider'},
-          {title: 'up', cell: whilePresent(node => duration(node.uptimeSeconds)), kind: 'wider'},
+          {title: 'uptime', cell: whilePresent(node => duration(node.uptimeSeconds)), kind: 'wider'},
         ];
         const COLUMNS = [{title: 'node', cell: nameCell}, {title: 'state', cell: stateCell, kind: 'state'}, ...FIGURES];
 
@@ -47,10 +48,11 @@ extension Page {
         const details = node => html('tr.details', {'data-id': 'details'}, html('td', {colspan: COLUMNS.length},
           facts('tiles', [
             ...FIGURES.map(({title, cell}) => [title, cell(node)]),
-            ['limit', bytes(node.memory)], ['items', whole(node.items)], ['errors/s', amount(node.rates?.errors)],
-            ['evictions/s', amount(node.rates?.evictions)], ['age of evicted', duration(node.rates?.evictedAgeSeconds)],
-            ['primaries', whole(node.primaries)], ['copies', whole(node.copies)],
-            ['weight', `${node.weight}`], ['zone', printable(node.zone)], ['for clients', printable(node.client)],
+            ['memory limit', bytes(node.memory)], ['items', whole(node.items)],
+            ['errors/s', amount(node.rates?.errors)],
+            ['evictions/s', amount(node.rates?.evictions)], ['eviction age', duration(node.rates?.evictedAgeSeconds)],
+            ['primary slices', whole(node.primaries)], ['stored slices', whole(node.copies)],
+            ['weight', `${node.weight}`], ['zone', printable(node.zone)], ['client address', printable(node.client)],
           ]),
           actFor(node)));
 
@@ -59,11 +61,11 @@ extension Page {
           const silent = present.filter(node => node.silent).length;
           return facts('totals', [
             ['memory', memory({bytes: sum(present, node => node.bytes), memory: sum(present, node => node.memory)})],
-            ['items, with copies', amount(sum(present, node => node.items))],
+            ['items incl. replicas', amount(sum(present, node => node.items))],
             ['connections', whole(sum(present, node => node.silent ? 0 : node.connections))],
-            ['processor', total ? `${total.processor.toFixed(2)} cores` : '–'],
-            ['errors a second', amount(total?.errors)],
-            ['missing in the rates', silent && html('span.warn', counted(silent, 'silent node'))],
+            ['cpu', total ? `${total.processor.toFixed(2)} cores` : '–'],
+            ['errors/s', amount(total?.errors)],
+            ['excluded from rates', silent && html('span.warn', counted(silent, 'unresponsive node'))],
           ]);
         }
 
@@ -77,7 +79,7 @@ extension Page {
         export function showNodes() {
           const all = members();
           show(byId('nodes'),
-            heading('Nodes', may('operate') && note('choose one to act on it'),
+            heading('Nodes', may('operate') && note('select a node for actions'),
               all.length > ROWS_MAX && more('nodes', `all ${all.length} nodes`)),
             totals(all),
             table(COLUMNS, shown(all).map(node => [

@@ -26,7 +26,7 @@ extension Page {
         // Switches between the short and the long form of a list.
         export function more(list, label) {
           const isOpen = Boolean(state.open[list]);
-          return button('more', isOpen ? 'fewer' : label,
+          return button('more', isOpen ? 'show less' : label,
             {class: 'link', 'data-id': list, 'aria-expanded': `${isOpen}`});
         }
 

@@ -101,16 +101,16 @@ extension Page {
         const lamp = (run, isHolder) => svg('g.lamp',
           {'data-id': run.name, class: isHolder ? 'holder' : 'copy',
             transform: `translate(${point(run.middle, (INNER + OUTER) / 2)})`},
-          svg('circle', {r: isHolder ? 12 : 10}), svg('text', isHolder ? 'H' : 'C'));
+          svg('circle', {r: isHolder ? 12 : 10}), svg('text', isHolder ? 'P' : 'R'));
 
         function middle() {
           const {total, status: {ring: {slices}}} = state.overview;
-          const [count, words] = [[slices.unavailable, 'without a holder'], [slices.short, 'short of copies'],
-            [slices.moving, 'moving']].find(([count]) => count) ?? [];
+          const [count, words] = [[slices.unavailable, 'without a primary'], [slices.short, 'under-replicated'],
+            [slices.moving, 'rebalancing']].find(([count]) => count) ?? [];
           return svg('g',
             svg('circle.clearing', {r: 64}),
             svg('text.rate', {y: count ? -20 : -6}, amount(requests(total))),
-            svg('text.soft', {y: count ? 2 : 16}, 'requests a second'),
+            svg('text.soft', {y: count ? 2 : 16}, 'requests/s'),
             count && [svg('text', {y: 24}, counted(count, 'slice')), svg('text', {y: 39}, words)]);
         }
 

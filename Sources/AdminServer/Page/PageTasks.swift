@@ -23,9 +23,9 @@ extension Page {
         function report(task) {
           const {startedUnixMilliseconds: start, endedUnixMilliseconds: end} = task;
           return listed(
-            `${whole(task.done)} of ${whole(task.total)} copies`,
+            `${whole(task.done)} of ${whole(task.total)} slice replicas`,
             bytes(task.bytes) + (task.bytesPerSecond ? ` at ${bytes(task.bytesPerSecond)}/s` : ''),
-            start && `begun ${clock(start)}${task.by ? ` by ${printable(task.by)}` : ''}`,
+            start && `started ${clock(start)}${task.by ? ` by ${printable(task.by)}` : ''}`,
             start && end && `took ${duration((end - start) / 1000)}`,
             printable(task.id));
         }
@@ -46,7 +46,8 @@ extension Page {
           const told = [...older.report?.tasks ?? [], ...state.overview.status.tasks];
           const tasks = [...new Map(told.map(task => [task.id, task])).values()].reverse();
           show(byId('tasks'), heading('Tasks', more('tasks', 'older tasks')), problem(older.failure),
-            tasks.length ? html('ul', tasks.map(taskView)) : note(older.report ? 'None so far.' : 'None is running.'));
+            tasks.length ? html('ul', tasks.map(taskView))
+              : note(older.report ? 'No tasks yet.' : 'No running tasks.'));
         }
         """#
 }

@@ -44,7 +44,7 @@ extension Page {
             const rows = rowsOf(report).map(one =>
               row(columns, one, {'data-id': JSON.stringify([one.tenant, one.name])}));
             return html('section.card', {id}, heading(`${title}, last minute`, more(id, label)), problem(failure),
-              rows.length ? table(columns, rows) : note('None among the sampled requests.'));
+              rows.length ? table(columns, rows) : note('None in the sampled requests.'));
           }
           const tenantColumns = [...groupColumns('tenant'), ...may('admin') ? [FLUSH] : []];
           return [
@@ -59,7 +59,7 @@ extension Page {
           const {access, traffic, open} = state;
           const all = allTraffic(traffic && (open.hot || open.prefixes || open.tenants) && {}, traffic);
           show(byId('traffic'), traffic && cards(all), !access.keys
-            && html('p.card.soft', 'Keys and prefixes are shown on loopback, and to those who have signed in.'));
+            && html('p.card.soft', 'Keys and prefixes are shown on loopback only, unless you sign in.'));
         }
         """#
 }

@@ -11,7 +11,7 @@ extension Page {
           'ok': ['good', '✓'], 'changing': ['busy', '↻'], 'at risk': ['warn', '▲'], 'degraded': ['bad', '◆'],
           'down': ['bad', '✕'],
         };
-        const UNKNOWN = {level: 'unknown', sentence: 'this node gives no verdict'};
+        const UNKNOWN = {level: 'unknown', sentence: 'this node does not report cluster health'};
 
         const health = () => state.overview.status.health ?? UNKNOWN;
         const age = () => duration((Date.now() - state.heardAt) / 1000);
@@ -30,8 +30,8 @@ extension Page {
             html('div',
               html('p.sentence', withCommands(sentence)),
               reason && html('p', {'data-id': 'reason'}, withCommands(reason)),
-              reserve && note(withCommands(reserve)),
-              advice && html('p', {'data-id': 'advice'}, html('strong', 'To do: '), withCommands(advice))));
+              reserve && note('Failure tolerance: ', withCommands(reserve)),
+              advice && html('p', {'data-id': 'advice'}, html('strong', 'Action: '), withCommands(advice))));
         }
 
         const notice = (tone, sentence, detail) =>
@@ -40,19 +40,19 @@ extension Page {
         function connection() {
           const {access, overview, lost} = state;
           if (isOld()) {
-            const sentence = overview ? `No connection: all below is ${age()} old` : 'No connection';
-            return notice('bad', sentence, listed(lost, 'trying again', 'every other node has this page too'));
+            const sentence = overview ? `No connection: the data below is ${age()} old` : 'No connection';
+            return notice('bad', sentence, listed(lost, 'retrying', 'every node serves this dashboard'));
           }
           if (overview) return undefined;
-          if (!access || access.role) return notice('soft', 'Asking the node …');
+          if (!access || access.role) return notice('soft', 'Connecting …');
           return notice('busy', 'Sign in to see this cluster',
-            withCommands("From another machine, even reading needs a token: see 'henge token --help'"));
+            withCommands("Remote access requires a token, even for reading; see 'henge token --help'"));
         }
 
         const about = ({members, replicas, node}) => listed(
           counted(members.filter(member => member.lifecycle !== 'left').length, 'node'),
-          `set to ${counted(replicas + 1, 'copy', 'copies')} of every item`,
-          `as ${printable(node, 30)} ${isOld() ? `saw it ${age()} ago` : 'sees it, live'}`);
+          `${counted(replicas, 'replica')} per item configured`,
+          `reported by ${printable(node, 30)}${isOld() ? ` ${age()} ago` : ', live'}`);
 
         export function showVerdict() {
           const status = state.overview?.status;
