@@ -229,7 +229,7 @@ extension ControlPlane {
         if drains.isRunning { return "" }
         let members = memberViews(call.now)
         guard case .running = phase, let own = members.first(where: \.isOwn) else {
-            return "the node is about to end and cannot be drained"
+            return "the node is shutting down and cannot be drained"
         }
         let replicas = configuration.replication.replicas
         if let refusal = DrainPlan.refusal(of: own, among: members, replicas: replicas, isForced: isForced) {
@@ -370,9 +370,9 @@ extension ControlPlane {
             orders.send(id, to: PeerNumber(UInt32(index)), now: call.now.instant)
             call.turn.send(.order(id: id, order, by: caller), to: PeerNumber(UInt32(index)))
         } else if peers[index].record?.liveness == .down {
-            orders.settle(id, refusal: "\(peers[index].name) is down: start it again, or forget it")
+            orders.settle(id, refusal: "\(peers[index].name) is down: restart it, or remove it with 'henge forget'")
         } else {
-            orders.settle(id, refusal: "\(peers[index].name) cannot be reached from here")
+            orders.settle(id, refusal: "\(peers[index].name) is unreachable from this node")
         }
         return id
     }
@@ -432,23 +432,25 @@ extension ControlPlane {
     /// What `forget` would answer.
     package func outcomeOfForgetting(_ name: String, now: Now) -> OrderOutcome {
         guard case .joined = membership.phase else {
-            return .refused("the node that was asked is not part of a cluster: ask one that is")
+            return .refused("this node is not part of a cluster: send the request to a cluster member")
         }
         guard let index = member(called: name), let record = peers[index].record else { return .unknownNode }
         if index == Int(Self.own.value) {
-            return .refused("\(record.name) is the node that was asked, and lives: drain it to remove it")
+            return .refused("\(record.name) received this request and is running: drain it to remove it")
         }
         guard leaseUntil > now.instant else {
             return .refused(
-                "no majority of the voters answers \(membership.ownRecord.name): ask another node, "
-                    + "or 'henge form' where most voters are gone for good"
+                """
+                \(membership.ownRecord.name) has no quorum: send the request to another node, or force bootstrap \
+                with 'henge form' if most voters are permanently lost
+                """
             )
         }
         guard record.isLiving else { return .accepted }
         return .refused(
             record.liveness == .suspect
-                ? "\(record.name) is suspect and may still live: wait until it is down or alive again"
-                : "\(record.name) is \(record.liveness): drain it, or end its process and wait until it is down"
+                ? "\(record.name) is suspect and may still be running: wait until it is down or alive again"
+                : "\(record.name) is \(record.liveness): drain it, or stop its process and wait until it is down"
         )
     }
 
@@ -470,15 +472,17 @@ extension ControlPlane {
         switch membership.phase {
         case .joined:
             guard leaseUntil <= now.instant, log.appliedIndex > 0, nextLog == nil else {
-                return .refused("\(membership.ownRecord.name) is part of a cluster already: nothing is to be formed")
+                return .refused(
+                    "\(membership.ownRecord.name) is already part of a cluster: there is nothing to bootstrap"
+                )
             }
             return .accepted
-        case .ended: return .refused("the node is about to end")
+        case .ended: return .refused("the node is shutting down")
         case .seeking: break
         }
         guard membership.mayFormWithoutMajority(now: now.instant) else {
             return .refused(
-                "a member of a living cluster answers: wait until \(membership.ownRecord.name) has joined it"
+                "a member of a running cluster is reachable: wait until \(membership.ownRecord.name) has joined it"
             )
         }
         return .accepted
@@ -580,19 +584,19 @@ extension ControlPlane {
         let away = peers.indices.map { isAway($0) }
         let unavailable = holders.count { away[Int($0.value)] }
         var reasons: [String] = []
-        let unheld = "\(unavailable) slices have no holder"
+        let unheld = "\(unavailable) slices have no primary"
         if case .seeking(let seeking) = membership.phase {
             reasons.append(Self.text(of: seeking))
         } else {
             switch membership.ownRecord.lifecycle {
-            case .joining: reasons.append("joining: learning slices")
+            case .joining: reasons.append("joining: resyncing slices")
             case .draining: reasons.append("draining")
             case .left: reasons.append("left")
             case .up: break
             }
-            if leaseUntil <= now.instant { reasons.append("no serving lease: no majority of voters answers") }
+            if leaseUntil <= now.instant { reasons.append("no serving lease: no quorum") }
             if unavailable > 0 { reasons.append(unheld) }
-            if reasons.isEmpty, !hadCopies { reasons.append("copies are being made") }
+            if reasons.isEmpty, !hadCopies { reasons.append("replicas are resyncing") }
         }
         if case .running = phase {} else { reasons.append("stopping") }
         var outcomes = outcome
@@ -639,17 +643,17 @@ extension ControlPlane {
             switch contact.answer {
             case .unresolved: unresolved.append(contact.label)
             case .silent: silent.append(contact.label)
-            case .foreign(let name): foreign.append("\(contact.label) belongs to the cluster \(name)")
+            case .foreign(let name): foreign.append("\(contact.label) belongs to cluster \(name)")
             case .itself, .seeking, .joined: break
             }
         }
         // Who is not in the list can only join.
         var text =
             seeking.majority > 0
-            ? "waiting for seeds: \(seeking.agreeing) of \(seeking.majority) needed agree"
+            ? "waiting for seeds: \(seeking.agreeing) of the \(seeking.majority) needed to bootstrap agree"
             : "waiting for seeds: none is part of this cluster"
         for line in foreign { text += "; " + line }
-        if !unresolved.isEmpty { text += "; no address for " + unresolved.joined(separator: ", ") }
+        if !unresolved.isEmpty { text += "; cannot resolve " + unresolved.joined(separator: ", ") }
         if !silent.isEmpty { text += "; no answer from " + silent.joined(separator: ", ") }
         return text
     }

@@ -80,8 +80,12 @@ extension Examination {
                     ExaminationFinding(
                         check: .key,
                         member: member.record.name,
-                        text: "\(member.record.name) does not have the cluster key in use, which the others hand it as "
-                            + "long as it has one of theirs: 'henge keyring list' shows who lacks which"
+                        text:
+                            """
+                            \(member.record.name) does not have the active cluster key. It receives the key \
+                            automatically if it shares another key with the cluster; run 'henge keyring list' to \
+                            see which nodes lack which keys
+                            """
                     )
                 )
             }
@@ -96,36 +100,41 @@ extension Examination {
         if let seeking {
             note(
                 seeking.majority > 0
-                    ? "\(own.name) has no cluster: \(seeking.agreeing) of \(seeking.majority) seeds needed agree; "
-                        + "start the others, or say 'henge form' where most are gone for good"
-                    : "\(own.name) has no cluster: none of its seeds is part of one; start them, or correct --seeds"
+                    ? """
+                    \(own.name) is not part of a cluster: \(seeking.agreeing) of the \(seeking.majority) seeds \
+                    needed to bootstrap agree; start the other seeds, or force bootstrap with 'henge form' if \
+                    most are permanently lost
+                    """
+                    : "\(own.name) is not part of a cluster, and neither are its seeds: start them, or correct --seeds"
             )
         }
         for seed in seeds {
             let place = seed.endpoint.map { "\($0)" == seed.label ? seed.label : "\(seed.label) (\($0))" } ?? seed.label
             switch seed.answer {
             case .itself: break
-            case .unresolved: note("seed \(place) has no address: correct the name service, or --seeds")
+            case .unresolved: note("seed \(place) does not resolve: correct DNS or --seeds")
             case .foreign(let name):
                 note(
-                    "seed \(place) belongs to the cluster \(name), not to this one: correct --seeds, or --cluster-name"
+                    "seed \(place) belongs to another cluster, \(name): correct --seeds or --cluster-name"
                 )
             case .seeking(let name, let agrees):
                 if seeking != nil, !agrees {
-                    note("seed \(place) is \(name), whose own seeds or settings differ: give both the same")
+                    note("seed \(place) (node \(name)) has different seeds or settings: use the same on both nodes")
                 }
             case .joined(let name):
                 if seeking == nil, !names.contains(name), seed.endpoint.map({ !known.contains($0) }) ?? false {
-                    note("seed \(place) is no member: start a node there, or correct --seeds")
+                    note("seed \(place) is not a member: start a node there, or correct --seeds")
                 }
             case .silent:
                 if seeking != nil {
                     note(
-                        "seed \(place) does not answer: see that a node runs there, that UDP and TCP \(port(seed)) "
-                            + "are open both ways, and that both have one cluster key"
+                        """
+                        seed \(place) does not answer: check that a node is running there, that UDP and TCP port \
+                        \(port(seed)) is open in both directions, and that both nodes have the same cluster key
+                        """
                     )
                 } else if let endpoint = seed.endpoint, !known.contains(endpoint) {
-                    note("seed \(place) is no member: start a node there, or correct --seeds")
+                    note("seed \(place) is not a member: start a node there, or correct --seeds")
                 }
             }
         }
@@ -150,24 +159,28 @@ extension Examination {
             if isSilent {
                 note(
                     .liveness,
-                    "\(state): start it again, or, where it runs, open TCP\(usesDatagrams ? " and UDP" : "") both ways "
-                        + "between \(both); 'henge forget' where it will not return"
+                    """
+                    \(state): restart it or, if it is running, open TCP\(usesDatagrams ? " and UDP" : "") in both \
+                    directions between \(both); run 'henge forget' if it will not return
+                    """
                 )
                 return
             }
-            note(.liveness, "is called down although it answers: see 'henge events' in a minute")
+            note(.liveness, "is marked down but responds: check 'henge events' in a minute")
         }
         if !member.isConnected {
-            note(.tcp, "is not reached by TCP: open TCP \(Self.way(own, record))")
+            note(.tcp, "is unreachable over TCP: open TCP \(Self.way(own, record))")
         } else if member.reply == nil {
             note(
                 .tcp,
-                "has not answered over TCP within \(waitedMilliseconds) ms, although the connection stands: see whether "
-                    + "its process stands still, or open TCP both ways between \(both)"
+                """
+                has not answered over TCP within \(waitedMilliseconds) ms, although the connection is open: check \
+                whether its process is paused, or open TCP in both directions between \(both)
+                """
             )
         }
         if member.tcpBack == .fails {
-            note(.tcp, "does not reach \(own.name) by TCP: open TCP \(Self.way(record, own))")
+            note(.tcp, "cannot reach \(own.name) over TCP: open TCP \(Self.way(record, own))")
         }
     }
 
@@ -180,16 +193,24 @@ extension Examination {
         switch (udpOut(member), udpBack(member)) {
         case (.fails, .fails):
             note(
-                "UDP does not pass either way, TCP does: open UDP both ways between \(own.cluster) and "
-                    + "\(record.cluster)\(otherwise)"
+                """
+                UDP is blocked in both directions, but TCP works: open UDP in both directions between \
+                \(own.cluster) and \(record.cluster)\(otherwise)
+                """
             )
         case (.fails, _):
             note(
-                "UDP from \(own.name) does not arrive, the way back passes: open UDP \(Self.way(own, record))\(otherwise)"
+                """
+                UDP from \(own.name) is blocked, but the reverse direction works: open UDP \
+                \(Self.way(own, record))\(otherwise)
+                """
             )
         case (_, .fails):
             note(
-                "UDP to \(own.name) does not arrive, the way there passes: open UDP \(Self.way(record, own))\(otherwise)"
+                """
+                UDP to \(own.name) is blocked, but the reverse direction works: open UDP \
+                \(Self.way(record, own))\(otherwise)
+                """
             )
         default: break
         }
@@ -203,8 +224,11 @@ extension Examination {
                 check: .clock,
                 member: member.record.name,
                 text:
-                    "\(member.record.name)'s clock is \(seconds) \(distance > 0 ? "ahead of" : "behind") \(own.name)'s: "
-                    + "set both by NTP; until then items expire at another time where one takes over from the other"
+                    """
+                    \(member.record.name)'s clock is \(seconds) \(distance > 0 ? "ahead of" : "behind") \
+                    \(own.name)'s: synchronize both with NTP; until then, items expire early or late after a \
+                    failover between them
+                    """
             )
         )
     }
@@ -214,8 +238,10 @@ extension Examination {
         func note(_ text: String) { found.append(ExaminationFinding(check: .settings, member: name, text: text)) }
         if member.record.protocolVersion != own.protocolVersion {
             note(
-                "\(name) speaks version \(member.record.protocolVersion) of the protocol between nodes, \(own.name) "
-                    + "\(own.protocolVersion): bring all nodes to one version of henge"
+                """
+                \(name) uses peer protocol version \(member.record.protocolVersion), but \(own.name) uses version \
+                \(own.protocolVersion): run the same version of henge on all nodes
+                """
             )
         }
         guard let reply = member.reply, reply.settings != settings else { return }
@@ -230,8 +256,10 @@ extension Examination {
             func isOf(_ part: Substring) -> Bool { part.hasPrefix(kind + "-file=") }
             if there.files.first(where: isOf) != here.files.first(where: isOf) {
                 note(
-                    "\(name)'s \(kind) file differs from \(own.name)'s, or one of them has none: copy one to all nodes, and "
-                        + "have those changed read it by 'henge reload'"
+                    """
+                    \(name)'s \(kind) file differs from \(own.name)'s, or one of them has none: copy the same file \
+                    to all nodes, then run 'henge reload' on the changed nodes
+                    """
                 )
             }
         }
@@ -241,7 +269,10 @@ extension Examination {
             other: there.others.joined(separator: " ")
         )
         note(
-            "\(name)'s settings differ from \(own.name)'s: \(difference): give all nodes the same, and restart those changed"
+            """
+            \(name)'s settings differ from \(own.name)'s: \(difference): use the same settings on all nodes, then \
+            restart the changed nodes
+            """
         )
     }
 }

@@ -88,12 +88,15 @@ struct KeyExchange: Sendable {
         case .use(let id, _):
             let lacking = view.lacking(id).filter(\.isLiving)
             if ring[id] == nil || lacking.isEmpty { return nil }
-            return "\(Self.names(lacking)) do not have key \(id) yet: wait, or use it by force"
+            return "key \(id) is not installed on \(Self.names(lacking)) yet: wait, or pass --force"
         case .remove(let id, _):
             let lacking = view.members.filter { $0.keys?.first != ring.primary }
             if id == ring.primary || ring[id] == nil || lacking.isEmpty { return nil }
-            return "\(Self.names(lacking)) do not seal with key \(ring.primary) yet and might not find back: wait, "
-                + "forget who will not return, or remove the key by force"
+            return
+                """
+                key \(ring.primary) is not yet used for encryption on \(Self.names(lacking)), which might be unable \
+                to rejoin: wait, run 'henge forget' for nodes that will not return, or pass --force
+                """
         }
     }
 

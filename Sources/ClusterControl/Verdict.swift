@@ -117,34 +117,34 @@ package struct ClusterCondition: Hashable, Sendable {
     }
 
     package var verdict: Verdict {
-        if isEnding { return Verdict(level: .changing, sentence: "this node has handed over, and ends") }
+        if isEnding { return Verdict(level: .changing, sentence: "this node has handed off its slices and is exiting") }
         if let seeking {
-            let advice = isYoung ? nil : "start the seeds, or see 'henge doctor'"
+            let advice = isYoung ? nil : "start the seed nodes, or run 'henge doctor'"
             return Verdict(
                 level: isYoung ? .changing : .down,
-                sentence: "no cluster yet",
+                sentence: "not part of a cluster yet",
                 reason: seeking,
                 advice: advice
             )
         }
-        if isYoung, !hasLease || unheld > 0 { return Verdict(level: .changing, sentence: "the cluster starts") }
+        if isYoung, !hasLease || unheld > 0 { return Verdict(level: .changing, sentence: "the cluster is starting") }
         if !hasLease { return down }
         if unheld > 0 { return degraded }
         if failsRequests {
             return Verdict(
                 level: .degraded,
-                sentence: "requests have timed out here in the last seconds",
+                sentence: "requests timed out on this node in the last few seconds",
                 reason: trouble
-                    ?? "all slices have a holder now: a node or the network is too slow, or has just come back",
-                advice: "see 'henge top' and 'henge doctor'"
+                    ?? "all slices have a primary now; a node or the network is too slow or has just recovered",
+                advice: "run 'henge top' and 'henge doctor'"
             )
         }
         let isTight = survivableLosses == 0
         // A plan is no excuse for a loss beside it.
         if let plan, missing.isEmpty || !isTight { return changing(plan) }
         if isTight { return atRisk }
-        if unsettled > 0 { return changing("\(Readable.count(unsettled)) slices move or are being copied") }
-        let sentence = (absent.isEmpty ? "all well; " : "all copies are there; ") + reserve
+        if unsettled > 0 { return changing("\(Readable.count(unsettled)) slices are rebalancing or resyncing") }
+        let sentence = (absent.isEmpty ? "healthy; " : "fully replicated; ") + reserve
         return Verdict(level: .ok, sentence: sentence, reason: trouble, advice: recall)
     }
 
@@ -154,7 +154,7 @@ package struct ClusterCondition: Hashable, Sendable {
     /// What has gone wrong with members.
     private var trouble: String? {
         let broken = members.filter(\.hasDiskFailed)
-        return Self.silence(of: missing) ?? (broken.isEmpty ? nil : "the disk of \(Self.list(broken)) has failed")
+        return Self.silence(of: missing) ?? (broken.isEmpty ? nil : "the disk on \(Self.list(broken)) has failed")
     }
 
     /// Whose loss alone would cost items or service.
@@ -166,7 +166,7 @@ package struct ClusterCondition: Hashable, Sendable {
         if losses == 0 {
             let critical = critical
             return critical.count == living.count
-                ? "no node may fail" : "any 1 node but \(Self.list(critical)) may fail"
+                ? "no node may fail" : "any 1 node except \(Self.list(critical)) may fail"
         }
         return !zones.isEmpty && zones.allSatisfy { survives(loss: $0) }
             ? "any 1 of \(zones.count) zones may fail" : "any \(losses) of \(living.count) nodes may fail"
@@ -180,20 +180,24 @@ package struct ClusterCondition: Hashable, Sendable {
         }
         if let least = absent.compactMap(\.expectedMilliseconds).min() {
             let names = Self.list(absent.filter { $0.expectedMilliseconds != nil })
-            return "\(names) stopped, expected back; copies are made elsewhere in \(least / 1000) s"
+            return "\(names) stopped, restart expected; re-replication starts in \(least / 1000) s"
         }
-        if let member = there.first(where: \.isStopping) { return "\(member.name) stops, and hands its slices over" }
+        if let member = there.first(where: \.isStopping) {
+            return "\(member.name) is stopping and handing off its slices"
+        }
         if let member = there.first(where: { $0.lifecycle == .joining }) {
-            return "\(member.name) joins, and learns its slices"
+            return "\(member.name) is joining and resyncing its slices"
         }
-        return isYoung ? "the cluster starts" : nil
+        return isYoung ? "the cluster is starting" : nil
     }
 
     /// What to do about who is missing.
     private var recall: String? {
-        if missing.contains(where: \.isCutOff) { return "see 'henge doctor' for the way from this node to the others" }
+        if missing.contains(where: \.isCutOff) {
+            return "run 'henge doctor' to check connectivity from this node to the others"
+        }
         return missing.first.map {
-            "start \(Self.list(missing)) again, or 'henge forget \($0.name)' if it will not return"
+            "restart \(Self.list(missing)), or run 'henge forget \($0.name)' if it will not return"
         }
     }
 
@@ -209,13 +213,13 @@ package struct ClusterCondition: Hashable, Sendable {
 
     private var down: Verdict {
         let votesLeft = living.count { members[$0].isVoter }
-        let count = "\(living.count) of \(members.count) nodes \(living.count == 1 ? "answers" : "answer")"
+        let count = "\(living.count) of \(members.count) nodes \(living.count == 1 ? "is" : "are") reachable"
         return Verdict(
             level: .down,
-            sentence: "no majority: " + (absent.isEmpty ? "the voters do not answer this node" : count),
-            reason: "writes fail and reads miss here: \(votes / 2 + 1) of \(votes) voters must answer",
+            sentence: "no quorum: " + (absent.isEmpty ? "this node cannot reach the voters" : count),
+            reason: "a quorum needs \(votes / 2 + 1) of \(votes) voters; writes fail and reads miss on this node",
             advice: votesLeft * 2 > votes || !absent.contains(where: \.isVoter)
-                ? "see 'henge doctor'"
+                ? "run 'henge doctor'"
                 : "start \(Self.list(absent.filter(\.isVoter), "or")), or see 'henge form --help'"
         )
     }
@@ -224,10 +228,10 @@ package struct ClusterCondition: Hashable, Sendable {
         let duration = unheldMilliseconds > 0 ? " for \(Readable.tenths(Double(unheldMilliseconds) / 1000)) s" : ""
         return Verdict(
             level: .degraded,
-            sentence: "\(Readable.count(unheld)) slices have no holder\(duration)",
+            sentence: "\(Readable.count(unheld)) slices have no primary\(duration)",
             reason: (Self.silence(of: absent).map { $0 + ": " } ?? "")
-                + "requests for \(max(1, Readable.percent(unheld, of: Slice.count))) % of the keys wait",
-            advice: absent.isEmpty ? "see 'henge events'" : recall ?? "start \(Self.list(absent)) again"
+                + "requests for \(max(1, Readable.percent(unheld, of: Slice.count))) % of the keys are waiting",
+            advice: absent.isEmpty ? "run 'henge events'" : recall ?? "restart \(Self.list(absent))"
         )
     }
 
@@ -242,35 +246,38 @@ package struct ClusterCondition: Hashable, Sendable {
             )
         }
         if members.count(where: { !$0.isWitness }) == 1 {
-            return risk("one copy only: start a second node", "'henge serve --seeds ADDRESS' on another machine")
+            return risk("no replicas: start a second node", "run 'henge serve --seeds ADDRESS' on another machine")
         }
         if replicas == 0 {
-            return risk("one copy only: each loss costs items", "set cluster.replicas to 1 on all nodes")
+            return risk("no replicas: any node failure loses items", "set cluster.replicas to 1 on all nodes")
         }
         let voters = members.filter { $0.isLiving && $0.isVoter }
         let lacksVotes = !mayGoOnAlone && (voters.count - 1) * 2 <= votes
         let loss =
-            lacksVotes && voters.count < living.count ? "the loss of \(Self.list(voters, "or"))" : "the next loss"
+            lacksVotes && voters.count < living.count ? "a failure of \(Self.list(voters, "or"))" : "one more failure"
         let left =
-            absent.isEmpty ? "" : "\(living.count) \(living.count == 1 ? "node" : "nodes") left of \(members.count): "
+            absent.isEmpty ? "" : "\(living.count) of \(members.count) nodes left: "
         guard lacksVotes else {
-            return risk(left + loss + " costs items", "'henge status --wait' until all copies are made")
+            return risk(
+                left + loss + " would lose items",
+                "run 'henge status --wait' to wait until all replicas are in sync"
+            )
         }
         return risk(
-            left + loss + " stops all",
-            living.count < 3 ? "add a node, or a witness (--witness)" : "see 'henge doctor'"
+            left + loss + " would lose quorum and stop the cluster",
+            living.count < 3 ? "add a node or a witness (--witness)" : "run 'henge doctor'"
         )
     }
 
     private static func silence(of members: [Member]) -> String? {
-        members.isEmpty ? nil : "\(list(members)) \(members.count == 1 ? "does" : "do") not answer"
+        members.isEmpty ? nil : "\(list(members)) \(members.count == 1 ? "is" : "are") unreachable"
     }
 
     /// `n1, n2 and n3`; of many, the first.
     private static func list(_ members: [Member], _ word: String = "and") -> String {
         var names = members.map(\.name).sorted()
         if names.count > 5 { names = names.prefix(4) + ["\(names.count - 4) more"] }
-        guard let last = names.last, names.count > 1 else { return names.first ?? "nobody" }
+        guard let last = names.last, names.count > 1 else { return names.first ?? "no node" }
         return names.dropLast().joined(separator: ", ") + " \(word) \(last)"
     }
 }

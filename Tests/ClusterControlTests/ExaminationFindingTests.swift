@@ -73,14 +73,18 @@ import Testing
     @Test func `of UDP the way that is closed is named`() {
         #expect(
             found { $0.hasHeardDatagram = false } == [
-                "udp n3 n3: UDP from n1 does not arrive, the way back passes: open UDP from 10.0.0.1 to 10.0.0.3:11212, "
-                    + "or start all nodes with --gossip tcp"
+                """
+                udp n3 n3: UDP from n1 is blocked, but the reverse direction works: open UDP from 10.0.0.1 to \
+                10.0.0.3:11212, or start all nodes with --gossip tcp
+                """
             ]
         )
         #expect(
             found { $0.isHeardByDatagram = false } == [
-                "udp n3 n3: UDP to n1 does not arrive, the way there passes: open UDP from 10.0.0.3 to 10.0.0.1:11212, "
-                    + "or start all nodes with --gossip tcp"
+                """
+                udp n3 n3: UDP to n1 is blocked, but the reverse direction works: open UDP from 10.0.0.3 to \
+                10.0.0.1:11212, or start all nodes with --gossip tcp
+                """
             ]
         )
         let both = found {
@@ -89,8 +93,10 @@ import Testing
         }
         #expect(
             both == [
-                "udp n3 n3: UDP does not pass either way, TCP does: open UDP both ways between 10.0.0.1:11212 and "
-                    + "10.0.0.3:11212, or start all nodes with --gossip tcp"
+                """
+                udp n3 n3: UDP is blocked in both directions, but TCP works: open UDP in both directions between \
+                10.0.0.1:11212 and 10.0.0.3:11212, or start all nodes with --gossip tcp
+                """
             ]
         )
     }
@@ -102,7 +108,7 @@ import Testing
         }
         let report = examination([out])
         #expect(
-            report.findings.map(\.text) == ["n3 is not reached by TCP: open TCP from 10.0.0.1 to 10.0.0.3:11212"]
+            report.findings.map(\.text) == ["n3 is unreachable over TCP: open TCP from 10.0.0.1 to 10.0.0.3:11212"]
         )
         #expect(out.tcpOut == .fails && out.tcpBack == .unknown)
         let silent = member {
@@ -113,7 +119,7 @@ import Testing
         #expect(examination([silent]).udpOut(silent) == .unknown)
         #expect(
             found { $0.reply?.isConnected = false } == [
-                "tcp n3 n3 does not reach n1 by TCP: open TCP from 10.0.0.3 to 10.0.0.1:11212"
+                "tcp n3 n3 cannot reach n1 over TCP: open TCP from 10.0.0.3 to 10.0.0.1:11212"
             ]
         )
         let stuck = found { $0.reply = nil }
@@ -127,8 +133,10 @@ import Testing
         }
         #expect(
             lines == [
-                "liveness n3 n3 is down: start it again, or, where it runs, open TCP and UDP both ways between "
-                    + "10.0.0.1:11212 and 10.0.0.3:11212; 'henge forget' where it will not return"
+                """
+                liveness n3 n3 is down: restart it or, if it is running, open TCP and UDP in both directions \
+                between 10.0.0.1:11212 and 10.0.0.3:11212; run 'henge forget' if it will not return
+                """
             ]
         )
     }
@@ -136,17 +144,21 @@ import Testing
     @Test func `clocks, settings, versions and keys`() {
         #expect(found { $0.clockMilliseconds = 1000 } == [])
         let ahead = found { $0.clockMilliseconds = 3_600_049 }
-        #expect(ahead.count == 1 && ahead[0].hasPrefix("clock n3 n3's clock is 3600.0 s ahead of n1's: set both"))
+        #expect(
+            ahead.count == 1 && ahead[0].hasPrefix("clock n3 n3's clock is 3600.0 s ahead of n1's: synchronize both")
+        )
         let behind = found { $0.clockMilliseconds = .min }
         #expect(behind.count == 1 && behind[0].contains(" s behind n1's"))
         #expect(
             found { $0.reply?.settings = "a=1 b=3" } == [
-                "settings n3 n3's settings differ from n1's: here b=2, there b=3: give all nodes the same, and restart "
-                    + "those changed"
+                """
+                settings n3 n3's settings differ from n1's: here b=2, there b=3: use the same settings on all \
+                nodes, then restart the changed nodes
+                """
             ]
         )
-        #expect(found { $0.record.protocolVersion = 9 }[0].contains("speaks version 9 of the protocol"))
-        #expect(found { $0.hasKeyInUse = false }[0].hasPrefix("key n3 n3 does not have the cluster key in use"))
+        #expect(found { $0.record.protocolVersion = 9 }[0].contains("uses peer protocol version 9,"))
+        #expect(found { $0.hasKeyInUse = false }[0].hasPrefix("key n3 n3 does not have the active cluster key"))
         #expect(found { $0.hasKeyInUse = nil } == [])
     }
 
@@ -178,10 +190,12 @@ import Testing
         let texts = joined.findings.map(\.text)
         #expect(
             texts == [
-                "seed old:11212 has no address: correct the name service, or --seeds",
-                "seed 10.0.0.9:11212 is no member: start a node there, or correct --seeds",
-                "seed blue.test:11212 (10.0.0.8:11212) belongs to the cluster blue, not to this one: correct --seeds, or "
-                    + "--cluster-name",
+                "seed old:11212 does not resolve: correct DNS or --seeds",
+                "seed 10.0.0.9:11212 is not a member: start a node there, or correct --seeds",
+                """
+                seed blue.test:11212 (10.0.0.8:11212) belongs to another cluster, blue: correct --seeds or \
+                --cluster-name
+                """,
             ]
         )
     }

@@ -32,20 +32,20 @@ import Testing
     }
 
     static let states: [(ClusterCondition, HealthLevel, String)] = [
-        (cluster(3), .ok, "all well; any 1 of 3 nodes may fail"),
-        (cluster(5, copies: 3), .ok, "all well; any 2 of 5 nodes may fail"),
+        (cluster(3), .ok, "healthy; any 1 of 3 nodes may fail"),
+        (cluster(5, copies: 3), .ok, "healthy; any 2 of 5 nodes may fail"),
         (
             changed(cluster(4)) { for place in 0..<4 { $0.members[place].zone = place % 2 == 0 ? "a" : "b" } }, .ok,
-            "all well; any 1 of 4 nodes may fail"
+            "healthy; any 1 of 4 nodes may fail"
         ),
         (
             changed(cluster(4, votes: 1)) {
                 for place in 0..<4 { $0.members[place].zone = place % 2 == 0 ? "a" : "b" }
                 $0.mayGoOnAlone = true
-            }, .ok, "all well; any 1 of 2 zones may fail"
+            }, .ok, "healthy; any 1 of 2 zones may fail"
         ),
-        (changed(cluster(3)) { $0.isYoung = true }, .changing, "the cluster starts"),
-        (changed(cluster(3)) { $0.unsettled = 412 }, .changing, "412 slices move or are being copied"),
+        (changed(cluster(3)) { $0.isYoung = true }, .changing, "the cluster is starting"),
+        (changed(cluster(3)) { $0.unsettled = 412 }, .changing, "412 slices are rebalancing or resyncing"),
         (
             changed(cluster(3)) {
                 $0.members[2].lifecycle = .draining
@@ -54,49 +54,49 @@ import Testing
         ),
         (
             changed(cluster(3)) { ($0.members[2].lifecycle, $0.failsRequests) = (.draining, true) }, .degraded,
-            "requests have timed out here in the last seconds"
+            "requests timed out on this node in the last few seconds"
         ),
         // A plan hides no loss.
         (
             changed(lost(1, of: cluster(5))) { $0.members[3].lifecycle = .draining }, .atRisk,
-            "4 nodes left of 5: the next loss costs items"
+            "4 of 5 nodes left: one more failure would lose items"
         ),
         (
             changed(cluster(3, copies: 1)) { $0.members[0].isStopping = true }, .changing,
-            "n1 stops, and hands its slices over"
+            "n1 is stopping and handing off its slices"
         ),
         (
             changed(cluster(3)) { ($0.isEnding, $0.hasLease) = (true, false) }, .changing,
-            "this node has handed over, and ends"
+            "this node has handed off its slices and is exiting"
         ),
         // Stopped by somebody: nobody is woken, whatever the next loss would do.
         (
             changed(lost(2, of: cluster(3))) { $0.members[2].expectedMilliseconds = 24_000 }, .changing,
-            "n3 stopped, expected back; copies are made elsewhere in 24 s"
+            "n3 stopped, restart expected; re-replication starts in 24 s"
         ),
-        (cluster(1, copies: 1), .atRisk, "one copy only: start a second node"),
-        (changed(cluster(3, copies: 1)) { $0.replicas = 0 }, .atRisk, "one copy only: each loss costs items"),
+        (cluster(1, copies: 1), .atRisk, "no replicas: start a second node"),
+        (changed(cluster(3, copies: 1)) { $0.replicas = 0 }, .atRisk, "no replicas: any node failure loses items"),
         // All copies are there again, and yet two of three votes are left.
         (
             changed(lost(2, of: cluster(3))) { $0.placements = [[0, 1]] }, .atRisk,
-            "2 nodes left of 3: the next loss stops all"
+            "2 of 3 nodes left: one more failure would lose quorum and stop the cluster"
         ),
         (
             changed(cluster(2, votes: 1)) { $0.members[1].isVoter = false }, .atRisk,
-            "the loss of n1 stops all"
+            "a failure of n1 would lose quorum and stop the cluster"
         ),
-        (changed(cluster(2, votes: 1)) { $0.mayGoOnAlone = true }, .ok, "all well; any 1 of 2 nodes may fail"),
+        (changed(cluster(2, votes: 1)) { $0.mayGoOnAlone = true }, .ok, "healthy; any 1 of 2 nodes may fail"),
         (
             changed(lost(1, of: cluster(3))) {
                 $0.unheld = 341
                 $0.unheldMilliseconds = 1234
-            }, .degraded, "341 slices have no holder for 1.2 s"
+            }, .degraded, "341 slices have no primary for 1.2 s"
         ),
         (
             changed(lost(1, 2, of: cluster(3))) { $0.hasLease = false }, .down,
-            "no majority: 1 of 3 nodes answers"
+            "no quorum: 1 of 3 nodes is reachable"
         ),
-        (changed(cluster(1)) { $0.seeking = "waiting for seeds" }, .down, "no cluster yet"),
+        (changed(cluster(1)) { $0.seeking = "waiting for seeds" }, .down, "not part of a cluster yet"),
     ]
 
     @Test(arguments: states.indices)

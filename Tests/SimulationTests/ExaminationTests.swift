@@ -76,7 +76,10 @@ import Testing
         let result = try examine(world, 0)
         #expect(result.members == [] && result.seeking != nil)
         let texts = result.findings.map(\.text)
-        #expect(texts.first?.hasPrefix("n1 has no cluster: 1 of 2 seeds needed agree;") == true, "\(texts)")
+        #expect(
+            texts.first?.hasPrefix("n1 is not part of a cluster: 1 of the 2 seeds needed to bootstrap agree;") == true,
+            "\(texts)"
+        )
         #expect(texts.count { $0.contains("does not answer") } == 2, "\(texts)")
     }
 }
