@@ -138,18 +138,22 @@ extension MembershipStopReason: CustomStringConvertible {
     package var description: String {
         switch self {
         case .olderTwin(let endpoint):
-            "another process with this node's id and a higher generation answers at \(endpoint): "
+            "another process with this node's id and a higher generation is running at \(endpoint): "
                 + "the data directory was copied or is in use twice; give each node its own"
         case .generationBehind(let seen):
-            "the cluster knows this node in generation \(seen), which nobody holds any more: "
-                + "the stored generation was lost; start again above it"
+            """
+            the cluster has recorded generation \(seen) for this node, but no running process has it: the stored \
+            generation was lost; restart with a higher generation
+            """
         case .nameTaken(let name, let id, let endpoint):
-            "the name \(name) belongs to the living member \(id) at \(endpoint): choose another name, "
-                + "or forget that member first"
+            """
+            the name \(name) is in use by the running member \(id) at \(endpoint): choose another name, or remove \
+            that member with 'henge forget' first
+            """
         case .configurationDiffers(let difference, let endpoint):
-            "settings that must be equal on all nodes differ from those at \(endpoint): \(difference)"
+            "settings that must match on all nodes differ from those at \(endpoint): \(difference)"
         case .forgotten:
-            "the cluster has forgotten this node: restart it to join again"
+            "this node was removed from the cluster (forgotten or drained): restart it to rejoin"
         }
     }
 }

@@ -59,7 +59,7 @@ struct AccessFiles: Sendable {
         do throws(UsersError) {
             return try parse(text)
         } catch {
-            throw CommandError(.usage, "the \(kind) \(path) cannot be used: \(error)")
+            throw CommandError(.usage, "cannot use the \(kind) \(path): \(error)")
         }
     }
 }

@@ -52,7 +52,7 @@ extension Administration {
             try await checkService(tenant: key.tenant)
             // A client is told of a miss then, which is safe; an operator wants the truth.
             guard await node.placement(of: key.stored)?.holder != nil else {
-                throw .unavailable("the key's slice has no holder: see 'henge status'")
+                throw .unavailable("the key's slice has no primary: run 'henge status'")
             }
             return try await ItemClient(node: node, tenant: key.tenant).run(request)
         case .flush(let tenant):
@@ -69,10 +69,12 @@ extension Administration {
 
     /// Throws where this node cannot act on the tenant's items.
     func checkService(tenant: String?) async throws(AdministrationError) {
-        if nodeSettings.isWitness { throw .unavailable("\(nodeSettings.name) is a witness: ask another node") }
+        if nodeSettings.isWitness {
+            throw .unavailable("\(nodeSettings.name) is a witness and stores no items: try another node")
+        }
         try check(tenant: tenant)
         guard await node.snapshot()?.hasLease == true else {
-            throw .unavailable("\(nodeSettings.name) serves nothing now: see 'henge status'")
+            throw .unavailable("\(nodeSettings.name) has no serving lease: run 'henge status'")
         }
     }
 

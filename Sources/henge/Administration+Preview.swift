@@ -30,7 +30,7 @@ extension Administration {
             return Preview(refusal: reason, command: command)
         }
         return Preview(
-            lines: [.init("after", "\(nodeSettings.name) goes on with the nodes that answer it")],
+            lines: [.init("after", "\(nodeSettings.name) continues as a cluster with the nodes that it can reach")],
             command: command
         )
     }
@@ -50,7 +50,10 @@ extension Administration {
         let lines: [Preview.Line] = [
             .init(
                 "moves",
-                "\(Readable.count(plan.copies)) copies of slices, \(Readable.bytes(plan.bytes)); then \(name) ends"
+                """
+                \(Readable.count(plan.copies)) slices (primary or replica), \(Readable.bytes(plan.bytes)); then \
+                \(name) exits
+                """
             ),
             .init("takes", "about \(plan.seconds) s, at \(Readable.bytes(DrainPlan.bytesPerSecond))/s"),
             .init("memory", memory.joined(separator: ", ")),
@@ -68,7 +71,8 @@ extension Administration {
         }
         let given = Readable.count(max(0, Int(report.drainTotal) - Int(report.drainLeft)))
         let lines: [Preview.Line] = [
-            .init("moves", "\(given) copies of slices back to \(name)"), .init("after", "\(name) stays a member"),
+            .init("moves", "\(given) slices (primary or replica) back to \(name)"),
+            .init("after", "\(name) stays a member"),
         ]
         return Preview(lines: lines, command: command)
     }
@@ -82,10 +86,11 @@ extension Administration {
         let loss =
             snapshot.unavailable == 0
             ? "nothing: other nodes have all slices"
-            : "what only \(name) had: up to \(Readable.count(snapshot.unavailable)) slices begin empty"
+            : "items stored only on \(name): up to \(Readable.count(snapshot.unavailable)) slices restart empty"
         let after = DrainPlan(of: member, snapshot, replicas: nodeSettings.replicas).after
         let lines: [Preview.Line] = [
-            .init("loses", loss), .init("vote", "\(name) has none any more: be sure that it has ended for good"),
+            .init("loses", loss),
+            .init("vote", "\(name) no longer counts toward the quorum: make sure that it is permanently stopped"),
             .init("after", "\(after.level.rawValue): \(after.sentence)"),
         ]
         return Preview(lines: lines, command: command, confirmation: name)
@@ -100,7 +105,7 @@ extension Administration {
         }
         let all = "all items\(tenants.isEmpty ? "" : " of all tenants"), about \(Readable.count(Int(clamping: items)))"
         let lines: [Preview.Line] = [
-            .init("loses", (tenant.map { "all items of the tenant \($0)" } ?? all) + ", on all nodes"),
+            .init("loses", (tenant.map { "all items of tenant \($0)" } ?? all) + ", on all nodes"),
             .init("after", "reads miss until clients have filled the cache again"),
         ]
         let command = "henge flush" + (tenant.map { " --tenant " + $0 } ?? "")

@@ -155,7 +155,9 @@ final class Administration: NodeAdministration {
         case .refused(let reason): throw .refused(check: order == .undrain ? "state" : "copies", detail: reason)
         }
         guard let task = await node.snapshot()?.drains.last(where: { $0.node == name }) else {
-            throw .unavailable("\(name) has taken the order, and runs an earlier program: ask that node how it goes")
+            throw .unavailable(
+                "\(name) accepted the request but runs an older version of henge: query that node for progress"
+            )
         }
         return TaskReport(task)
     }
@@ -192,7 +194,7 @@ final class Administration: NodeAdministration {
     func change(_ request: KeyRingRequest) async throws(AdministrationError) -> KeyRingReport {
         func id(_ text: String) throws(AdministrationError) -> ClusterKeyID {
             guard let id = ClusterKeyID(text) else {
-                throw .refused(check: "key", detail: "'\(text)' is no key's id, which has 8 hexadecimal digits")
+                throw .refused(check: "key", detail: "'\(text)' is not a key id: expected 8 hexadecimal digits")
             }
             return id
         }
@@ -203,7 +205,7 @@ final class Administration: NodeAdministration {
             change = .install(ClusterKey(using: &random))
         case .install(let text?):
             guard let key = ClusterKeyText.key(text) else {
-                throw .refused(check: "key", detail: "a cluster key is 32 bytes in base64")
+                throw .refused(check: "key", detail: "invalid cluster key: expected 32 bytes in base64")
             }
             change = .install(key)
         case .use(let text, let force): change = .use(try id(text), isForced: force)
@@ -259,8 +261,11 @@ final class Administration: NodeAdministration {
         }
         guard !counts.isEmpty else { return nil }
         let text = counts.map { "\($0.count) \($0.cause.rawValue)" }.joined(separator: ", ")
-        return "others' packets and connections were refused here since the start (\(text)): give all nodes of the "
-            + "cluster one key, or none, and one --cluster-name"
+        return
+            """
+            this node has rejected packets and connections from other nodes since it started (\(text)): use the \
+            same cluster key (or none) and the same --cluster-name on all nodes
+            """
     }
 
     private func memberNames() async -> [String] { await node.members().map(\.record.name) }
@@ -347,7 +352,8 @@ final class Administration: NodeAdministration {
         case .success(let change):
             node.adopt(change.live)
             return change.report
-        case .failure(let error): throw .refused(check: "settings", detail: "nothing has changed: \(error)")
+        case .failure(let error):
+            throw .refused(check: "settings", detail: "reload failed, settings unchanged: \(error)")
         }
     }
 

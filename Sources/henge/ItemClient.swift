@@ -66,7 +66,7 @@ struct ItemClient: Sendable {
     private func exchange(_ packet: [UInt8]) throws(AdministrationError) -> [UInt8] {
         var pair: [Int32] = [-1, -1]
         guard socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0, &pair) == 0 else {
-            throw .unavailable("no socket for the request: \(String(cString: strerror(errno)))")
+            throw .unavailable("cannot create a socket for the request: \(String(cString: strerror(errno)))")
         }
         defer { Socket.close(pair[0]) }
         var patience = timeval(tv_sec: Self.patienceSeconds, tv_usec: 0)
@@ -76,7 +76,7 @@ struct ItemClient: Sendable {
         _ = fcntl(pair[1], F_SETFL, O_NONBLOCK)
         node.serve(pair[1], administrating: tenant)
         guard WholeFile.write(packet, to: pair[0]) else {
-            throw .unavailable("the node takes no requests: ask another")
+            throw .unavailable("the node is not accepting requests: try another node")
         }
         let header = try Self.receive(BinaryHeader.byteCount, from: pair[0]).withUnsafeBytes { BinaryHeader($0) }
         let body = try Self.receive(Int(header.bodyLength), from: pair[0]).dropFirst(Int(header.extrasLength))
@@ -85,7 +85,7 @@ struct ItemClient: Sendable {
         case BinaryStatus.notFound.rawValue: throw .miss
         case BinaryStatus.tooLarge.rawValue:
             throw .refused(check: "size", detail: "the item is larger than store.max-item-size")
-        default: throw .unavailable("the cluster answered: " + String(decoding: body, as: UTF8.self))
+        default: throw .unavailable("the cluster returned an error: " + String(decoding: body, as: UTF8.self))
         }
     }
 
@@ -98,7 +98,7 @@ struct ItemClient: Sendable {
             }
             if received < 0, errno == EINTR { continue }
             guard received > 0 else {
-                throw .unavailable("the node did not answer: a write may or may not have been done")
+                throw .unavailable("the node did not answer: a write may or may not have been applied")
             }
             filled += received
         }

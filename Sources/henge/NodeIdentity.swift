@@ -98,7 +98,10 @@ struct NodeIdentity: Codable {
             close(descriptor)
             throw CommandError(
                 .usage,
-                "the data directory \(directory) is in use by another henge; give each node its own with --data-dir"
+                """
+                the data directory \(directory) is in use by another henge process; give each node its own with \
+                --data-dir
+                """
             )
         }
     }

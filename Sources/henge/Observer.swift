@@ -47,7 +47,7 @@ final class Observer: NodeObserver {
         directory = settings.dataDirectory
         stopStatus =
             switch settings.onStop {
-            case .handOver: "handing over"
+            case .handOver: "handing off slices"
             case .drain: "draining"
             case .none: "stopping"
             }
@@ -68,7 +68,7 @@ final class Observer: NodeObserver {
             do {
                 try changed.save(in: directory)
             } catch {
-                logger.error("cannot save what is known of the cluster", metadata: ["error": "\(error)"])
+                logger.error("cannot save the known cluster members", metadata: ["error": "\(error)"])
             }
         }
     }
@@ -80,7 +80,7 @@ final class Observer: NodeObserver {
                 done(true)
             } catch {
                 logger.error(
-                    "cannot save the cluster keys, so their change is not followed",
+                    "cannot save the cluster keys; the key change is not applied on this node",
                     metadata: ["error": "\(error)"]
                 )
                 done(false)
@@ -149,28 +149,29 @@ final class Observer: NodeObserver {
     }
 
     func endsAtOnce() {
-        logger.warning("second signal: ending at once")
+        logger.warning("second signal received; exiting immediately")
         _exit(1)
     }
 
     func log(_ event: NodeEvent) {
         switch event {
-        case .drainRefused(let reason): logger.warning("not drained before the stop", metadata: ["reason": "\(reason)"])
+        case .drainRefused(let reason):
+            logger.warning("drain refused; stopping without a drain", metadata: ["reason": "\(reason)"])
         case .acceptPaused(let reason):
-            logger.warning("accepting no connections for a moment", metadata: ["reason": "\(reason)"])
+            logger.warning("temporarily not accepting connections", metadata: ["reason": "\(reason)"])
         case .fewDescriptors(let limit, let wanted):
             logger.warning(
-                "the limit of open files is below max-connections: raise LimitNOFILE or ulimit -n",
+                "the open file limit is below max-connections: raise LimitNOFILE or ulimit -n",
                 metadata: ["limit": "\(limit)", "wanted": "\(wanted)"]
             )
         case .refused(let cause, let address):
             logger.warning(
-                "refused packets or calls of no member, or one with other cluster keys",
+                "rejected packets or connections from a non-member or a node with different cluster keys",
                 metadata: ["cause": "\(cause)", "address": "\(address)"]
             )
         case .loginsRefused(let count, let last):
             logger.warning(
-                "clients gave a wrong name or password",
+                "client authentication failed: wrong user name or password",
                 metadata: ["count": "\(count)", "last-from": "\(last)"]
             )
         case .control(let event): log(event)
@@ -180,29 +181,31 @@ final class Observer: NodeObserver {
     private func log(_ event: ControlEvent) {
         switch event {
         case .membership(let event): log(event)
-        case .formed: logger.notice("formed a cluster")
+        case .formed: logger.notice("bootstrapped a new cluster")
         case .joinedExisting: logger.notice("joined a cluster")
-        case .up: logger.notice("up: all slices learned")
+        case .up: logger.notice("up: all slices resynced")
         case .seeking(let text): logger.notice("not part of a cluster yet", metadata: ["reason": "\(text)"])
-        case .leaseGained: logger.info("serving lease gained")
+        case .leaseGained: logger.info("serving lease acquired")
         case .leaseLost:
             // Whoever starts, stops or drains gives it up.
             if isSettled.load(ordering: .relaxed) {
-                logger.warning("serving lease lost: no majority of voters answers")
+                logger.warning("serving lease lost: no quorum")
             } else {
                 logger.info("serving lease ended")
             }
         case .ringChanged(let hash, let members):
             logger.info("ring changed", metadata: ["ring": "\(hexadecimal(hash))", "members": "\(members)"])
         case .late(let name):
-            logger.info("\(name)'s copy is late: writes go on without it", metadata: ["member": "\(name)"])
-        case .lifeEnded: logger.warning("the others had given this node up: it begins again with what it has")
+            logger.info("replica on \(name) is lagging; writes continue without it", metadata: ["member": "\(name)"])
+        case .lifeEnded: logger.warning("this node was fenced; rejoining in a new generation with its local data")
         case .separated:
-            logger.warning("no majority of voters answers: this node goes on without, with those who are here")
-        case .rejoins: logger.warning("goes over to the other side of a split, with nothing")
+            logger.warning(
+                "no quorum; forking the cluster log and continuing with the reachable nodes (possible split brain)"
+            )
+        case .rejoins: logger.warning("split brain healed; discarding local data and rejoining the other side")
         case .logFailed:
             logger.error(
-                "the disk does not keep the cluster log any more: this node does not vote before it is started again",
+                "cannot write the cluster log to disk; this node does not vote until it is restarted",
                 metadata: ["data-dir": "\(directory)"]
             )
         case .drainStarted(let slices):
@@ -211,13 +214,13 @@ final class Observer: NodeObserver {
         case .drainCancelled:
             isSettled.store(true, ordering: .relaxed)
             logger.notice("drain cancelled")
-        case .drainBlocked(let reason): logger.warning("the drain does not go on: \(reason)")
+        case .drainBlocked(let reason): logger.warning("drain blocked: \(reason)")
         case .drained: logger.notice("drained")
-        case .handingOver(let slices): logger.notice("handing over", metadata: ["slices": "\(slices)"])
+        case .handingOver(let slices): logger.notice("handing off slices", metadata: ["slices": "\(slices)"])
         case .leftBehind(let slices):
-            logger.warning("stops without having handed over all slices", metadata: ["slices": "\(slices)"])
+            logger.warning("stopping before all slices were handed off", metadata: ["slices": "\(slices)"])
         case .stalled(let milliseconds):
-            logger.warning("the process stood still", metadata: ["milliseconds": "\(milliseconds)"])
+            logger.warning("the process was paused", metadata: ["milliseconds": "\(milliseconds)"])
         }
     }
 
@@ -252,46 +255,46 @@ final class Observer: NodeObserver {
         case .refutedOwn: logger.info("refuted a suspicion of this node")
         case .rejectedCluster(let name, let endpoint):
             logger.warning(
-                "a node of another cluster called",
+                "rejected a node from another cluster",
                 metadata: ["cluster-name": "\(name)", "endpoint": "\(endpoint)"]
             )
         case .configurationDiffers(let name, let endpoint, let difference):
             logger.error(
-                "settings that must be equal differ",
+                "settings that must match on all nodes differ",
                 metadata: ["member": "\(name)", "endpoint": "\(endpoint)", "difference": "\(difference)"]
             )
         case .rejectedName(let name, let endpoint):
             logger.warning(
-                "a node was refused: its name is taken",
+                "rejected a node: its name is already in use",
                 metadata: ["name": "\(name)", "endpoint": "\(endpoint)"]
             )
         case .damped(_, let name):
             logger.notice(
-                "member \(name) stays out of the ring for a while: it was given up before",
+                "member \(name) is temporarily kept out of the ring (damping): it was marked down recently",
                 metadata: ["member": "\(name)"]
             )
         case .undamped(_, let name):
-            logger.notice("member \(name) may come back into the ring", metadata: ["member": "\(name)"])
+            logger.notice("member \(name) may rejoin the ring: damping ended", metadata: ["member": "\(name)"])
         case .braked(let lost, let ringSize):
             logger.warning(
-                "nobody is taken out of the ring for now: 'henge brake release' does it at once",
+                "rebalancing paused: down members stay in the ring; resume with 'henge brake release'",
                 metadata: [
                     "reason": lost.isEmpty
-                        ? "this node is not well"
-                        : "\(lost.joined(separator: ", ")) of \(ringSize) members went at once"
+                        ? "this node is unhealthy"
+                        : "\(lost.joined(separator: ", ")) of \(ringSize) members became unreachable at the same time"
                 ]
             )
         case .brakeEnded(let end):
-            logger.notice("members that are down leave the ring again", metadata: ["reason": "\(end)"])
+            logger.notice("rebalancing resumed: down members are removed from the ring", metadata: ["reason": "\(end)"])
         case .stalled(let milliseconds):
-            logger.warning("gossip stood still", metadata: ["milliseconds": "\(milliseconds)"])
+            logger.warning("gossip was paused", metadata: ["milliseconds": "\(milliseconds)"])
         case .datagramsBlocked(let name, let endpoint):
             logger.warning(
-                "UDP does not pass, only TCP: open the cluster port for both, or say --gossip tcp on all nodes",
+                "UDP is blocked, but TCP works: open the cluster port for both, or pass --gossip tcp on all nodes",
                 metadata: ["member": "\(name ?? "-")", "endpoint": "\(endpoint)"]
             )
         case .datagramsPass(let name, let endpoint):
-            logger.notice("UDP passes again", metadata: ["member": "\(name ?? "-")", "endpoint": "\(endpoint)"])
+            logger.notice("UDP works again", metadata: ["member": "\(name ?? "-")", "endpoint": "\(endpoint)"])
         case .keysChanged(let ids): logger.notice("cluster keys changed", metadata: ["keys": "\(ids)"])
         }
     }

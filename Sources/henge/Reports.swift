@@ -105,19 +105,21 @@ extension EventReport {
             detail = "task \(task): \(result)"
         case .braked(let lost, let ringSize):
             detail =
-                lost.isEmpty ? "this node is not well" : "\(lost.joined(separator: ", ")) of \(ringSize) went at once"
+                lost.isEmpty
+                ? "this node is unhealthy"
+                : "\(lost.joined(separator: ", ")) of \(ringSize) members became unreachable at the same time"
         case .brakeEnded(let end): detail = "\(end)"
-        case .refutedOwn(let liveness): detail = "this node was called \(liveness)"
+        case .refutedOwn(let liveness): detail = "this node was reported as \(liveness)"
         case .rejectedCluster(let name, let endpoint): detail = "cluster \(name) at \(endpoint)"
-        case .rejectedName(let name, let endpoint): detail = "name \(name) at \(endpoint) is taken"
+        case .rejectedName(let name, let endpoint): detail = "name \(name) at \(endpoint) is already in use"
         case .configurationDiffers(let name, let endpoint, let difference):
             detail = "\(name) at \(endpoint): \(difference)"
         case .datagramsBlocked(let name, let endpoint), .datagramsPass(let name, let endpoint):
             member = name
             detail = "at \(endpoint)"
-        case .stalled(let milliseconds): detail = "stood still for \(milliseconds) ms"
+        case .stalled(let milliseconds): detail = "paused for \(milliseconds) ms"
         case .keysChanged(let ids):
-            detail = "seals with " + ids.replacing(" ", with: ", opens with ", maxReplacements: 1)
+            detail = "encrypts with " + ids.replacing(" ", with: ", also decrypts with ", maxReplacements: 1)
         }
         self.init(
             number: entry.number,

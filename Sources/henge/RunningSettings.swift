@@ -70,8 +70,8 @@ final class RunningSettings: Sendable {
             let result = Result { () throws(CommandError) in try readAgain() }
             done(result)
             switch result {
-            case .success(let change): logger.notice("settings read again: \(change.report.text)")
-            case .failure(let error): logger.error("the settings stay as they were: \(error)")
+            case .success(let change): logger.notice("settings reloaded: \(change.report.text)")
+            case .failure(let error): logger.error("reload failed, settings unchanged: \(error)")
             }
             notifier.reloaded()
         }

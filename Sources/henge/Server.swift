@@ -141,7 +141,7 @@ enum Server {
         if !identity.isNew {
             try identity.renew(in: settings.dataDirectory)
             logger.warning(
-                "the cluster log is missing or damaged: this node begins as a new one",
+                "the cluster log is missing or damaged; starting as a new node",
                 metadata: ["data-dir": "\(settings.dataDirectory)", "id": "\(identity.id)"]
             )
         }
@@ -193,7 +193,7 @@ enum Server {
         _ live: LiveSettings
     ) throws(CommandError) -> RuntimeConfiguration {
         if settings.isWitness, settings.seeds.isEmpty {
-            throw CommandError(.usage, "a witness alone is of use to nobody: give the nodes in --seeds")
+            throw CommandError(.usage, "a witness cannot run alone: list the cluster's nodes in --seeds")
         }
         let advertised = try advertisedAddress(settings)
         let cluster = try endpoint(settings.clusterListen)
@@ -271,7 +271,7 @@ enum Server {
         if let file = settings.clusterKeyFile {
             var status = stat()
             if stat(file, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_mode & 0o007 != 0 {
-                throw CommandError(.usage, "everybody on this machine can read the cluster key: chmod o= \(file)")
+                throw CommandError(.usage, "the cluster key file is accessible to all users: run chmod o= \(file)")
             }
             do {
                 let text = try CommandContext.readFile(file, bytesMax: ClusterKeyText.fileBytesMax)
@@ -283,7 +283,10 @@ enum Server {
         if let stored = try KeyRingFile.load(from: settings.dataDirectory) {
             if let configured, stored[configured.id] == nil {
                 logger.warning(
-                    "the key of --cluster-key-file is not in the node's key ring, which counts: update that file",
+                    """
+                    the key in --cluster-key-file is not in the node's key ring, which takes precedence: update the \
+                    file
+                    """,
                     metadata: [
                         "file-key": "\(configured)",
                         "ring-keys": "\(stored.ids.map(\.description).joined(separator: " "))",
@@ -313,7 +316,7 @@ enum Server {
         if address.isLoopback { return settings }
         if settings.isInsecure {
             logger.warning(
-                "nodes talk in the clear: whoever reaches the cluster port can take the cluster over",
+                "cluster traffic is not encrypted: anyone who can reach the cluster port can take over the cluster",
                 metadata: ["cluster": "\(settings.clusterListen)", "because": "--insecure and no --cluster-key-file"]
             )
             return settings
@@ -322,14 +325,16 @@ enum Server {
         guard address.isUnspecified, !isMeantForOthers else {
             throw CommandError(
                 .usage,
-                "nodes would talk in the clear on \(settings.clusterListen): give all of them one --cluster-key-file "
-                    + "('henge keyring generate' makes a key), or say --insecure"
+                """
+                cluster traffic on \(settings.clusterListen) would not be encrypted: pass the same \
+                --cluster-key-file to all nodes ('henge keyring generate' creates a key), or pass --insecure
+                """
             )
         }
         var local = settings
         local.clusterListen.host = if case .v6 = address { "::1" } else { "127.0.0.1" }
         logger.warning(
-            "no cluster key: other nodes are listened to on loopback only; give --cluster-key-file, or say --insecure",
+            "no cluster key: the cluster port listens on loopback only; pass --cluster-key-file or --insecure",
             metadata: ["cluster": "\(local.clusterListen)"]
         )
         return local
@@ -343,7 +348,7 @@ enum Server {
     private static func endpoint(_ place: HostAndPort) throws(CommandError) -> Endpoint {
         switch Resolver.look(up: place) {
         case .success(let endpoints):
-            guard let first = endpoints.first else { throw CommandError(.usage, "\(place.host) has no address") }
+            guard let first = endpoints.first else { throw CommandError(.usage, "cannot resolve \(place.host)") }
             return first
         case .failure(let error): throw CommandError(.usage, "cannot listen on \(place): \(error)")
         }
