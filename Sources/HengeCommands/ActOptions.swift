@@ -4,8 +4,8 @@ import ArgumentParser
 
 /// Options of commands that show what they would do, and ask, before they do it.
 struct ActOptions: ParsableArguments {
-    @Flag(name: .long, help: "only say what would happen") var dryRun = false
-    @Flag(name: .shortAndLong, help: "do not ask") var yes = false
+    @Flag(name: .long, help: "show what would happen without doing it") var dryRun = false
+    @Flag(name: .shortAndLong, help: "skip the confirmation prompt") var yes = false
     @Option(name: [.customShort("o"), .customLong("output")], help: "table or json") var output = OutputForm.table
 
     /// Whether somebody is asked. A program that calls has decided already.

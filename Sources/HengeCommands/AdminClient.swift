@@ -53,7 +53,7 @@ struct AdminClient: Sendable {
         if let own = access.role.flatMap(Role.init), own >= role { return }
         throw CommandError(
             .refused,
-            "this needs a token of the role \(role.rawValue) in HENGE_TOKEN, or the admin socket"
+            "permission denied: set HENGE_TOKEN to a token with the \(role.rawValue) role, or use the admin socket"
         )
     }
 
@@ -175,7 +175,7 @@ struct AdminClient: Sendable {
         do {
             return try JSONDecoder().decode(Answer.self, from: Data(answer))
         } catch {
-            throw CommandError(.failed, "node \(place) answered something else to \(method) \(path): \(error)")
+            throw CommandError(.failed, "node \(place) returned an invalid response to \(method) \(path): \(error)")
         }
     }
 
@@ -195,9 +195,9 @@ struct AdminClient: Sendable {
             )
         } catch {
             if deadline.hasPassed || (error.isTimeout && left <= milliseconds) {
-                throw CommandError(.timedOut, "no answer from node \(place) within \(deadline.text)")
+                throw CommandError(.timedOut, "node \(place) did not respond within \(deadline.text)")
             }
-            var failure = CommandError(.unreachable, "node \(place) not reached: \(error)")
+            var failure = CommandError(.unreachable, "cannot reach node \(place): \(error)")
             if error.isRebuff, case .address(let address) = place { failure.doubtfulAddress = address }
             throw failure
         }
@@ -212,9 +212,9 @@ struct AdminClient: Sendable {
         guard reply.status == 413, let size = request.body.map({ Readable.count($0.count) }) else {
             return CommandError(
                 .failed,
-                "node \(place) answered \(reply.status) to \(request.method) \(request.target)"
+                "node \(place) returned HTTP \(reply.status) for \(request.method) \(request.target)"
             )
         }
-        return CommandError(.failed, "the value is too large: \(size) bytes are more than the node's --max-item-size")
+        return CommandError(.failed, "the value is too large: \(size) bytes exceeds the node's --max-item-size")
     }
 }

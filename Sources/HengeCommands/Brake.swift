@@ -4,11 +4,11 @@ import ArgumentParser
 /// The brake on removals from the ring.
 struct Brake: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Override the brake on removals from the ring.",
+        abstract: "Override the automatic rebalance pause.",
         discussion: """
-            Where two members or more, and over a third of the ring, go within a few seconds, or a node is not well \
-            itself, that node takes nobody out of the ring: what they had is copied elsewhere 30 seconds later than \
-            else. 'henge status' shows it.
+            A node pauses rebalancing when at least two members, and more than a third of the ring, go down within a \
+            few seconds, or when the node itself is unhealthy. During the pause it removes no member from the ring, \
+            which delays re-replication by 30 seconds. 'henge status' shows the pause.
             """,
         subcommands: [Release.self]
     )
@@ -16,11 +16,12 @@ struct Brake: ParsableCommand {
     /// Has what the lost members had copied elsewhere now.
     struct Release: ContextCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Take members that are down out of the ring now.",
+            abstract: "End the rebalance pause, so that down members are removed from the ring.",
             discussion: """
-                Tells the node and all members that it reaches that those who went will not be back soon: they leave \
-                the ring once they have been down for the fill delay, and what they had is copied elsewhere. They \
-                remain members. Members that go later brake again.
+                Ends the pause on this node and on every member it can reach. Use it when the down members will not \
+                return soon. Each one is removed from the ring once it has been down for the re-replication delay \
+                (--fill-delay), and its slices are re-replicated to other nodes. It remains a member of the cluster. \
+                Later failures can pause rebalancing again.
                 """
         )
 
@@ -35,10 +36,10 @@ struct Brake: ParsableCommand {
         }
 
         private func text(_ report: BrakeReport) -> String {
-            var text = "no brake is on any more at \(report.told.map(PlainText.safe).joined(separator: ", "))\n"
+            var text = "rebalance pause released on \(report.told.map(PlainText.safe).joined(separator: ", "))\n"
             if !report.unreachable.isEmpty {
                 let names = report.unreachable.map(PlainText.safe).joined(separator: ", ")
-                text += "not reached from there: \(names); ask them\n"
+                text += "unreachable from that node: \(names); run 'henge brake release' on each\n"
             }
             return text
         }

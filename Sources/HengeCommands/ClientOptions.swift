@@ -8,7 +8,10 @@ struct ClientOptions: ParsableArguments {
     @Option(
         name: .shortAndLong,
         help: ArgumentHelp(
-            "the node to ask: its admin address, https://ADDR or unix:PATH; by default $HENGE_NODE, or this machine's node",
+            """
+            the node to contact: its admin address, https://ADDR or unix:PATH; defaults to $HENGE_NODE, then to the \
+            node on this machine
+            """,
             valueName: "ADDR"
         )
     )
@@ -16,14 +19,17 @@ struct ClientOptions: ParsableArguments {
 
     @Option(
         name: .long,
-        help: ArgumentHelp("give up after so long (30s, 5m, 1h); what was begun goes on", valueName: "TIME")
+        help: ArgumentHelp(
+            "stop waiting after this long (30s, 5m, 1h); an operation that has started continues",
+            valueName: "TIME"
+        )
     )
     var timeout: String?
 
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "who signed the certificates behind https://; by default $HENGE_CA, or this system's",
+            "CA certificates for verifying https:// nodes; defaults to $HENGE_CA, then to the system trust store",
             valueName: "FILE"
         ),
         completion: .file()
@@ -55,13 +61,16 @@ struct ClientOptions: ParsableArguments {
             let source = node == nil ? "HENGE_NODE" : "--node"
             throw CommandError(
                 .usage,
-                "\(source): '\(text)' is not HOST, HOST:PORT, [IPv6], [IPv6]:PORT, one of these behind https://, or unix:PATH"
+                """
+                \(source): '\(text)' is not a valid address; use HOST, HOST:PORT, [IPv6] or [IPv6]:PORT, optionally \
+                prefixed with https://, or unix:PATH
+                """
             )
         }
         let sockets = context.adminSockets().map { AdminPlace.socket(path: $0) }
         if sockets.count > 1 {
             let choice = sockets.map { "-n \($0)" }.joined(separator: " or ")
-            throw CommandError(.usage, "several nodes run on this machine: say \(choice)")
+            throw CommandError(.usage, "several nodes are running on this machine; pass \(choice)")
         }
         return sockets.first ?? .address(HostAndPort(host: "127.0.0.1", port: Self.defaultPort))
     }
@@ -70,7 +79,7 @@ struct ClientOptions: ParsableArguments {
     func deadline() throws(CommandError) -> Deadline {
         guard let timeout else { return Deadline(end: nil, text: "") }
         guard let seconds = Units.seconds(timeout), (1...1_000_000).contains(seconds) else {
-            throw CommandError(.usage, "--timeout: '\(timeout)' is not a time such as 30s, 5m or 1h")
+            throw CommandError(.usage, "--timeout: '\(timeout)' is not a duration such as 30s, 5m or 1h")
         }
         return Deadline(end: .now + .seconds(seconds), text: timeout)
     }

@@ -10,10 +10,10 @@ extension CommandContext {
             if deadline.hasPassed { return .timedOut }
             do {
                 try await look()
-                if isLost { remark("reached again") }
+                if isLost { remark("reconnected") }
                 isLost = false
             } catch let error as CommandError where error.status == .unreachable {
-                if !isLost { remark("\(error); trying again") }
+                if !isLost { remark("\(error); retrying") }
                 isLost = true
             }
         }

@@ -23,15 +23,15 @@ package enum ExitStatus: Int32, CaseIterable, Hashable, Sendable {
     /// For the manual.
     var meaning: String {
         switch self {
-        case .done: "Done."
-        case .failed: "Failed; 'get', 'del': there is no such item."
-        case .usage: "Wrong usage: a flag, a setting, or a file that cannot be read."
-        case .degraded: "The cluster is degraded or down ('status'), or something was found ('doctor')."
-        case .refused: "Refused by a safety check, or for want of rights; nothing has changed."
-        case .unreachable: "No node answered."
-        case .portTaken: "'serve': a port is taken, perhaps only for a moment."
-        case .timedOut: "Waiting took longer than --timeout; what was begun goes on."
-        case .interrupted: "Interrupted; what was begun goes on."
+        case .done: "Success."
+        case .failed: "Failure. For 'get' and 'del': the key was not found."
+        case .usage: "Usage error: an invalid flag or setting, or an unreadable file."
+        case .degraded: "The cluster is degraded or down ('status'), or a check found a problem ('doctor')."
+        case .refused: "Refused by a safety check, or permission denied. Nothing was changed."
+        case .unreachable: "No node could be reached."
+        case .portTaken: "For 'serve': a port is already in use, possibly only temporarily."
+        case .timedOut: "The --timeout expired. An operation that has started continues."
+        case .interrupted: "Interrupted. An operation that has started continues."
         }
     }
 }
@@ -133,6 +133,6 @@ extension CommandContext {
     func path(_ given: String?, flag: String, setting: String) throws(CommandError) -> String {
         let variable = SettingsTable.setting(setting)?.environmentName ?? ""
         if let path = given ?? environment[variable], !path.isEmpty { return path }
-        throw CommandError(.usage, "no file is named: give \(flag) FILE, or set \(variable)")
+        throw CommandError(.usage, "no file specified; pass \(flag) FILE or set \(variable)")
     }
 }

@@ -50,7 +50,7 @@ struct Contacts: Sendable {
         by client: AdminClient,
         status: (Report) -> ClusterStatus
     ) async throws(CommandError) -> Report {
-        var failure = CommandError(.unreachable, "who answers at \(given.place) is not \(given.name) any more")
+        var failure = CommandError(.unreachable, "the node at \(given.place) is no longer \(given.name)")
         for candidate in candidates {
             do throws(CommandError) {
                 let report: Report = try await client.at(candidate.place).get(path, milliseconds: Self.lookMilliseconds)

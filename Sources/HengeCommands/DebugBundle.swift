@@ -5,14 +5,15 @@ import ArgumentParser
 struct DebugBundle: ContextCommand {
     static let configuration = CommandConfiguration(
         commandName: "debug-bundle",
-        abstract: "Write all that the nodes tell of themselves into one file, for somebody who is to help.",
+        abstract: "Collect diagnostics from all nodes into one file for troubleshooting.",
         discussion: """
-            JSON: the status, the tasks, and of each node settings, events, figures, the last hour and the end of its \
-            log. It has names and addresses of nodes and files, and neither keys, values nor what is in those files.
+            The file is JSON. It contains the cluster status, the tasks and, for each node, its settings, events, \
+            statistics, the last hour of history and its most recent log lines. It includes node names, addresses and \
+            file paths. It does not include cache keys, values or the contents of those files.
             """
     )
 
-    @Argument(help: "the file", completion: .file()) var file = "henge-bundle.json"
+    @Argument(help: "the output file", completion: .file()) var file = "henge-bundle.json"
     @OptionGroup var client: ClientOptions
 
     private struct Bundle: Encodable {
@@ -49,9 +50,12 @@ struct DebugBundle: ContextCommand {
         try context.replaceFile(file, try JSONText.render(bundle))
         let silent = bundle.members.filter { !$0.value.missing.isEmpty }.keys.sorted()
         context.output(
-            "\(file) has what \(bundle.members.count - silent.count) of \(bundle.members.count) nodes tell\n"
+            """
+            wrote \(file) with diagnostics from \(bundle.members.count - silent.count) of \(bundle.members.count) \
+            nodes\n
+            """
         )
-        if !silent.isEmpty { context.remark("answers are missing from \(silent.joined(separator: ", "))") }
+        if !silent.isEmpty { context.remark("diagnostics are incomplete for \(silent.joined(separator: ", "))") }
         return .done
     }
 

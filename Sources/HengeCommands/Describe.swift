@@ -4,11 +4,11 @@ import ArgumentParser
 struct ManualCommand: ContextCommand {
     static let configuration = CommandConfiguration(
         commandName: "manual",
-        abstract: "Print a page of the manual, or the names of all.",
-        discussion: "For a reader: henge manual henge-drain.1 | man -l -"
+        abstract: "Print a manual page, or list all pages.",
+        discussion: "To read a page: henge manual henge-drain.1 | man -l -"
     )
 
-    @Argument(help: "the page, as the list names it") var page: String?
+    @Argument(help: "the page name, as listed by 'henge manual'") var page: String?
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let pages = ManualPage.all(version: context.version)
@@ -17,7 +17,7 @@ struct ManualCommand: ContextCommand {
             return .done
         }
         guard let found = pages.first(where: { $0.fileName == page }) else {
-            throw CommandError(.usage, "there is no page '\(page)': 'henge manual' names all")
+            throw CommandError(.usage, "unknown page '\(page)'; run 'henge manual' to list the pages")
         }
         context.output(found.text)
         return .done
@@ -41,8 +41,8 @@ struct Completion: ContextCommand {
     }
 
     static let configuration = CommandConfiguration(
-        abstract: "Print a script that has a shell complete this program's commands.",
-        discussion: "For bash: source <(henge completion bash). The Debian package brings all three."
+        abstract: "Print a shell completion script.",
+        discussion: "For bash: source <(henge completion bash). The Debian package installs all three scripts."
     )
 
     @Argument(help: "bash, zsh or fish") var shell: Shell

@@ -4,14 +4,14 @@ import ArgumentParser
 /// Examines the members from one node.
 struct Doctor: ContextCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Test what the members need from each other, and print what to open or change.",
+        abstract: "Check connectivity, clocks and settings between members, and suggest fixes.",
         discussion: """
-            The node that is asked tests, towards every other member and within a second: UDP there and back, TCP there \
-            and back, how far the wall clocks are apart, and whether the settings that should be equal are. It looks at \
-            its seeds too, also where it waits for a cluster. Nothing is changed. It sees its own ways only: ask each \
-            node where a network is in doubt.
+            The contacted node runs these checks against every other member, within one second: UDP in both \
+            directions, TCP in both directions, wall-clock skew, and the settings that must match. It also checks its \
+            seeds, even if it has not joined a cluster yet. The command changes nothing. It covers only the network \
+            paths to and from that node, so run it on each node if you suspect a network problem.
 
-            Exit 0 where all is well, 3 where something was found.
+            Exits with 0 if all checks pass, and with 3 if it finds a problem.
             """
     )
 
@@ -37,7 +37,7 @@ enum DoctorText {
                 table.add([
                     PlainText.safe(member.name), PlainText.safe(member.cluster), member.liveness.rawValue,
                     ways(member.udpOut, member.udpBack), ways(member.tcpOut, member.tcpBack),
-                    member.clock.map(clock) ?? "?", member.settings.map { $0 ? "equal" : "differ" } ?? "?",
+                    member.clock.map(clock) ?? "?", member.settings.map { $0 ? "match" : "differ" } ?? "?",
                 ])
             }
             text += table.rendered()
@@ -45,7 +45,7 @@ enum DoctorText {
         for finding in report.findings {
             text += "\(PlainText.safe(finding.check)): \(PlainText.safe(finding.text))\n"
         }
-        return text + (report.findings.isEmpty ? "all is well\n" : "")
+        return text + (report.findings.isEmpty ? "all checks passed\n" : "")
     }
 
     /// `ok`, or each way that is not.
@@ -55,12 +55,12 @@ enum DoctorText {
         func word(_ way: DoctorReport.Way) -> String {
             switch way {
             case .passes: "ok"
-            case .fails: "no"
+            case .fails: "failed"
             case .unknown: "?"
             case .unused: "unused"
             }
         }
-        return "there \(word(out)), back \(word(back))"
+        return "out \(word(out)), in \(word(back))"
     }
 
     /// `+3 ms`, `-3600.0 s`.

@@ -7,14 +7,14 @@ private import Glibc
 /// Moves everything that a node has elsewhere, and has it leave.
 struct Drain: ContextCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Move everything a node has elsewhere, then end it.",
-        discussion: "The cluster does it: an interrupted or timed-out command leaves the drain running."
+        abstract: "Move all data off a node, then shut the node down.",
+        discussion: "The drain runs in the cluster, so it continues if this command is interrupted or times out."
     )
 
     @Argument(help: "the node's name or address", completion: .node) var target: String
     @OptionGroup var client: ClientOptions
-    @Flag(name: .long, help: "go on where too few copies or too little memory would remain") var force = false
-    @Flag(name: .long, help: "return as soon as the drain has begun") var detach = false
+    @Flag(name: .long, help: "drain even if too few replicas or too little memory would remain") var force = false
+    @Flag(name: .long, help: "return as soon as the drain has started") var detach = false
     @OptionGroup var act: ActOptions
 
     /// How long nobody may answer before the command gives up, in seconds.
@@ -55,17 +55,20 @@ struct Drain: ContextCommand {
                 throw CommandError(.failed, "drain of \(follower.task.node) failed: \(reason)")
             case .cancelled:
                 try progress.end(follower.task, .cancelled)
-                throw CommandError(.failed, "drain of \(follower.task.node) was cancelled")
+                throw CommandError(.failed, "drain of \(follower.task.node) was canceled")
             }
             if deadline.hasPassed {
                 progress.leave()
-                throw CommandError(.timedOut, "not done within \(deadline.text); task \(task.id) goes on")
+                throw CommandError(.timedOut, "timed out after \(deadline.text); task \(task.id) is still running")
             }
             if lastAnswer.duration(to: .now) > .seconds(Self.silenceSecondsMax) {
                 progress.leave()
                 throw CommandError(
                     .unreachable,
-                    "no node has answered for \(Self.silenceSecondsMax) s; task \(task.id) goes on, see henge tasks"
+                    """
+                    no node has responded for \(Self.silenceSecondsMax) s; task \(task.id) continues, check it with \
+                    'henge tasks'
+                    """
                 )
             }
             try await Task.sleep(for: .milliseconds(context.pollMilliseconds))
@@ -121,7 +124,7 @@ struct Drain: ContextCommand {
                 guard state == .done else { return }
                 let text =
                     "✔ \(task.node) drained in \(Readable.tenths(seconds)) s: "
-                    + "\(Readable.count(task.total)) copies, \(Readable.bytes(task.bytes))"
+                    + "\(Readable.count(task.total)) replicas, \(Readable.bytes(task.bytes))"
                 context.show(Line.sentence(text, columns: context.size().columns))
             case .table: context.output(TaskText.logfmt(final) + "\n")
             }
@@ -136,7 +139,7 @@ struct Drain: ContextCommand {
             switch output {
             case .json: context.output(try JSONText.render(first))
             case .table where context.isOutputTerminal:
-                context.output("task \(PlainText.safe(first.id)) started; henge tasks shows it\n")
+                context.output("task \(PlainText.safe(first.id)) started; check it with 'henge tasks'\n")
             case .table: context.output(TaskText.logfmt(first) + "\n")
             }
         }
@@ -164,7 +167,7 @@ private enum InterruptNotice {
     static func install() {
         _ = signal(SIGINT) { _ in
             // A signal handler may do little more than write and end.
-            let message: StaticString = "\nhenge: interrupted; the drain goes on, see henge tasks\n"
+            let message: StaticString = "\nhenge: interrupted; the drain continues, check it with 'henge tasks'\n"
             _ = write(2, message.utf8Start, message.utf8CodeUnitCount)
             _exit(ExitStatus.interrupted.rawValue)
         }

@@ -40,12 +40,13 @@ struct DrainFollower {
         }
         let percent = Readable.percent(task.done, of: task.total)
         guard let member = status.members.first(where: { $0.name == task.node }) else {
-            return isComplete ? .done : .failed("\(task.node) is gone from the cluster at \(percent) % of its drain")
+            return isComplete
+                ? .done : .failed("\(task.node) disappeared from the cluster at \(percent) % of its drain")
         }
         switch (member.lifecycle, member.liveness) {
         case (.left, _): return .done
         case (_, .down):
-            return isComplete ? .done : .failed("\(task.node) is down at \(percent) % of its drain")
+            return isComplete ? .done : .failed("\(task.node) went down at \(percent) % of its drain")
         case (.draining, _):
             wasDraining = true
             return .going

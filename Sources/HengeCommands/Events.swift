@@ -4,16 +4,16 @@ import ArgumentParser
 /// Shows what happened, and who did what.
 struct Events: ContextCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Show what happened to the members, and who changed what from where, the newest last.",
+        abstract: "Show membership events and the audit log of admin changes, newest last.",
         discussion: """
-            Events are as the node that is asked saw them; changes are those made through any node. A node keeps the \
-            last 256 of both since its start. Times are UTC. With --follow, JSON is a line for each event (it has a \
-            'type') and each change (it has a 'what').
+            Events are those observed by the contacted node. Admin changes include those made through any node, with \
+            the user and the source address. A node keeps the last 256 of each since it started. Times are UTC. With \
+            --follow, JSON output has one line per event (with a 'type' field) or change (with a 'what' field).
             """
     )
 
     @OptionGroup var client: ClientOptions
-    @Flag(name: .shortAndLong, help: "go on with what happens, also after a restart of the node") var follow = false
+    @Flag(name: .shortAndLong, help: "keep printing new events, even across a node restart") var follow = false
     @Option(name: [.customShort("o"), .customLong("output")], help: "table or json") var output = OutputForm.table
 
     func run(in context: CommandContext) async throws -> ExitStatus {

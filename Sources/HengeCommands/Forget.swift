@@ -5,15 +5,16 @@ import ArgumentParser
 /// Has the cluster forget a member that is down.
 struct Forget: ContextCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Say that a node that is down will not return.",
+        abstract: "Permanently remove a node that is down from the cluster.",
         discussion: """
-            A node that is down keeps its vote. Forgotten, it counts towards no majority any more: those who are left \
-            go on with a majority of themselves. What only it had is lost. Say it only of a node that has ended for \
-            good: one that is merely cut off may still serve, and then there are two clusters.
+            A node that is down keeps its vote. Once forgotten, it no longer counts toward the quorum, which is then a \
+            majority of the remaining voters. Items stored only on that node are lost. Forget a node only if it has \
+            stopped permanently: a node that is only partitioned may still be serving, and forgetting it causes a \
+            split brain.
 
-            Refused for nodes that are alive or suspect: drain those, or end them and wait until they are down. A node \
-            that was forgotten while it ran stops when it hears of it, with 'restart it to join again'; started again, \
-            it joins as a new node.
+            The command is refused for a node that is alive or suspect. Drain that node instead, or stop it and wait \
+            until it is down. A node that is forgotten while it is still running exits when it detects this. If you \
+            restart it, it joins as a new node.
             """
     )
 
@@ -34,6 +35,6 @@ struct Forget: ContextCommand {
 
     private func text(_ report: MembersReport) -> String {
         let members = report.members.map(PlainText.safe).joined(separator: ", ")
-        return "\(PlainText.safe(report.node)) is forgotten; members are \(members)\n"
+        return "removed \(PlainText.safe(report.node)) from the cluster; members: \(members)\n"
     }
 }

@@ -5,12 +5,18 @@ import ArgumentParser
 /// Has a node that seeks its cluster form one without a majority of its seeds.
 struct Form: ContextCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Form a cluster at a node although most of its seeds are gone.",
+        abstract: "Force bootstrap a cluster when most seeds or voters are permanently lost.",
         discussion: """
-            For a node that waits for seeds of which most are gone for good: it forms a cluster with those that answer. \
-            Where a cluster still lives that this node does not reach, there are two from then on, and what is written \
-            to them in the meantime contradicts. Refused where the node is part of a cluster already, or a member of \
-            one answers. Asks first; where nobody can be asked, --yes is needed.
+            Use this command for disaster recovery, in two cases. On a node that is waiting for its seeds, most of \
+            which are permanently gone, it bootstraps a cluster with the seeds that respond. On a member that has lost \
+            its quorum because most voters are permanently gone, such as the last node of three, it forks the cluster \
+            log and continues without them.
+
+            If the cluster is still running where this node cannot reach it, the result is a split brain: two clusters \
+            that accept conflicting writes. Make sure that the missing nodes are stopped.
+
+            The command is refused on a member that still holds a lease from a quorum, and on a waiting node that can \
+            reach a member of a running cluster. It asks for confirmation. Pass --yes when not on a terminal.
             """
     )
 
@@ -20,9 +26,10 @@ struct Form: ContextCommand {
     func run(in context: CommandContext) async throws -> ExitStatus {
         let asked = try client.admin(in: context)
         guard act.yes || act.dryRun || act.asks(in: context) else {
-            throw CommandError(.usage, "a second cluster could come of it, and nobody can be asked: say --yes")
+            throw CommandError(.usage, "this can cause a split brain; pass --yes when not on a terminal")
         }
-        let question = "If a cluster still lives elsewhere, there will be two. Form one at \(asked.place)?"
+        let question =
+            "If the cluster is still running elsewhere, this causes a split brain. Force bootstrap at \(asked.place)?"
         let isApproved = try await act.approve(question, role: .admin, at: asked, in: context) {
             try await asked.preview(.form, target: nil)
         }
@@ -32,7 +39,7 @@ struct Form: ContextCommand {
         context.output(
             act.output == .json
                 ? try JSONText.render(report)
-                : "\(PlainText.safe(report.node)) formed a cluster; members are \(members)\n"
+                : "\(PlainText.safe(report.node)) bootstrapped a cluster; members: \(members)\n"
         )
         return .done
     }

@@ -68,7 +68,7 @@ package enum HTTPClient {
         let loop = MultiThreadedEventLoopGroup.singleton.any()
         let answered = loop.makePromise(of: Reply.self)
         let expiry = loop.scheduleTask(in: .milliseconds(Int64(milliseconds))) {
-            answered.fail(Failure(description: "no answer within \(milliseconds) ms", isTimeout: true))
+            answered.fail(Failure(description: "no response within \(milliseconds) ms", isTimeout: true))
         }
         let bootstrap = ClientBootstrap(group: loop)
             // Later than the expiry above, which says better what happened.
@@ -135,8 +135,8 @@ package enum HTTPClient {
         case let error as IOError: return String(cString: strerror(error.errnoCode))
         case let error as NIOConnectionError:
             if let first = error.connectionErrors.first { return reason(first.error) }
-            return "the name '\(error.host)' does not resolve"
-        case is HTTPParserError: return "what answers there does not speak HTTP"
+            return "cannot resolve host name '\(error.host)'"
+        case is HTTPParserError: return "the response is not HTTP"
         default: return "\(error)"
         }
     }
@@ -170,7 +170,7 @@ private final class ReplyHandler: ChannelInboundHandler {
 
     func channelInactive(context: ChannelHandlerContext) {
         answered.fail(
-            HTTPClient.Failure(description: "the connection was closed before an answer came", isRebuff: true)
+            HTTPClient.Failure(description: "the connection closed before a response arrived", isRebuff: true)
         )
     }
 }

@@ -44,7 +44,7 @@ package enum HengeProgram {
         let names = commands.map { $0._commandName } + ["help"]
         let nearest = names.first { word.count > 2 && $0.hasPrefix(word) } ?? Spelling.nearest(to: word, among: names)
         let help = parent == Henge.self ? "henge help" : "henge help \(parent._commandName)"
-        let advice = nearest.map { "did you mean '\($0)'?" } ?? "'\(help)' names all"
+        let advice = nearest.map { "did you mean '\($0)'?" } ?? "run '\(help)' to list the commands"
         return CommandError(.usage, "unknown command '\(word)'; \(advice)")
     }
 
@@ -97,7 +97,7 @@ package struct Henge: ParsableCommand {
 struct VersionView: ContextCommand {
     static let configuration = CommandConfiguration(commandName: "version", abstract: "Print the program's version.")
 
-    @Flag(help: "ask a node, and fail where this program could not talk to all members: before an upgrade")
+    @Flag(help: "check before an upgrade: contact a node, and fail unless this binary is compatible with every member")
     var compatible = false
     @OptionGroup var client: ClientOptions
 
@@ -111,12 +111,14 @@ struct VersionView: ContextCommand {
         }
         guard strangers.isEmpty else {
             let names = strangers.map { member in
-                PlainText.safe(member.name) + " speaks " + (member.protocolVersion.map { "\($0)" } ?? "another one")
+                PlainText.safe(member.name) + " uses version " + (member.protocolVersion.map { "\($0)" } ?? "unknown")
             }
             throw CommandError(
                 .refused,
-                "henge \(context.version) speaks versions \(spoken.lowerBound) to \(spoken.upperBound) of the protocol between "
-                    + "nodes, and \(names.joined(separator: ", "))"
+                """
+                henge \(context.version) supports cluster protocol versions \(spoken.lowerBound) to \
+                \(spoken.upperBound), but \(names.joined(separator: ", "))
+                """
             )
         }
         return .done

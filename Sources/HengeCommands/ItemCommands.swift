@@ -5,13 +5,13 @@ import Settings
 /// The key that a command is about.
 struct KeyOptions: ParsableArguments {
     @Argument(help: "the key") var key: String
-    @Option(name: .long, help: ArgumentHelp("whose key it is", valueName: "TENANT")) var tenant: String?
+    @Option(name: .long, help: ArgumentHelp("the tenant that owns the key", valueName: "TENANT")) var tenant: String?
 
     var named: NamedKey { NamedKey(key, tenant: tenant) }
 
     func validate() throws {
         guard (1...NamedKey.bytesMax).contains(key.utf8.count) else {
-            throw ValidationError("a key has 1 to \(NamedKey.bytesMax) bytes, and this one \(key.utf8.count)")
+            throw ValidationError("a key must be 1 to \(NamedKey.bytesMax) bytes long; this one is \(key.utf8.count)")
         }
     }
 }
@@ -20,10 +20,10 @@ struct KeyOptions: ParsableArguments {
 struct KeyView: ContextCommand {
     static let configuration = CommandConfiguration(
         commandName: "key",
-        abstract: "Show where a key lives, and what each owner has of it.",
+        abstract: "Show a key's primary and replicas, and the item's state on each.",
         discussion: """
-            The value is not shown, and it does not count as a read. An owner that is in sync has every acknowledged \
-            write, unless it has evicted the item.
+            The command does not show the value and does not count as a read. An in-sync replica has every \
+            acknowledged write, unless it has evicted the item.
             """
     )
 
@@ -44,8 +44,8 @@ struct GetItem: ContextCommand {
         commandName: "get",
         abstract: "Print the value of a key.",
         discussion: """
-            Into a pipe or a file go its bytes and nothing else; on a terminal, what could steer that is shown as '?'. \
-            Exits with 1 for a miss.
+            Writes the exact bytes of the value to a pipe or a file. On a terminal, control characters are shown as \
+            '?'. Exits with 1 on a miss.
             """
     )
 
@@ -70,17 +70,18 @@ struct SetItem: ContextCommand {
     static let configuration = CommandConfiguration(commandName: "set", abstract: "Store a value under a key.")
 
     @OptionGroup var key: KeyOptions
-    @Argument(help: "the value; by default the bytes of standard input") var value: String?
-    @Option(name: .long, help: ArgumentHelp("expire after so long (30s, 5m, 1h); 0: never", valueName: "TIME"))
+    @Argument(help: "the value; read from standard input if omitted") var value: String?
+    @Option(name: .long, help: ArgumentHelp("expire after this long (30s, 5m, 1h); 0 means never", valueName: "TIME"))
     var ttl = "0"
-    @Option(name: .long, help: ArgumentHelp("the flags that clients get with it", valueName: "N")) var flags: UInt32 = 0
+    @Option(name: .long, help: ArgumentHelp("the client flags to store with the item", valueName: "N")) var flags:
+        UInt32 = 0
     @OptionGroup var client: ClientOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         guard let seconds = Units.seconds(ttl).flatMap({ UInt32(exactly: $0) }) else {
-            throw CommandError(.usage, "--ttl: '\(ttl)' is not a time such as 30s, 5m or 1h")
+            throw CommandError(.usage, "--ttl: '\(ttl)' is not a duration such as 30s, 5m or 1h")
         }
-        if value == nil, context.isInputTerminal { context.remark("type the value, and end it with Ctrl-D") }
+        if value == nil, context.isInputTerminal { context.remark("type the value, then press Ctrl-D") }
         let bytes = try value.map { Array($0.utf8) } ?? context.readInput(HTTPClient.bodyBytesMax)
         try await client.admin(in: context).set(key.named, to: bytes, flags: flags, seconds: seconds)
         return .done
@@ -92,7 +93,7 @@ struct DeleteItem: ContextCommand {
     static let configuration = CommandConfiguration(
         commandName: "del",
         abstract: "Delete a key.",
-        discussion: "Exits with 1 where it was not there.",
+        discussion: "Exits with 1 if the key was not found.",
         aliases: ["delete"]
     )
 

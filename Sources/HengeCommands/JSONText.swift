@@ -8,7 +8,7 @@ enum JSONText {
         do {
             return String(decoding: try encoder.encode(value), as: UTF8.self) + "\n"
         } catch {
-            throw CommandError(.failed, "no JSON: \(error)")
+            throw CommandError(.failed, "cannot encode the output as JSON: \(error)")
         }
     }
 }

@@ -7,18 +7,18 @@ import Settings
 struct KeyRingCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "keyring",
-        abstract: "Show and change the cluster's keys.",
+        abstract: "Manage the cluster's encryption keys.",
         discussion: """
-            Nodes seal what they say to each other under keys that derive from a cluster key. Several may be in the \
-            ring, so that one can follow another while the cluster runs: every node opens what is sealed with any of \
-            them, and seals with one. A change that is made at one node goes to all, and to those that are down when \
-            they are back.
+            Nodes encrypt the traffic between them with keys derived from a cluster key. The keyring can hold several \
+            cluster keys, so you can rotate them while the cluster is running: every node decrypts with any key in the \
+            keyring and encrypts with the active key. A change made on one node propagates to all nodes. Nodes that \
+            are down receive it when they return.
             """,
         subcommands: [List.self, Generate.self, Rotate.self, Install.self, Use.self, Remove.self]
     )
 
     struct List: ContextCommand {
-        static let configuration = CommandConfiguration(abstract: "Show which keys there are and who has them.")
+        static let configuration = CommandConfiguration(abstract: "List the keys and the members that have them.")
 
         @OptionGroup var client: ClientOptions
         @Option(name: [.customShort("o"), .customLong("output")], help: "table or json") var output = OutputForm.table
@@ -32,8 +32,8 @@ struct KeyRingCommand: ParsableCommand {
 
     struct Generate: ContextCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Print a new key, for the file of --cluster-key-file.",
-            discussion: "Asks no node. Keep the file where only the node's user can read it."
+            abstract: "Generate and print a new key for --cluster-key-file.",
+            discussion: "Does not contact a node. Make the key file readable only by the user that runs the node."
         )
 
         func run(in context: CommandContext) async throws -> ExitStatus {
@@ -45,11 +45,11 @@ struct KeyRingCommand: ParsableCommand {
 
     struct Install: ContextCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Have all nodes open what is sealed with another key.",
-            discussion: "Without a file the node draws a new key, which is then seen by nobody."
+            abstract: "Add a key to the keyring, so that all nodes can decrypt with it.",
+            discussion: "If no file is given, the node generates a new key, which is never displayed."
         )
 
-        @Argument(help: "a file with the key in base64", completion: .file()) var file: String?
+        @Argument(help: "a file that contains the key in base64", completion: .file()) var file: String?
         @OptionGroup var client: ClientOptions
         @Option(name: [.customShort("o"), .customLong("output")], help: "table or json") var output = OutputForm.table
 
@@ -64,13 +64,14 @@ struct KeyRingCommand: ParsableCommand {
 
     struct Use: ContextCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Have all nodes seal with a key of the ring.",
-            discussion: "Refused while a living node lacks the key."
+            abstract: "Make an installed key the active key, which all nodes encrypt with.",
+            discussion: "Refused if any live node does not have the key."
         )
 
-        @Argument(help: "the key's id") var id: String
+        @Argument(help: "the key ID") var id: String
         @OptionGroup var client: ClientOptions
-        @Flag(name: .long, help: "also where living nodes lack the key and lose touch") var force = false
+        @Flag(name: .long, help: "proceed even if live nodes do not have the key and will lose contact") var force =
+            false
         @Option(name: [.customShort("o"), .customLong("output")], help: "table or json") var output = OutputForm.table
 
         func run(in context: CommandContext) async throws -> ExitStatus {
@@ -82,14 +83,17 @@ struct KeyRingCommand: ParsableCommand {
 
     struct Remove: ContextCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Have all nodes trust a key no more.",
+            abstract: "Remove a key from the keyring on all nodes.",
             discussion:
-                "Refused for the key in use, and while a node, also one that is down, does not seal with that one."
+                """
+                Refused for the active key, and while any node, even one that is down, has not switched to the active \
+                key.
+                """
         )
 
-        @Argument(help: "the key's id") var id: String
+        @Argument(help: "the key ID") var id: String
         @OptionGroup var client: ClientOptions
-        @Flag(name: .long, help: "also where nodes that are down would not find back") var force = false
+        @Flag(name: .long, help: "proceed even if nodes that are down will be unable to rejoin") var force = false
         @Option(name: [.customShort("o"), .customLong("output")], help: "table or json") var output = OutputForm.table
 
         func run(in context: CommandContext) async throws -> ExitStatus {
@@ -102,12 +106,12 @@ struct KeyRingCommand: ParsableCommand {
     /// A whole rotation: a new key, which then replaces the one in use.
     struct Rotate: ContextCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Replace the key in use by a new one on all nodes.",
+            abstract: "Replace the active key with a new one on all nodes.",
             discussion: """
-                Installs a new key that the node draws, waits until every living node has it, has all seal with it, \
-                waits until they do, and removes the old one. Where a node is down the old key stays, so that it finds \
-                back: remove it when all have the new one. Safe to interrupt: the steps that are left can be done one \
-                by one.
+                Generates and installs a new key, waits until every live node has it, makes it the active key, waits \
+                until every live node encrypts with it, and removes the old key. If a node is down, the old key is \
+                kept so that the node can rejoin; remove it once all nodes have the new key. The command is safe to \
+                interrupt: you can run the remaining steps individually.
                 """
         )
 
@@ -117,18 +121,18 @@ struct KeyRingCommand: ParsableCommand {
         func run(in context: CommandContext) async throws -> ExitStatus {
             let asked = try client.admin(in: context)
             let before = try await asked.keyRing()
-            guard let old = before.keys.first else { throw CommandError(.failed, "the node names no key") }
+            guard let old = before.keys.first else { throw CommandError(.failed, "the node reported no keys") }
             func say(_ line: String) { if output == .table { context.output(line + "\n") } }
 
             var report = try await asked.changeKeys("install")
             report = try await wait(asked, context) { $0.keys.count > before.keys.count ? [] : [$0.node] }
             guard let new = report.keys.first(where: { !before.keys.contains($0) }) else {
-                throw CommandError(.failed, "the node names no new key")
+                throw CommandError(.failed, "the node did not report a new key")
             }
             say("installing key \(new)")
             _ = try await wait(asked, context) { $0.lacking(new, livingOnly: true) }
             _ = try await asked.changeKeys("use", id: new)
-            say("sealing with key \(new)")
+            say("encrypting with key \(new)")
             report = try await wait(asked, context) { $0.sealingOtherwise(than: new, livingOnly: true) }
             let away = report.sealingOtherwise(than: new, livingOnly: false)
             if away.isEmpty {
@@ -139,7 +143,7 @@ struct KeyRingCommand: ParsableCommand {
                 }
             } else {
                 let names = away.map(PlainText.safe).joined(separator: ", ")
-                say("key \(old) stays: \(names) will need it to find back; remove it when all have key \(new)")
+                say("keeping key \(old), needed by \(names) to rejoin; remove it once all nodes have key \(new)")
             }
             try KeyRingCommand.show(report, output, context)
             return .done
@@ -158,7 +162,10 @@ struct KeyRingCommand: ParsableCommand {
                 if asked.deadline.hasPassed {
                     throw CommandError(
                         .timedOut,
-                        "waited \(asked.deadline.text) for \(names.joined(separator: ", ")); what was begun goes on"
+                        """
+                        timed out after \(asked.deadline.text) waiting for \(names.joined(separator: ", ")); the \
+                        current rotation step continues
+                        """
                     )
                 }
                 let pause = min(context.pollMilliseconds, 100)
@@ -177,10 +184,10 @@ struct KeyRingCommand: ParsableCommand {
             let lacking = report.members.filter { $0.keys?.contains(key) != true }.map { member in
                 PlainText.safe(member.name) + (member.living ? "" : " (down)")
             }
-            text += "key \(key)   \(index == 0 ? "seals" : "opens")   "
+            text += "key \(key)   \(index == 0 ? "encrypts" : "decrypts")   "
             text +=
                 lacking.isEmpty
-                ? "all \(report.members.count) members have it\n" : "lacking: \(lacking.joined(separator: ", "))\n"
+                ? "all \(report.members.count) members have it\n" : "missing on: \(lacking.joined(separator: ", "))\n"
         }
         context.output(text)
     }

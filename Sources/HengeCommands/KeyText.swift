@@ -8,13 +8,13 @@ enum KeyText {
         let copies = report.owners.map(\.name).filter { $0 != report.holder }
         let facts: [String?] = [
             "key \(report.key)", report.tenant.map { "tenant \($0)" }, "slice \(Readable.count(report.slice))",
-            "epoch \(report.epoch)", "holder \(report.holder ?? "none")",
-            "copies " + (copies.isEmpty ? "none" : copies.joined(separator: ", ")),
+            "epoch \(report.epoch)", "primary \(report.holder ?? "none")",
+            "replicas " + (copies.isEmpty ? "none" : copies.joined(separator: ", ")),
         ]
         let about = ["VERSION", "BYTES", "EXPIRES", "WRITTEN", "FLAGS"]
         var table = TextTable(["NODE", "IN SYNC"] + about, fit: .names(column: 0, spare: 2))
         for owner in report.owners {
-            let nothing = [owner.silent ? "no answer" : "no item"] + about.dropFirst().map { _ in "-" }
+            let nothing = [owner.silent ? "no reply" : "no item"] + about.dropFirst().map { _ in "-" }
             table.add(
                 [owner.name, owner.inSync ? "yes" : "no"] + (owner.item.map { cells($0, now: now) } ?? nothing),
                 owner.inSync && !owner.silent ? nil : .yellow

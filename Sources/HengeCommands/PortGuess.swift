@@ -5,7 +5,7 @@ import ClusterCore
 enum PortGuess {
     /// A node's other ports, by how far below the admin port they usually are.
     private static let neighbours: [(below: UInt16, name: String)] = [
-        (2, "the clients' port"), (1, "the port between nodes"),
+        (2, "the client port"), (1, "the cluster port"),
     ]
     private static let probeMilliseconds = 1000
 
@@ -15,9 +15,12 @@ enum PortGuess {
             let guess = HostAndPort(host: address.host, port: address.port + below)
             // The usual one is named unseen: it is on loopback by default, and silent to other hosts.
             let isLikely = guess.port == ClientOptions.defaultPort ? true : await isAdminPort(guess)
-            if isLikely { return "that is probably \(name), try -n \(guess)" }
+            if isLikely { return "this is probably \(name); try -n \(guess)" }
         }
-        return "is that the admin port (--admin, \(ClientOptions.defaultPort) by default), and does it want https://?"
+        return """
+            check that this is the admin port (--admin, default \(ClientOptions.defaultPort)) and whether it requires \
+            https://
+            """
     }
 
     /// Asks without a token: nobody has said that whoever is there may see it.

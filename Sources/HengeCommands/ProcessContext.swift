@@ -77,7 +77,10 @@ extension CommandContext {
             guard count > 0 || errno == EINTR else { throw failure("read the value") }
             bytes += part.prefix(max(0, count))
         }
-        throw CommandError(.failed, "the value is too large: no node takes more than \(Units.text(bytes: bytesMax))")
+        throw CommandError(
+            .failed,
+            "the value is too large: the maximum for any node is \(Units.text(bytes: bytesMax))"
+        )
     }
 
     /// Of the system call that has just failed.
@@ -113,10 +116,10 @@ extension CommandContext {
         } catch {
             throw CommandError(.usage, "\(error)")
         }
-        guard let bytes else { throw CommandError(.usage, "cannot read \(path): there is no such file") }
+        guard let bytes else { throw CommandError(.usage, "cannot read \(path): no such file") }
         guard bytes.count <= bytesMax else { throw CommandError(.usage, "\(path) is larger than \(bytesMax) bytes") }
         guard let text = String(validating: bytes, as: UTF8.self) else {
-            throw CommandError(.usage, "\(path) is not UTF-8")
+            throw CommandError(.usage, "\(path) is not valid UTF-8")
         }
         return text
     }

@@ -4,17 +4,17 @@ import ArgumentParser
 /// Has a node read its settings again.
 struct Reload: ContextCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Have a node read its settings again, and print what came of it.",
+        abstract: "Reload a node's settings and print the result.",
         discussion: """
-            The settings file is read, and the files of users, tokens and certificates. All of it is taken, or, where \
-            something is wrong, nothing. Levels, limits and delays change at once; what else has changed waits for a \
-            restart, and is named. Flags and variables stay those of the start. SIGHUP does the same; the log says what came \
-            of that.
+            Rereads the settings file and the users, tokens and certificate files. The reload is atomic: if any file \
+            is invalid, nothing is applied. Log levels, limits and delays take effect immediately. Other changed \
+            settings require a restart and are listed in the output. Flags and environment variables keep the values \
+            they had at startup. SIGHUP also triggers a reload, and the result is logged.
             """
     )
 
     @OptionGroup var client: ClientOptions
-    @Flag(help: "where no node answers, wait until one does") var wait = false
+    @Flag(help: "if the node is unreachable, retry until it responds") var wait = false
     @Option(name: [.customShort("o"), .customLong("output")], help: "table or json") var output = OutputForm.table
 
     func run(in context: CommandContext) async throws -> ExitStatus {

@@ -6,16 +6,16 @@ import ClusterCore
 struct RingView: ContextCommand {
     static let configuration = CommandConfiguration(
         commandName: "ring",
-        abstract: "Show who owns how much of the ring, or where a key lives."
+        abstract: "Show how slices are distributed across nodes, or which nodes store a key."
     )
 
     @OptionGroup var client: ClientOptions
-    @Option(name: .long, help: ArgumentHelp("show where this key lives", valueName: "KEY")) var key: String?
-    @Option(name: .long, help: ArgumentHelp("whose key it is", valueName: "TENANT")) var tenant: String?
+    @Option(name: .long, help: ArgumentHelp("show which nodes store this key", valueName: "KEY")) var key: String?
+    @Option(name: .long, help: ArgumentHelp("the tenant that owns the key", valueName: "TENANT")) var tenant: String?
     @Option(name: [.customShort("o"), .customLong("output")], help: "table or json") var output = OutputForm.table
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        if tenant != nil, key == nil { throw CommandError(.usage, "--tenant says whose key it is: give --key") }
+        if tenant != nil, key == nil { throw CommandError(.usage, "--tenant requires --key") }
         let report = try await client.admin(in: context).ring(key: key.map { NamedKey($0, tenant: tenant) })
         try context.show(report, as: output) { RingText.lines(report, columns: $0) }
         return .done
@@ -30,12 +30,12 @@ enum RingText {
             let successors = place.successors.isEmpty ? "none" : place.successors.joined(separator: ", ")
             let facts = [
                 "hash \(place.hash)", "slice \(Readable.count(place.slice))", "epoch \(place.epoch)",
-                "holder \(place.holder ?? "none")", "successors \(successors)",
+                "primary \(place.holder ?? "none")", "successors \(successors)",
                 "in sync \(place.inSync) of \(place.successors.count + 1)",
             ]
             return Line.facts(facts, columns: columns)
         }
-        var table = TextTable(["NODE", "PRIMARY", "COPIES"])
+        var table = TextTable(["NODE", "PRIMARY", "REPLICAS"])
         for member in report.members {
             table.add([
                 member.name, Readable.change(now: member.primaries.now, wanted: member.primaries.wanted),

@@ -7,8 +7,9 @@ struct Serve: ContextCommand {
     static let configuration = CommandConfiguration(
         abstract: "Run a node.",
         discussion: """
-            Flags come before environment variables (HENGE_CLUSTER_SEEDS), those before the file of --config. \
-            'henge config sample' explains every setting, 'henge config print' shows what is in force and why.
+            Flags override environment variables (such as HENGE_CLUSTER_SEEDS), which override the --config file. \
+            'henge config sample' documents every setting. 'henge config print' shows the effective values and their \
+            sources.
             """
     )
 
@@ -25,17 +26,17 @@ struct Serve: ContextCommand {
 /// Shows settings.
 struct Config: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Show settings.",
+        abstract: "Show, validate and compare settings.",
         subcommands: [Check.self, Print.self, Diff.self, Sample.self]
     )
 
     struct Check: ContextCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Check a settings file, and print all that is wrong with it.",
-            discussion: "Exit 2 where a node would not start with it on this machine."
+            abstract: "Validate a settings file and print every error.",
+            discussion: "Exits with 2 if a node could not start with this file on this machine."
         )
 
-        @Argument(help: "the file, TOML", completion: .file(extensions: ["toml"])) var file: String
+        @Argument(help: "the settings file (TOML)", completion: .file(extensions: ["toml"])) var file: String
 
         func run(in context: CommandContext) async throws -> ExitStatus {
             var layers = SettingsLayers(host: context.host)
@@ -44,10 +45,10 @@ struct Config: ParsableCommand {
             if faults.isEmpty {
                 let settings = try layers.resolve().settings
                 let missing = settings.files.filter { !context.hasFile($0.path) }
-                faults += missing.map { "\($0.key): there is no \($0.path)" }
+                faults += missing.map { "\($0.key): file not found: \($0.path)" }
                 let unknown = settings.hosts.filter { !context.resolves($0.host) }
                 for warning in settings.warnings
-                    + unknown.map({ "\($0.key): '\($0.host)' has no address here, for now" })
+                    + unknown.map({ "\($0.key): '\($0.host)' does not currently resolve on this machine" })
                 {
                     context.complain("henge: warning: \(warning)\n")
                 }
@@ -60,8 +61,11 @@ struct Config: ParsableCommand {
 
     struct Print: ContextCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Print the settings that 'henge serve' would use, with the origin of each.",
-            discussion: "With -n those that a running node has. Files with keys and passwords are named, never shown."
+            abstract: "Print the settings that 'henge serve' would use, with the source of each.",
+            discussion: """
+                With -n, prints the settings of a running node. For key and password files, only the path is shown, \
+                never the contents.
+                """
         )
 
         @OptionGroup var flags: SettingsFlags
@@ -84,10 +88,10 @@ struct Config: ParsableCommand {
 
     struct Diff: ContextCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show in which settings the members differ.",
+            abstract: "Show the settings that differ between members.",
             discussion: """
-                The node that is asked asks the others. Names always differ, and are left out. 'henge doctor' tells of those \
-                that should be equal.
+                The contacted node collects the settings of the other members. Node names always differ and are \
+                omitted. 'henge doctor' reports differences in settings that must match.
                 """
         )
 
@@ -114,7 +118,7 @@ struct Config: ParsableCommand {
             }
             var text = rows == 0 ? "\(known.count) members have the same settings\n" : table.rendered()
             for member in comparison.members where member.settings == nil {
-                text += "\(PlainText.safe(member.name)) has not told its settings\n"
+                text += "\(PlainText.safe(member.name)) did not report its settings\n"
             }
             return text
         }
@@ -122,7 +126,7 @@ struct Config: ParsableCommand {
 
     struct Sample: ContextCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Print a settings file with every setting explained, at its default."
+            abstract: "Print a sample settings file that documents every setting and its default."
         )
 
         func run(in context: CommandContext) async throws -> ExitStatus {

@@ -62,34 +62,34 @@ struct SettingsFlags: ParsableArguments {
     @Flag(name: .customLong("admin-insecure"), help: help("admin.insecure", "")) var adminInsecure = false
     @Option(name: .customLong("log-level"), help: help("log.level", "LEVEL")) var logLevel: String?
 
-    @Option(name: .long, help: ArgumentHelp("the settings file, TOML", valueName: "FILE"), completion: .file())
+    @Option(name: .long, help: ArgumentHelp("the settings file (TOML)", valueName: "FILE"), completion: .file())
     var config: String?
 
     @Option(
         name: .customShort("p", allowingJoined: true),
-        help: ArgumentHelp("as memcached: the port for clients", valueName: "PORT")
+        help: ArgumentHelp("as in memcached: the client port", valueName: "PORT")
     ) var port: String?
     @Option(
         name: .customShort("l", allowingJoined: true),
-        help: ArgumentHelp("as memcached: where clients connect", valueName: "ADDR,…")
+        help: ArgumentHelp("as in memcached: the addresses to listen on for clients", valueName: "ADDR,…")
     ) var listenAddress: String?
     @Option(
         name: .customShort("m", allowingJoined: true),
-        help: ArgumentHelp("as memcached: memory in MiB", valueName: "MIB")
+        help: ArgumentHelp("as in memcached: the memory limit in MiB", valueName: "MIB")
     ) var megabytes: String?
     @Option(
         name: .customShort("c", allowingJoined: true),
-        help: ArgumentHelp("as memcached: client connections at a time", valueName: "N")
+        help: ArgumentHelp("as in memcached: the maximum number of client connections", valueName: "N")
     ) var connections: String?
     @Option(
         name: .customShort("t", allowingJoined: true),
-        help: ArgumentHelp("as memcached: worker threads", valueName: "N")
+        help: ArgumentHelp("as in memcached: the number of worker threads", valueName: "N")
     ) var threads: String?
     @Option(
         name: .customShort("I", allowingJoined: true),
-        help: ArgumentHelp("as memcached: the largest item", valueName: "SIZE")
+        help: ArgumentHelp("as in memcached: the maximum item size", valueName: "SIZE")
     ) var itemSize: String?
-    @Flag(name: .customShort("v"), help: "as memcached: log more (-v debug, -vv trace)") var verbosity: Int
+    @Flag(name: .customShort("v"), help: "as in memcached: verbose logging (-v debug, -vv trace)") var verbosity: Int
 
     private static func help(_ key: String, _ value: String) -> ArgumentHelp {
         guard let setting = SettingsTable.setting(key) else { preconditionFailure("no setting '\(key)'") }
@@ -106,7 +106,7 @@ struct SettingsFlags: ParsableArguments {
         layers.flags = try values()
         if let port, listenAddress == nil {
             guard listen == nil else {
-                throw SettingsError("-p and --listen set the same thing: give the port in --listen")
+                throw SettingsError("-p and --listen set the same thing: specify the port in --listen")
             }
             layers.clientPort = try Self.port(port)
         }

@@ -13,11 +13,16 @@ struct Status: ContextCommand {
     }
 
     static let configuration = CommandConfiguration(
-        abstract: "Show the cluster as one node sees it.",
+        abstract: "Show the cluster's health and members, as seen by one node.",
         discussion: """
-            The first line says how the cluster stands: 'ok'; 'changing', by plan; 'at risk', where all is served and the next \
-            loss would cost items or service; 'degraded', where requests wait or fail; 'down', where this side serves nothing. \
-            Exits with 3 from 'degraded' on, and where the node gives no verdict.
+            The first line starts with the cluster's health: 'ok'; 'changing' (a planned change is in progress); 'at \
+            risk' (all requests are served, but one more failure would lose items or availability); 'degraded' (some \
+            requests are delayed or fail); or 'down' (this side of the cluster serves no requests).
+
+            PRIMARY is the number of slices for which a node is the primary. REPLICAS is the number of slices it \
+            stores, including those.
+
+            Exits with 3 if the health is 'degraded' or 'down', or if the node reports no health.
             """
     )
 
@@ -26,14 +31,17 @@ struct Status: ContextCommand {
         name: .long,
         defaultAsFlag: StatusWait.Goal.all,
         parsing: .next,
-        help: "wait until the cluster is settled (all) or the asked node may serve (self)"
+        help: "wait until the cluster is stable (all) or the contacted node is ready to serve (self)"
     ) var wait: StatusWait.Goal? = nil
-    @Option(name: .long, help: ArgumentHelp("wait also until so many nodes are up: for newcomers", valueName: "N"))
+    @Option(
+        name: .long,
+        help: ArgumentHelp("also wait until at least N nodes are up; use when adding nodes", valueName: "N")
+    )
     var nodes: Int?
-    @Flag(name: .shortAndLong, help: "repeat every second, on a terminal in place; q ends") var watch = false
+    @Flag(name: .shortAndLong, help: "refresh every second, in place on a terminal; press q to quit") var watch = false
     @Option(name: [.customShort("o"), .customLong("output")], help: "table, wide, json or tsv") var output = Form.table
-    @Flag(help: "exit with 3 from 'at risk' on") var strict = false
-    @Flag(help: "print the members' names only, one a line") var names = false
+    @Flag(help: "also exit with 3 if the health is 'at risk'") var strict = false
+    @Flag(help: "print only the member names, one per line") var names = false
 
     private var waiting: StatusWait? {
         wait == nil && nodes == nil ? nil : StatusWait(goal: wait ?? .all, nodes: nodes ?? 0)
@@ -42,9 +50,9 @@ struct Status: ContextCommand {
     private var isForPeople: Bool { !names && (output == .table || output == .wide) }
 
     func validate() throws {
-        if let nodes, nodes < 1 { throw ValidationError("--nodes: 1 at least") }
+        if let nodes, nodes < 1 { throw ValidationError("--nodes must be at least 1") }
         if watch, waiting != nil {
-            throw ValidationError("--watch does not end, so it cannot wait: give one of the two")
+            throw ValidationError("--watch cannot be combined with --wait or --nodes")
         }
     }
 

@@ -30,7 +30,7 @@ struct StatusText {
 
     private func table(_ members: [MemberStatus]) -> [Line] {
         var table = TextTable(
-            ["NODE", "STATE", "PRIMARY", "COPIES", "ITEMS", "MEMORY"]
+            ["NODE", "STATE", "PRIMARY", "REPLICAS", "ITEMS", "MEMORY"]
                 + (isWide ? ["ADDRESS", "ADMIN", "ZONE", "WEIGHT"] : [])
         )
         for member in members {
@@ -54,12 +54,12 @@ struct StatusText {
     private var foot: [Line] {
         let slices = status.ring.slices
         let facts = [
-            "slices \(Readable.count(slices.total))", "moving \(Readable.count(slices.moving))",
-            "short of copies \(Readable.count(slices.short))", "unavailable \(Readable.count(slices.unavailable))",
+            "slices \(Readable.count(slices.total))", "rebalancing \(Readable.count(slices.moving))",
+            "under-replicated \(Readable.count(slices.short))", "unavailable \(Readable.count(slices.unavailable))",
         ]
-        var notes = status.ring.brake.map { ["brake on: " + Self.brakeText($0)] } ?? []
+        var notes = status.ring.brake.map { ["rebalance paused: " + Self.brakeText($0)] } ?? []
         notes += status.members.filter(\.diskFailed).map {
-            "\($0.name): its disk does not keep the cluster log; it does not vote until it is started again"
+            "\($0.name): cannot write the cluster log to disk; the node will not vote until it is restarted"
         }
         if !status.ready { notes.append("\(status.node) is not ready to serve") }
         return Line.facts(facts, columns: columns) + notes.flatMap { Line.sentence($0, columns: columns) }
@@ -84,12 +84,12 @@ struct StatusText {
     /// How the node says that the cluster stands, why, what may fail, and what to do.
     static func verdict(_ status: ClusterStatus, columns: Int) -> [Line] {
         guard let health = status.health else {
-            let text = "\(status.node) has ended, or is of an older version; ask another node"
-            return Line.sentence(text, label: "no verdict: ", .yellow, columns: columns)
+            let text = "\(status.node) has stopped or runs an older version; query another node"
+            return Line.sentence(text, label: "health unknown: ", .yellow, columns: columns)
         }
         let parts: [(String, String?, Line.Tint?)] = [
-            (health.level.rawValue, health.sentence, tint(health.level)), ("why", health.reason, nil),
-            ("reserve", health.reserve, nil), ("to do", health.advice, .bold),
+            (health.level.rawValue, health.sentence, tint(health.level)), ("cause", health.reason, nil),
+            ("failure tolerance", health.reserve, nil), ("action", health.advice, .bold),
         ]
         return parts.flatMap { label, text, tint in
             text.map { Line.sentence($0, label: label + ": ", tint, columns: columns) } ?? []
@@ -136,10 +136,10 @@ struct StatusText {
     private static func brakeText(_ brake: BrakeStatus) -> String {
         let reason =
             brake.lost.isEmpty
-            ? "this node is not well"
-            : "\(brake.lost.joined(separator: ", ")) of \(brake.members) went at once"
-        guard let left = brake.left else { return reason + "; who goes stays in the ring for longer" }
-        return reason + "; who is down leaves the ring in \((left + 999) / 1000) s, or by 'henge brake release'"
+            ? "this node is unhealthy"
+            : "\(brake.lost.joined(separator: ", ")) (of \(brake.members) members) went down together"
+        guard let left = brake.left else { return reason + "; removal of down members from the ring is delayed" }
+        return reason + "; resumes in \((left + 999) / 1000) s, or run 'henge brake release'"
     }
 
     /// `1.0`, `0.125`, `witness`; what is no weight at all is shown as 0.

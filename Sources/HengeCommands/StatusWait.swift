@@ -26,7 +26,7 @@ struct StatusWait {
     /// Nil where the waiting is over.
     func want(_ status: ClusterStatus) -> Want? {
         guard status.ready else {
-            return Want(what: "\(status.node) to serve", detail: status.health?.sentence ?? "the node is not ready")
+            return Want(what: "\(status.node) to be ready", detail: status.health?.sentence ?? "the node is not ready")
         }
         let up = status.members.count(where: \.isUp)
         if up < nodes { return Want(what: "more nodes", detail: "\(up) of \(nodes) nodes are up") }
@@ -37,16 +37,16 @@ struct StatusWait {
         let slices = status.ring.slices
         if slices.settled < slices.total {
             let counts = "\(Readable.count(slices.settled)) of \(Readable.count(slices.total))"
-            return Want(what: "slices", detail: "\(counts) slices are settled")
+            return Want(what: "slices", detail: "\(counts) slices are in place")
         }
         // A cluster may be at risk for good, as one of a single node is.
         if status.isSettled, [nil, .ok, .atRisk].contains(status.health?.level) { return nil }
-        return Want(what: "the cluster", detail: status.health?.sentence ?? "it is not settled")
+        return Want(what: "the cluster", detail: status.health?.sentence ?? "the cluster is not stable yet")
     }
 
     /// The first status that leaves nothing to wait for. Says what it waits for, and now and then how that goes.
     func run(_ asked: AdminClient, in context: CommandContext) async throws -> ClusterStatus {
-        var wanted = Want(what: "an answer", detail: "no node answered")
+        var wanted = Want(what: "a response", detail: "no node responded")
         var told: Want?
         var nextReport = ContinuousClock.now
         while true {
@@ -57,10 +57,10 @@ struct StatusWait {
             } catch {
                 // A node that starts does not listen yet. The last request, cut short, tells nothing new.
                 guard error.status == .unreachable || error.status == .timedOut else { throw error }
-                if error.status == .unreachable { wanted = Want(what: "an answer", detail: error.description) }
+                if error.status == .unreachable { wanted = Want(what: "a response", detail: error.description) }
             }
             if asked.deadline.hasPassed {
-                throw CommandError(.timedOut, "not reached within \(asked.deadline.text): \(wanted.detail)")
+                throw CommandError(.timedOut, "timed out after \(asked.deadline.text): \(wanted.detail)")
             }
             if wanted.what != told?.what || (wanted != told && nextReport <= .now) {
                 context.remark("waiting for \(wanted.what): \(wanted.detail)")

@@ -49,7 +49,7 @@ enum TaskText {
     /// For `henge tasks`.
     static func table(_ tasks: [TaskReport], now: UInt64, columns: Int) -> [Line] {
         if tasks.isEmpty { return [Line("no tasks")] }
-        var table = TextTable(["ID", "WHAT", "RESULT", "STARTED", "ENDED", "RATE", "BY"], fit: .sentences)
+        var table = TextTable(["ID", "TASK", "RESULT", "STARTED", "ENDED", "RATE", "BY"], fit: .sentences)
         for task in tasks {
             let times = [task.startedUnixMilliseconds, task.endedUnixMilliseconds].map { time in
                 time.map { Figure.ago($0, now: now) } ?? "-"
@@ -66,7 +66,7 @@ enum TaskText {
         func moment(_ time: UInt64) -> String { "\(Figure.timestamp(time)), \(Figure.ago(time, now: now))" }
         let result = [task.state.rawValue, timeLeft(task), obstacle(task)].compactMap { $0 }.joined(separator: ", ")
         let entries: [(String, String?)] = [
-            ("task", task.id), ("what", "\(task.kind) \(task.node)"), ("by", task.by),
+            ("task", task.id), ("action", "\(task.kind) \(task.node)"), ("by", task.by),
             ("started", task.startedUnixMilliseconds.map(moment)), ("ended", task.endedUnixMilliseconds.map(moment)),
             ("moved", "\(percent(task)), \(copies(task)), \(Readable.bytes(task.bytes))"), ("rate", rate(task)),
             ("result", result),
@@ -77,7 +77,7 @@ enum TaskText {
     private static func percent(_ task: TaskReport) -> String { "\(Readable.percent(task.done, of: task.total)) %" }
 
     private static func copies(_ task: TaskReport) -> String {
-        "\(Readable.count(task.done))/\(Readable.count(task.total)) copies"
+        "\(Readable.count(task.done))/\(Readable.count(task.total)) replicas"
     }
 
     private static func rate(_ task: TaskReport) -> String? { task.bytesPerSecond.map { Readable.bytes($0) + "/s" } }

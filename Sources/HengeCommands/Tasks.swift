@@ -4,11 +4,13 @@ import ArgumentParser
 /// Shows what the cluster does and did at length.
 struct Tasks: ContextCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Show the last \(TaskList.tasksMax) tasks, the newest last, or all about one.",
-        discussion: "A drain is a task. It has the same id on all nodes. Times are UTC."
+        abstract: "List the last \(TaskList.tasksMax) tasks, newest last, or show the details of one.",
+        discussion: """
+            A task is a long-running operation, such as a drain. It has the same ID on all nodes. Times are UTC.
+            """
     )
 
-    @Argument(help: "a task's id") var id: String?
+    @Argument(help: "the task ID") var id: String?
     @OptionGroup var client: ClientOptions
     @Option(name: [.customShort("o"), .customLong("output")], help: "table or json") var output = OutputForm.table
 
@@ -20,7 +22,7 @@ struct Tasks: ContextCommand {
             return .done
         }
         guard let task = list.tasks.first(where: { $0.id == id }) else {
-            throw CommandError(.failed, "there is no task '\(id)': 'henge tasks' names the last \(TaskList.tasksMax)")
+            throw CommandError(.failed, "unknown task '\(id)'; run 'henge tasks' to list the last \(TaskList.tasksMax)")
         }
         try context.show(task, as: output) { TaskText.details(task, now: now, columns: $0) }
         return .done

@@ -5,10 +5,11 @@ import ArgumentParser
 struct TokenCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "token",
-        abstract: "Say who may do what at the admin port.",
+        abstract: "Manage admin API tokens and their roles.",
         discussion: """
-            Edits a tokens file, and asks no node. Give all nodes the same file, by --tokens-file, and say 'henge reload' to \
-            each after a change. Commands show the token that is in HENGE_TOKEN. Nobody needs one at the node's own socket.
+            Edits a tokens file locally, without contacting a node. Give all nodes the same file with --tokens-file, \
+            and run 'henge reload' on each node after a change. Commands authenticate with the token in HENGE_TOKEN. \
+            The node's admin socket requires no token.
             """,
         subcommands: [List.self, Add.self, Remove.self]
     )
@@ -16,7 +17,7 @@ struct TokenCommand: ParsableCommand {
     struct FileOptions: ParsableArguments {
         @Option(
             name: .customLong("tokens-file"),
-            help: ArgumentHelp("the file; by default what HENGE_ADMIN_TOKENS_FILE says", valueName: "FILE"),
+            help: ArgumentHelp("the tokens file; defaults to $HENGE_ADMIN_TOKENS_FILE", valueName: "FILE"),
             completion: .file()
         ) var file: String?
 
@@ -34,7 +35,7 @@ struct TokenCommand: ParsableCommand {
     }
 
     struct List: ContextCommand {
-        static let configuration = CommandConfiguration(abstract: "Show who has a token.")
+        static let configuration = CommandConfiguration(abstract: "List token names and roles.")
 
         @OptionGroup var file: FileOptions
 
@@ -50,13 +51,13 @@ struct TokenCommand: ParsableCommand {
 
     struct Add: ContextCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Make a token, and print it.",
-            discussion: "It is shown this once: the file keeps a hash."
+            abstract: "Create a token and print it.",
+            discussion: "The token is shown only once. The file stores only its hash."
         )
 
-        @Argument(help: "whose it is: a person or a program") var name: String
+        @Argument(help: "a name for the token, such as the person or program that uses it") var name: String
         @OptionGroup var file: FileOptions
-        @Option(help: "read: see how the cluster is; operate: also drain; admin: everything") var role = Role.read
+        @Option(help: "read: view cluster state; operate: also drain nodes; admin: full access") var role = Role.read
 
         func run(in context: CommandContext) async throws -> ExitStatus {
             let path = try file.path(in: context)
@@ -73,28 +74,28 @@ struct TokenCommand: ParsableCommand {
             _ = try TokenCommand.tokens(changed, path)
             try context.replaceFile(path, changed)
             context.output(token + "\n")
-            context.complain("henge: \(name) is in \(path); say 'henge reload' to each node\n")
+            context.complain("henge: added \(name) to \(path); run 'henge reload' on each node\n")
             return .done
         }
     }
 
     struct Remove: ContextCommand {
-        static let configuration = CommandConfiguration(abstract: "Take a token back.")
+        static let configuration = CommandConfiguration(abstract: "Revoke a token.")
 
-        @Argument(help: "whose it is") var name: String
+        @Argument(help: "the token's name") var name: String
         @OptionGroup var file: FileOptions
 
         func run(in context: CommandContext) async throws -> ExitStatus {
             let path = try file.path(in: context)
             let text = try context.readFile(path, CommandContext.accessFileBytesMax)
             guard try TokenCommand.tokens(text, path).holders.contains(where: { $0.name == name }) else {
-                throw CommandError(.failed, "\(path) has no token of \(name)")
+                throw CommandError(.failed, "\(path) has no token named \(name)")
             }
             let lines = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
             let kept = lines.filter { line in line.split(whereSeparator: { $0 == " " || $0 == "\t" }).first != name[...]
             }
             try context.replaceFile(path, kept.joined(separator: "\n"))
-            context.output("\(name) left \(path); say 'henge reload' to each node\n")
+            context.output("removed \(name) from \(path); run 'henge reload' on each node\n")
             return .done
         }
     }

@@ -5,11 +5,11 @@ import ArgumentParser
 struct UserCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "user",
-        abstract: "Say who may use the cache.",
+        abstract: "Manage client users and passwords.",
         discussion: """
-            Edits a users file, and asks no node. Give all nodes the same file, by --users-file, and say 'henge reload' to \
-            each after a change: clients whose line is gone are disconnected. Who has not logged in is the user 'default', where the \
-            file has one.
+            Edits a users file locally, without contacting a node. Give all nodes the same file with --users-file, and \
+            run 'henge reload' on each node after a change. The reload disconnects clients whose entry was removed. \
+            Unauthenticated clients act as the user 'default', if the file defines it.
             """,
         subcommands: [List.self, Add.self, Remove.self]
     )
@@ -17,7 +17,7 @@ struct UserCommand: ParsableCommand {
     struct FileOptions: ParsableArguments {
         @Option(
             name: .customLong("users-file"),
-            help: ArgumentHelp("the file; by default what HENGE_CLIENT_USERS_FILE says", valueName: "FILE"),
+            help: ArgumentHelp("the users file; defaults to $HENGE_CLIENT_USERS_FILE", valueName: "FILE"),
             completion: .file()
         ) var file: String?
 
@@ -42,7 +42,7 @@ struct UserCommand: ParsableCommand {
     fileprivate static func count(_ count: Int) -> String { count == 1 ? "1 password" : "\(count) passwords" }
 
     struct List: ContextCommand {
-        static let configuration = CommandConfiguration(abstract: "Show who is in the file.")
+        static let configuration = CommandConfiguration(abstract: "List the users in the file.")
 
         @OptionGroup var file: FileOptions
 
@@ -62,28 +62,38 @@ struct UserCommand: ParsableCommand {
 
     struct Add: ContextCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Add a user, or another password of one.",
+            abstract: "Add a user, or add another password to an existing user.",
             discussion: """
-                The password is asked for, or read from the standard input. While old and new passwords are both in the \
-                file, clients go over from one to the other without a pause.
+                Prompts for the password, or reads it from standard input. While the file contains both the old and \
+                the new password, clients can switch to the new one without downtime.
                 """
         )
 
-        @Argument(help: "the user's name") var name: String
+        @Argument(help: "the user name") var name: String
         @OptionGroup var file: FileOptions
-        @Option(help: "whose keys the user sees; by default those of everybody without a tenant") var tenant: String?
-        @Option(help: "what the user may do, of read,write,flush,list; all by default") var rights: String?
-        @Flag(name: .customLong("no-password"), help: "the user shows a certificate, or is 'default'")
+        @Option(
+            help: "the tenant whose keys the user accesses; defaults to the keys shared by all users without a tenant"
+        ) var tenant: String?
+        @Option(help: "the user's permissions, any of read,write,flush,list; defaults to all") var rights: String?
+        @Flag(
+            name: .customLong("no-password"),
+            help: "set no password: for users with a client certificate, and for 'default'"
+        )
         var isWithoutPassword = false
 
         func run(in context: CommandContext) async throws -> ExitStatus {
             let path = try file.path(in: context)
             let text = context.hasFile(path) ? try file.read(path, in: context).text : UserCommand.head
             let known = try UserCommand.users(text, path)[name]
-            guard Users.isName(name) else { throw CommandError(.usage, "'\(name)' is no name: \(Users.nameRule)") }
+            guard Users.isName(name) else {
+                throw CommandError(.usage, "invalid user name '\(name)': \(Users.nameRule)")
+            }
             let rights = try rights.map { text throws(CommandError) in
                 guard let rights = Rights(text) else {
-                    throw CommandError(.usage, "--rights '\(text)' is not some of \(Rights.all)")
+                    throw CommandError(
+                        .usage,
+                        "--rights: '\(text)' is invalid; use a comma-separated subset of \(Rights.all)"
+                    )
                 }
                 return rights
             }
@@ -94,36 +104,39 @@ struct UserCommand: ParsableCommand {
             // Nothing is written that a node would refuse.
             _ = try UserCommand.users(changed, path)
             try context.replaceFile(path, changed)
-            context.output("\(name) is in \(path); say 'henge reload' to each node\n")
+            context.output("added \(name) to \(path); run 'henge reload' on each node\n")
             return .done
         }
 
         private func password(in context: CommandContext) throws(CommandError) -> PasswordHash {
-            guard let password = context.readSecret("Password of \(name): "), !password.isEmpty else {
+            guard let password = context.readSecret("Password for \(name): "), !password.isEmpty else {
                 throw CommandError(.usage, "no password was given")
             }
             let bytes = Array(password.utf8)
             guard bytes.count <= PasswordHash.passwordBytesMax, !bytes.contains(0) else {
-                throw CommandError(.usage, "a password has \(PasswordHash.passwordBytesMax) bytes at most, and no NUL")
+                throw CommandError(
+                    .usage,
+                    "a password must be at most \(PasswordHash.passwordBytesMax) bytes and must not contain NUL"
+                )
             }
-            if context.isInputTerminal, context.readSecret("Once more: ") != password {
-                throw CommandError(.usage, "these were two different passwords")
+            if context.isInputTerminal, context.readSecret("Repeat password: ") != password {
+                throw CommandError(.usage, "the passwords do not match")
             }
             var random = SystemRandomNumberGenerator()
             let salt = (0..<PasswordHash.saltBytes).map { _ in UInt8.random(in: 0...255, using: &random) }
             guard let hash = PasswordHash(of: bytes, salt: salt) else {
-                throw CommandError(.failed, "there is not enough memory to hash a password")
+                throw CommandError(.failed, "not enough memory to hash the password")
             }
             return hash
         }
     }
 
     struct Remove: ContextCommand {
-        static let configuration = CommandConfiguration(abstract: "Remove a user, or its older passwords.")
+        static let configuration = CommandConfiguration(abstract: "Remove a user, or only the user's older passwords.")
 
-        @Argument(help: "the user's name") var name: String
+        @Argument(help: "the user name") var name: String
         @OptionGroup var file: FileOptions
-        @Flag(help: "keep the password that was added last") var older = false
+        @Flag(help: "remove only the older passwords and keep the most recent one") var older = false
 
         func run(in context: CommandContext) async throws -> ExitStatus {
             let path = try file.path(in: context)
@@ -134,11 +147,11 @@ struct UserCommand: ParsableCommand {
                 lines[place].split(whereSeparator: { $0 == " " || $0 == "\t" }).first.map { $0 == name } ?? false
             }
             if older { places.removeLast() }
-            if places.isEmpty { throw CommandError(.failed, "\(name) has one password only") }
+            if places.isEmpty { throw CommandError(.failed, "\(name) has only one password") }
             for place in places.reversed() { lines.remove(at: place) }
             try context.replaceFile(path, lines.joined(separator: "\n"))
             let what = older ? "\(UserCommand.count(places.count)) of \(name)" : name
-            context.output("\(what) left \(path); say 'henge reload' to each node\n")
+            context.output("removed \(what) from \(path); run 'henge reload' on each node\n")
             return .done
         }
     }

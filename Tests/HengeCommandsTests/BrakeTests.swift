@@ -12,7 +12,10 @@ import Testing
             #expect(await run("brake release -n \(address)", recorder.context()) == 0, "\(recorder.complaints)")
             #expect(
                 recorder.output
-                    == "no brake is on any more at n1, n2\nnot reached from there: n4?; ask them\n"
+                    == """
+                    rebalance pause released on n1, n2\nunreachable from that node: n4?; run 'henge brake release' \
+                    on each\n
+                    """
             )
             let json = Recorder()
             #expect(await run("brake release -o json -n \(address)", json.context()) == 0)
@@ -23,16 +26,21 @@ import Testing
 
     @Test func `status shows the brake, and who is damped`() {
         var status = cluster("n1", [member("n1"), member("n2")])
-        #expect(!status.text().contains("brake"))
+        #expect(!status.text().contains("brake") && !status.text().contains("paused"))
         status.ring.brake = BrakeStatus(lost: ["n3", "n4"], members: 5, left: nil)
         #expect(
             status.text()
-                .contains("\nbrake on: n3, n4 of 5 went at once; who goes stays in the ring for longer\n")
+                .contains(
+                    """
+                    \nrebalance paused: n3, n4 (of 5 members) went down together; removal of down\nmembers from the \
+                    ring is delayed\n
+                    """
+                )
         )
         status.ring.brake = BrakeStatus(lost: [], members: 5, left: 1001)
         #expect(
             status.text().contains(
-                "\nbrake on: this node is not well; who is down leaves the ring in 2 s, or by\n'henge brake release'\n"
+                "\nrebalance paused: this node is unhealthy; resumes in 2 s, or run\n'henge brake release'\n"
             )
         )
         #expect(status.isSettled)
@@ -48,7 +56,7 @@ import Testing
         #expect(status.isIncomplete)
         #expect(
             status.text().contains(
-                "\nn2: its disk does not keep the cluster log; it does not vote until it is started\nagain\n"
+                "\nn2: cannot write the cluster log to disk; the node will not vote until it is\nrestarted\n"
             )
         )
     }
@@ -57,6 +65,6 @@ import Testing
         let recorder = Recorder()
         #expect(await run("brake --help", recorder.context()) == 0)
         let words = recorder.output.split(whereSeparator: \.isWhitespace).joined(separator: " ")
-        #expect(words.contains("over a third of the ring") && words.contains("henge status"))
+        #expect(words.contains("more than a third of the ring") && words.contains("henge status"))
     }
 }

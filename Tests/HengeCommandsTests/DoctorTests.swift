@@ -34,8 +34,8 @@ import Testing
                 recorder.output == """
                     from node n1   settings replicas=1
                     MEMBER  ADDRESS         STATE  UDP  TCP  CLOCK  SETTINGS
-                    n2      10.0.0.2:11212  alive  ok   ok   +3 ms  equal
-                    all is well
+                    n2      10.0.0.2:11212  alive  ok   ok   +3 ms  match
+                    all checks passed
 
                     """
             )
@@ -58,9 +58,9 @@ import Testing
             #expect(
                 recorder.output == """
                     from node n1   settings replicas=1
-                    MEMBER  ADDRESS         STATE  UDP                TCP               CLOCK      SETTINGS
-                    n2      10.0.0.2:11212  alive  there no, back ok  ok                -3600.0 s  equal
-                    n?3     10.0.0.2:11212  alive  ok                 there ok, back ?  ?          ?
+                    MEMBER  ADDRESS         STATE  UDP                TCP           CLOCK      SETTINGS
+                    n2      10.0.0.2:11212  alive  out failed, in ok  ok            -3600.0 s  match
+                    n?3     10.0.0.2:11212  alive  ok                 out ok, in ?  ?          ?
                     udp: n2: open?UDP
 
                     """

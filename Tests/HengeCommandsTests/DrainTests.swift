@@ -112,7 +112,7 @@ private func follower(_ task: TaskReport = drainTask(0)) -> DrainFollower {
             #expect(await run("status --wait=self -n \(address)", Recorder().context()) == 0)
             let recorder = Recorder()
             #expect(await run("status --wait=all --timeout 1s -n \(address)", recorder.context()) == 124)
-            #expect(recorder.complaints.hasSuffix("henge: not reached within 1s: 5 of 16,384 slices are settled\n"))
+            #expect(recorder.complaints.hasSuffix("henge: timed out after 1s: 5 of 16,384 slices are in place\n"))
         }
     }
 
@@ -123,7 +123,7 @@ private func follower(_ task: TaskReport = drainTask(0)) -> DrainFollower {
             #expect(recorder.output.contains("7,157 → 8,192"))
             let key = Recorder()
             #expect(await run("ring --key user:42 -n \(address)", key.context()) == 0)
-            #expect(key.output.contains("slice 9,731   epoch 41   holder n2"))
+            #expect(key.output.contains("slice 9,731   epoch 41   primary n2"))
         }
     }
 
@@ -132,7 +132,7 @@ private func follower(_ task: TaskReport = drainTask(0)) -> DrainFollower {
         for line in ["status", "ring", "drain n3", "undrain n3", "forget n3", "events"] {
             let recorder = Recorder()
             #expect(await run("\(line) -n \(address)", recorder.context()) == 5)
-            #expect(recorder.complaints == "henge: node \(address) not reached: No such file or directory\n")
+            #expect(recorder.complaints == "henge: cannot reach node \(address): No such file or directory\n")
         }
     }
 
@@ -147,8 +147,8 @@ private func follower(_ task: TaskReport = drainTask(0)) -> DrainFollower {
             context.adminSockets = { ["/run/henge/a/admin.sock", "/run/henge/b/admin.sock"] }
             #expect(await run("status", context) == 2)
             #expect(
-                recorder.complaints == "henge: several nodes run on this machine: "
-                    + "say -n unix:/run/henge/a/admin.sock or -n unix:/run/henge/b/admin.sock\n"
+                recorder.complaints == "henge: several nodes are running on this machine; "
+                    + "pass -n unix:/run/henge/a/admin.sock or -n unix:/run/henge/b/admin.sock\n"
             )
         }
     }
@@ -177,7 +177,7 @@ private func follower(_ task: TaskReport = drainTask(0)) -> DrainFollower {
             let recorder = Recorder()
             #expect(await run("drain n3 -n \(address)", recorder.context(answer: "y", terminal: true)) == 0)
             #expect(recorder.output.contains("\nDrain n3? [y/N] "))
-            #expect(recorder.output.contains("✔ n3 drained in ") && recorder.output.contains(": 100 copies, 100M\n"))
+            #expect(recorder.output.contains("✔ n3 drained in ") && recorder.output.contains(": 100 replicas, 100M\n"))
         }
     }
 
@@ -198,11 +198,11 @@ private func follower(_ task: TaskReport = drainTask(0)) -> DrainFollower {
             for answer in ["n", "", nil] as [String?] {
                 let recorder = Recorder()
                 #expect(await run("drain n3 -n \(address)", recorder.context(answer: answer, terminal: true)) == 1)
-                #expect(recorder.complaints == "henge: nothing was done\n")
+                #expect(recorder.complaints == "henge: aborted; nothing was changed\n")
             }
             let recorder = Recorder()
             #expect(await run("drain n3 -y --detach -n \(address)", recorder.context(terminal: true)) == 0)
-            #expect(recorder.output == "task 8c1f started; henge tasks shows it\n")
+            #expect(recorder.output == "task 8c1f started; check it with 'henge tasks'\n")
         }
     }
 
@@ -241,11 +241,11 @@ private func follower(_ task: TaskReport = drainTask(0)) -> DrainFollower {
             ),
             (
                 ScriptedNode([start, cluster("n1", three, tasks: [drainTask(3, .cancelled)])]), "drain n3", 1,
-                "henge: drain of n3 was cancelled\n"
+                "henge: drain of n3 was canceled\n"
             ),
             (
                 ScriptedNode([start, cluster("n1", three, tasks: [drainTask(3)])]), "drain n3 --timeout 1s", 124,
-                "henge: not done within 1s; task 8c1f goes on\n"
+                "henge: timed out after 1s; task 8c1f is still running\n"
             ),
             (ScriptedNode([start]), "undrain n3", 0, ""),
         ]

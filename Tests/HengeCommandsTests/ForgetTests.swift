@@ -10,7 +10,7 @@ import Testing
         try await serving(node) { address, _ in
             let recorder = Recorder()
             #expect(await run("forget n3 -n \(address)", recorder.context()) == 0, "\(recorder.complaints)")
-            #expect(recorder.output == "n3 is forgotten; members are n1, n2\n")
+            #expect(recorder.output == "removed n3 from the cluster; members: n1, n2\n")
             let json = Recorder()
             #expect(await run("forget n4 -o json -n \(address)", json.context(terminal: true)) == 0)
             let report = try JSONDecoder().decode(MembersReport.self, from: Data(json.output.utf8))
@@ -25,7 +25,7 @@ import Testing
             for answer in ["n", "", nil] as [String?] {
                 let recorder = Recorder()
                 #expect(await run("forget n3 -n \(address)", recorder.context(answer: answer, terminal: true)) == 1)
-                #expect(recorder.complaints == "henge: nothing was done\n")
+                #expect(recorder.complaints == "henge: aborted; nothing was changed\n")
                 #expect(recorder.output.hasSuffix("Forget n3? [y/N] "))
             }
             #expect(await node.forgotten == [])
@@ -56,7 +56,10 @@ import Testing
         let recorder = Recorder()
         #expect(await run("forget --help", recorder.context()) == 0)
         let words = recorder.output.split(whereSeparator: \.isWhitespace).joined(separator: " ")
-        #expect(words.contains("counts towards no majority any more") && words.contains("What only it had is lost"))
-        #expect(words.contains("restart it to join again"))
+        #expect(
+            words.contains("no longer counts toward the quorum")
+                && words.contains("Items stored only on that node are lost")
+        )
+        #expect(words.contains("If you restart it, it joins as a new node"))
     }
 }

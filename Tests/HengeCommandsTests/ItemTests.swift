@@ -10,11 +10,11 @@ import Testing
             #expect(await run("key user:42 -n \(address)", recorder.context()) == 0)
             #expect(
                 recorder.output == """
-                    key user:42   slice 9,731   epoch 41   holder n2   copies n3, n4, n5
+                    key user:42   slice 9,731   epoch 41   primary n2   replicas n3, n4, n5
                     NODE  IN SYNC  VERSION           BYTES    EXPIRES   WRITTEN  FLAGS
                     n2    yes      019acea053880000  1,234    in 5 min  5 s ago  7
                     n3    no       019acea053880000  deleted  -         5 s ago  -
-                    n4    yes      no answer         -        -         -        -
+                    n4    yes      no reply          -        -         -        -
                     n5    no       no item           -        -         -        -
 
                     """

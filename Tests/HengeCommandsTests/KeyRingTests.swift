@@ -20,8 +20,8 @@ import Testing
             #expect(await run("keyring install -n \(address)", recorder.context()) == 0, "\(recorder.complaints)")
             #expect(
                 recorder.output == """
-                    key aaaaaaaa   seals   all 3 members have it
-                    key bbbbbbbb   opens   lacking: n3 (down)
+                    key aaaaaaaa   encrypts   all 3 members have it
+                    key bbbbbbbb   decrypts   missing on: n3 (down)
 
                     """
             )
@@ -32,8 +32,8 @@ import Testing
         try await serving(ScriptedNode([cluster("n1", [])])) { address, _ in
             let recorder = Recorder()
             #expect(await run("keyring rotate -n \(address)", recorder.context()) == 0, "\(recorder.complaints)")
-            #expect(recorder.output.contains("key aaaaaaaa stays: n3 will need it"), "\(recorder.output)")
-            #expect(recorder.output.contains("key bbbbbbbb   seals   lacking: n3 (down)"), "\(recorder.output)")
+            #expect(recorder.output.contains("keeping key aaaaaaaa, needed by n3 to rejoin"), "\(recorder.output)")
+            #expect(recorder.output.contains("key bbbbbbbb   encrypts   missing on: n3 (down)"), "\(recorder.output)")
         }
         let node = ScriptedNode([cluster("n1", [])])
         await node.tellAll()

@@ -39,7 +39,7 @@ import Testing
             #expect(
                 lines == [
                     ["SETTING", "n1", "n2"], ["store.memory", "\"1GiB\"", "\"2GiB\""],
-                    ["n3", "has", "not", "told", "its", "settings"],
+                    ["n3", "did", "not", "report", "its", "settings"],
                 ]
             )
         }

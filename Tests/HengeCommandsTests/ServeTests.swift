@@ -94,9 +94,9 @@ import Testing
         ("serve -m x", "henge: -m: 'x' is not a size"), ("serve -v --log-level info", "henge: --log-level and -v set"),
         ("sreve", "henge: unknown command 'sreve'; did you mean 'serve'?"),
         ("statsu", "henge: unknown command 'statsu'; did you mean 'status'?"),
-        ("xyzzy", "henge: unknown command 'xyzzy'; 'henge help' names all"),
+        ("xyzzy", "henge: unknown command 'xyzzy'; run 'henge help' to list the commands"),
         ("drain", "henge: Missing expected argument"),
-        ("status --timeout 3x", "henge: --timeout: '3x' is not a time"),
+        ("status --timeout 3x", "henge: --timeout: '3x' is not a duration"),
         ("status -n a/b", "henge: --node: 'a/b' is not"),
         ("status -o yaml", "henge: "),
     ])
@@ -135,7 +135,7 @@ import Testing
         let missing = Recorder()
         let key = ["n.toml": "[cluster]\nkey-file = \"/none\""]
         #expect(await run("config check n.toml", missing.context(files: key)) == 2)
-        #expect(missing.complaints == "henge: cluster.key-file: there is no /none\n")
+        #expect(missing.complaints == "henge: cluster.key-file: file not found: /none\n")
         #expect(await run("config check n.toml", Recorder().context(files: ["n.toml": "[cluster]"])) == 0)
     }
 
@@ -144,7 +144,9 @@ import Testing
         var context = recorder.context(files: ["n.toml": "[cluster]\nseeds = [\"n2\", \"n3\"]"])
         context.resolves = { $0 != "n3" }
         #expect(await run("config check n.toml", context) == 0)
-        #expect(recorder.complaints == "henge: warning: cluster.seeds: 'n3' has no address here, for now\n")
+        #expect(
+            recorder.complaints == "henge: warning: cluster.seeds: 'n3' does not currently resolve on this machine\n"
+        )
     }
 
     @Test func `a running node tells what it runs with`() async throws {
@@ -158,7 +160,7 @@ import Testing
     @Test func `an open admin port has to be meant`() async {
         let recorder = Recorder()
         #expect(await run("serve --admin 10.0.0.1", recorder.context()) == 2)
-        #expect(recorder.complaints.hasPrefix("henge: admin.listen 10.0.0.1:11213 is open beyond loopback"))
+        #expect(recorder.complaints.hasPrefix("henge: admin.listen 10.0.0.1:11213 is not a loopback address"))
         #expect(await run("serve --admin 10.0.0.1 --admin-insecure", Recorder().context()) == 0)
         #expect(await run("serve --metrics-listen 10.0.0.1:9100", Recorder().context()) == 0)
     }

@@ -34,7 +34,9 @@ import Testing
             let lines = StatusText(status: status, now: sampleNow, columns: columns).lines()
             #expect(lines.allSatisfy { $0.text.count <= columns })
         }
-        for part in ["\nwhy: cache-", "\nreserve: none\n", "-1 *  up", "-2  stopped, expected back", "842M/2.0G\n"] {
+        for part in [
+            "\ncause: cache-", "\nfailure tolerance: none\n", "-1 *  up", "-2  stopped, expected back", "842M/2.0G\n",
+        ] {
             #expect(status.text().contains(part))
         }
         #expect(StatusText.tabSeparated(status).contains("\n\(name)1\tup\t8192\t16384\t158214\t883000000\t"))
@@ -71,7 +73,7 @@ import Testing
                 recorder.complaints == """
                     henge: waiting for more nodes: 1 of 2 nodes are up
                     henge: waiting for n3: n3 is joining
-                    henge: waiting for slices: 5 of 16,384 slices are settled
+                    henge: waiting for slices: 5 of 16,384 slices are in place
                     henge: waiting for the cluster: it is young
 
                     """

@@ -17,18 +17,18 @@ import Testing
         let wide = status.text(isWide: true)
         #expect(
             wide.contains(
-                "n2    up        8,192    16,384  158,214  842M/2.0G  10.0.0.1:11211  127.0.0.1:1  rack2  1.0\n"
+                "n2    up        8,192    16,384    158,214  842M/2.0G  10.0.0.1:11211  127.0.0.1:1  rack2  1.0\n"
             )
         )
         #expect(
             status.text() == """
                 changing: n3 is draining: 62 %
                 cluster prod   2 nodes up   replicas 1   partition safe   ring 7f3c9a41
-                NODE  STATE     PRIMARY  COPIES  ITEMS    MEMORY
-                n1 *  up        8,192    16,384  158,214  842M/2.0G
-                n2    up        8,192    16,384  158,214  842M/2.0G
-                n3    draining  0        16,384  158,214  842M/2.0G
-                slices 16,384   moving 412   short of copies 0   unavailable 0
+                NODE  STATE     PRIMARY  REPLICAS  ITEMS    MEMORY
+                n1 *  up        8,192    16,384    158,214  842M/2.0G
+                n2    up        8,192    16,384    158,214  842M/2.0G
+                n3    draining  0        16,384    158,214  842M/2.0G
+                slices 16,384   rebalancing 412   under-replicated 0   unavailable 0
                 task 8c1f   drain n3   running   62 %   BLOCKED n2: no acknowledgement for 11 s
 
                 """
@@ -53,7 +53,7 @@ import Testing
         #expect(
             RingText.lines(report, columns: 100).rendered() == """
                 ring 00000000000000ab
-                NODE   PRIMARY        COPIES
+                NODE   PRIMARY        REPLICAS
                 n1     7,157 → 8,192  3
                 node2  5 → 0          4 → 0
 
@@ -71,7 +71,7 @@ import Testing
         )
         #expect(
             RingText.lines(placed, columns: 100).rendered()
-                == "hash 0000000000000002   slice 9,731   epoch 41   holder n2   successors n3   in sync 2 of 2\n"
+                == "hash 0000000000000002   slice 9,731   epoch 41   primary n2   successors n3   in sync 2 of 2\n"
         )
         placed.placement = .init(
             key: "k",
@@ -83,7 +83,7 @@ import Testing
             inSync: 0
         )
         #expect(
-            RingText.lines(placed, columns: 100).rendered().contains("holder none   successors none   in sync 0 of 1")
+            RingText.lines(placed, columns: 100).rendered().contains("primary none   successors none   in sync 0 of 1")
         )
     }
 
@@ -112,8 +112,8 @@ import Testing
     @Test func `progress reads like this`() {
         var task = drainTask(62)
         (task.bytesPerSecond, task.secondsLeft) = (16 << 20, 3)
-        #expect(TaskText.progress(task) == "███████░░░░░ 62 %  3 s left  16M/s  62/100 copies  62M")
-        #expect(TaskText.progress(drainTask(0, of: 0)) == "░░░░░░░░░░░░ 0 %  0/0 copies  0B")
+        #expect(TaskText.progress(task) == "███████░░░░░ 62 %  3 s left  16M/s  62/100 replicas  62M")
+        #expect(TaskText.progress(drainTask(0, of: 0)) == "░░░░░░░░░░░░ 0 %  0/0 replicas  0B")
         #expect(
             TaskText.logfmt(drainTask(62, blocked: "a \"b\""))
                 == "task=8c1f kind=drain node=n3 state=running done=62 total=100 percent=62 bytes=65011712 "

@@ -35,7 +35,7 @@ struct LiveScreen {
         var warning: String? {
             let seconds = Int(time.duration(to: .now) / .seconds(1))
             guard trouble != nil || seconds >= freshSecondsMax else { return nil }
-            return "as of \(Figure.span(seconds: seconds)) ago; \(trouble ?? "no answer since"); trying again"
+            return "last updated \(Figure.span(seconds: seconds)) ago; \(trouble ?? "no response"); retrying"
         }
     }
 
@@ -86,7 +86,7 @@ struct LiveScreen {
 
     private func draw(_ due: Drawn, _ content: (Screen.Size) -> [Line]) {
         let (columns, rows) = (due.size.columns, due.size.rows)
-        let warning = due.warning.map { Line.sentence($0, label: "OLD FIGURES ", .red, columns: columns) } ?? []
+        let warning = due.warning.map { Line.sentence($0, label: "STALE DATA ", .red, columns: columns) } ?? []
         var lines = content(Screen.Size(columns: columns, rows: max(1, rows - warning.count)))
         if !warning.isEmpty { lines = warning + lines.map { Line($0.text, .faint) } }
         // Every row is written over, as to clear the screen would flicker.

@@ -3,16 +3,18 @@ import ArgumentParser
 /// Shows what the cluster does, live.
 struct Top: ContextCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Show what the cluster does, live: nodes, tasks, events, the last hour, hot keys.",
+        abstract: "Show a live view of nodes, tasks, events, hot keys and the last hour.",
         discussion: """
-            Keys: q ends. 1 shows all; 2 to 7, or Tab, only nodes, tasks, hot keys, prefixes, tenants or events, which \
-            the arrows scroll. s sorts by the next figure. / takes a text that rows must have; Esc drops it.
+            Keys: q quits. 1 shows the overview. 2 to 7, or Tab, show a single list (nodes, tasks, hot keys, prefixes, \
+            tenants or events), which the arrow keys scroll. s changes the sort column. / filters rows by text, and \
+            Esc clears the filter.
 
-            The charts span an hour. A dot is a time of which nothing is known; a dotted bar lacks the part of a node \
-            that has restarted since, or is silent.
+            The charts cover one hour. A dot marks an interval with no data. A dotted bar marks incomplete data, \
+            because a node has restarted since then or is not responding.
 
-            Any node answers for all. When it is gone, members are asked whose admin ports can be reached from here. \
-            Figures that are not new say how old they are. Where the output is no terminal, all is printed once.
+            Any node reports on the whole cluster. If the contacted node goes down, the command switches to another \
+            member whose admin port is reachable. Stale statistics are labeled with their age. If the output is not a \
+            terminal, the command prints one snapshot and exits.
             """
     )
 

@@ -12,7 +12,7 @@ struct TopList {
     /// What rows are sorted by; a list without that figure stays as it usually is.
     enum Order: String, CaseIterable {
         /// Nodes in trouble, the busiest keys and the newest events first.
-        case usual
+        case usual = "default"
         case requests, writes, misses, latency, bytes, cpu, name
     }
 
@@ -99,7 +99,7 @@ struct TopList {
         if let age = node?.ageMilliseconds {
             state += " (\(Figure.span(seconds: Int(age / 1000))) old)"
         } else if node?.silent == true, member.isUp {
-            state += " (silent)"
+            state += " (no reply)"
         }
         let cells: [String] = [
             StatusText.name(member, in: overview.status), state, Figure.rate(requests), Figure.percent(rates?.hitRatio),

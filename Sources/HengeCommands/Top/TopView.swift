@@ -124,7 +124,7 @@ struct TopView: LiveView {
     }
 
     private var foot: Line {
-        if isTyping { return Line("filter: \(filter)_   Enter keeps it, Esc drops it", .bold) }
+        if isTyping { return Line("filter: \(filter)_   Enter to apply, Esc to clear", .bold) }
         let keys = [
             "q quit", "1-\(Self.pages.count) show: \(page?.rawValue ?? "all")", "s sort: \(order.rawValue)",
             filter.isEmpty ? "/ filter" : "/ filter: \(filter)",
