@@ -86,7 +86,7 @@ struct UserCommand: ParsableCommand {
             let text = context.hasFile(path) ? try file.read(path, in: context).text : UserCommand.head
             let known = try UserCommand.users(text, path)[name]
             guard Users.isName(name) else {
-                throw CommandError(.usage, "invalid user name '\(name)': \(Users.nameRule)")
+                throw CommandError(.usage, "invalid user name '\(name)': use \(Users.nameRule)")
             }
             let rights = try rights.map { text throws(CommandError) in
                 guard let rights = Rights(text) else {

@@ -56,7 +56,7 @@ private final class Files: Sendable {
         #expect(files["/users"] == nil)
         files["/users"] = "a - read -\n"
         #expect(await run("add a --tenant other") == 2)
-        #expect(recorder.complaints.contains("/users, line 2: a has another tenant"))
+        #expect(recorder.complaints.contains("/users, line 2: user a must have the same tenant"))
         #expect(files["/users"] == "a - read -\n")
     }
 
