@@ -58,17 +58,17 @@ package struct Tokens: Hashable, Sendable {
             func fail(_ reason: String) -> UsersError { UsersError(line: index + 1, reason: reason) }
             let words = line.split(whereSeparator: { $0 == " " || $0 == "\t" || $0 == "\r" }).map(String.init)
             guard let name = words.first, !name.hasPrefix("#") else { continue }
-            guard words.count == 3 else { throw fail("there are \(words.count) words, not NAME ROLE HASH") }
-            guard Users.isName(name) else { throw fail("the first word is no name: \(Users.nameRule)") }
+            guard words.count == 3 else { throw fail("expected 3 fields (NAME ROLE HASH), found \(words.count)") }
+            guard Users.isName(name) else { throw fail("invalid token name: use \(Users.nameRule)") }
             guard let role = Role(rawValue: words[1]) else {
-                throw fail("the second word is no role: say \(Role.allCases.map(\.rawValue).joined(separator: ", "))")
+                throw fail("invalid role: use one of \(Role.allCases.map(\.rawValue).joined(separator: ", "))")
             }
             guard let digest = Self.bytes(words[2]) else {
-                throw fail("the last word is no hash of a token: 'henge token add' makes one")
+                throw fail("the last field is not a token hash: create one with 'henge token add'")
             }
-            if holders.contains(where: { $0.name == name }) { throw fail("\(name) is there twice") }
+            if holders.contains(where: { $0.name == name }) { throw fail("duplicate token name \(name)") }
             holders.append(TokenHolder(name: name, role: role, digest: digest))
-            if holders.count > Self.holdersMax { throw fail("there are more than \(Self.holdersMax) tokens") }
+            if holders.count > Self.holdersMax { throw fail("too many tokens: the limit is \(Self.holdersMax)") }
         }
         self.holders = holders
     }

@@ -116,21 +116,21 @@ package struct Users: Hashable, Sendable {
             guard let credential = try Self.credential(line, fail) else { continue }
             let user = credential.user
             if let first = places[user.name]?.first, credentials[first].user != user {
-                throw fail("\(user.name) has another tenant or other rights than in an earlier line")
+                throw fail("user \(user.name) must have the same tenant and rights on every line")
             }
-            guard seen.insert(credential).inserted else { throw fail("the line is there twice") }
+            guard seen.insert(credential).inserted else { throw fail("duplicate line: remove it") }
             if let tenant = user.tenant {
                 let number = StoredKey.number(ofTenant: tenant)
                 if let other = tenants[number], other != tenant {
-                    throw fail("the tenants \(other) and \(tenant) cannot be told apart by nodes: rename one")
+                    throw fail("tenant names \(other) and \(tenant) hash to the same id: rename one")
                 }
                 tenants[number] = tenant
-                if tenants.count > Self.tenantsMax { throw fail("there are more than \(Self.tenantsMax) tenants") }
+                if tenants.count > Self.tenantsMax { throw fail("too many tenants: the limit is \(Self.tenantsMax)") }
             }
             places[user.name, default: []].append(credentials.count)
             credentials.append(credential)
             if credentials.count > Self.credentialsMax {
-                throw fail("there are more than \(Self.credentialsMax) credentials")
+                throw fail("too many credentials: the limit is \(Self.credentialsMax)")
             }
         }
         self.credentials = credentials
@@ -144,18 +144,18 @@ package struct Users: Hashable, Sendable {
     ) throws(UsersError) -> Credential? {
         let words = line.split(whereSeparator: { $0 == " " || $0 == "\t" || $0 == "\r" })
         guard let first = words.first, !first.hasPrefix("#") else { return nil }
-        guard words.count == 4 else { throw fail("there are \(words.count) words, not USER TENANT RIGHTS HASH") }
+        guard words.count == 4 else { throw fail("expected 4 fields (USER TENANT RIGHTS HASH), found \(words.count)") }
         let (name, tenant) = (String(words[0]), words[1] == "-" ? nil : String(words[1]))
-        guard isName(name) else { throw fail("'\(shortened(name))' is no name of a user: \(nameRule)") }
-        if let tenant, !isName(tenant) { throw fail("'\(shortened(tenant))' is no name of a tenant: \(nameRule)") }
+        guard isName(name) else { throw fail("invalid user name '\(shortened(name))': use \(nameRule)") }
+        if let tenant, !isName(tenant) { throw fail("invalid tenant name '\(shortened(tenant))': use \(nameRule)") }
         guard let rights = Rights(words[2]) else {
-            throw fail("'\(shortened(words[2]))' are no rights: say \(Rights.all), or some of them")
+            throw fail("invalid rights '\(shortened(words[2]))': use one or more of \(Rights.all)")
         }
         let user = User(name: name, tenant: tenant, rights: rights)
         if words[3] == "-" { return Credential(user: user, password: nil) }
-        if name == defaultName { throw fail("nobody logs in as \(defaultName): its HASH is -") }
+        if name == defaultName { throw fail("user \(defaultName) cannot have a password: set its HASH to '-'") }
         guard let hash = PasswordHash(text: String(words[3])) else {
-            throw fail("the last word is no hash of a password: 'henge user add' makes one")
+            throw fail("the last field is not a password hash: create one with 'henge user add'")
         }
         return Credential(user: user, password: hash)
     }
@@ -165,7 +165,7 @@ package struct Users: Hashable, Sendable {
         word.count <= 20 ? String(word) : word.prefix(12) + "…"
     }
 
-    package static let nameRule = "1 to \(nameBytesMax) letters, digits, '.', '_', '-', '+' or '@', and not '-' alone"
+    package static let nameRule = "1 to \(nameBytesMax) letters, digits, '.', '_', '-', '+' or '@', but not '-' alone"
 
     package static func isName(_ text: String) -> Bool {
         (1...nameBytesMax).contains(text.utf8.count) && text != "-"

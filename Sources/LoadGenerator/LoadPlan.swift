@@ -72,21 +72,23 @@ package struct LoadPlan: Sendable {
 
     /// Names the first setting that cannot be, or the two that contradict each other; nil where all is well.
     package func fault() -> String? {
-        if servers.isEmpty { return "no server to ask" }
-        if connections < 1 || connections > 10_000 { return "connections is \(connections), which is not in 1...10000" }
-        if threads < 1 || threads > connections { return "threads is \(threads), which is not in 1...connections" }
-        if depth < 1 || depth > 1024 { return "depth is \(depth), which is not in 1...1024" }
-        if keysPerGet < 1 || keysPerGet > 1000 { return "keys per get is \(keysPerGet), which is not in 1...1000" }
-        if login != nil, wire == .binary { return "a login is possible in text only" }
+        if servers.isEmpty { return "no server given: pass --server" }
+        if connections < 1 || connections > 10_000 {
+            return "--connections must be from 1 to 10000, not \(connections)"
+        }
+        if threads < 1 || threads > connections { return "--threads must be from 1 to --connections, not \(threads)" }
+        if depth < 1 || depth > 1024 { return "--depth must be from 1 to 1024, not \(depth)" }
+        if keysPerGet < 1 || keysPerGet > 1000 { return "--keys-per-get must be from 1 to 1000, not \(keysPerGet)" }
+        if login != nil, wire == .binary { return "--login is not supported with --wire binary" }
         if keysPerGet > 1, wire != .text {
-            return "a \(wire.rawValue) get has one key, and keys per get is \(keysPerGet)"
+            return "--keys-per-get must be 1 with --wire \(wire.rawValue), not \(keysPerGet)"
         }
         if keyBytes < KeyText.bytesMin || keyBytes > KeyText.bytesMax {
-            return "the key size is \(keyBytes), which is not in \(KeyText.bytesMin)...\(KeyText.bytesMax)"
+            return "--key-size must be from \(KeyText.bytesMin) to \(KeyText.bytesMax), not \(keyBytes)"
         }
-        if !(0...1).contains(getShare) { return "the share of gets is \(getShare), which is not in 0...1" }
-        if let rate = ratePerSecond, !(rate > 0) { return "the rate is \(rate), which is not above 0" }
-        if case .trace = keys, connections > 1 { return "a trace is replayed in order, so over one connection" }
+        if !(0...1).contains(getShare) { return "--get-share must be from 0 to 1, not \(getShare)" }
+        if let rate = ratePerSecond, !(rate > 0) { return "--rate must be greater than 0, not \(rate)" }
+        if case .trace = keys, connections > 1 { return "a trace must be replayed over a single connection" }
         return nil
     }
 }

@@ -57,7 +57,7 @@ package final class LoadRun {
         for plan in plans {
             if let fault = plan.fault() { throw LoadError(fault) }
         }
-        guard let plan = plans.first else { throw LoadError("a run without a phase") }
+        guard let plan = plans.first else { throw LoadError("the run has no phases") }
         var keysMax = 0
         var batchBytes = 0
         var valueBytesMax = 0
@@ -71,7 +71,9 @@ package final class LoadRun {
             valueBytesMax = max(valueBytesMax, plan.sizes.bytesMax)
         }
         guard batchBytes <= LoadPlan.batchBytesMax else {
-            throw LoadError("a batch may take \(batchBytes) bytes, over \(LoadPlan.batchBytesMax): use a lower depth")
+            throw LoadError(
+                "a batch may need \(batchBytes) bytes, but the limit is \(LoadPlan.batchBytesMax): use a lower depth"
+            )
         }
         connections = plan.connections
         var places: [Place] = []
@@ -108,7 +110,7 @@ package final class LoadRun {
     package func run(_ plan: LoadPlan, watching processes: [Int32] = []) throws(LoadError) -> LoadResult {
         if let fault = plan.fault() { throw LoadError(fault) }
         if plan.isLookAside, plan.ratePerSecond != nil {
-            throw LoadError("an open loop does not set what it missed: leave one of the two out")
+            throw LoadError("an open loop cannot be combined with look-aside (set on miss)")
         }
         let before = try Self.times(processes)
         let count = places.count
@@ -164,7 +166,7 @@ package final class LoadRun {
         var times: [UInt64] = []
         for process in processes {
             guard let time = ProcessTime.nanoseconds(of: process) else {
-                throw LoadError("process \(process) has no times in /proc: has it ended?")
+                throw LoadError("cannot read the CPU time of process \(process) from /proc: is it still running?")
             }
             times.append(time)
         }

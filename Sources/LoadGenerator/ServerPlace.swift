@@ -61,16 +61,18 @@ final class SecuredPipe {
 
     /// Connects; returns when the handshake is done.
     init(_ context: TLSContext, _ descriptor: Int32) throws(LoadError) {
-        guard let connection = TLSConnection(context) else { throw LoadError("no memory for TLS") }
+        guard let connection = TLSConnection(context) else { throw LoadError("out of memory for TLS") }
         self.connection = connection
         connection.greet()
         while true {
-            guard case .all = connection.send(descriptor, from: &output) else { throw LoadError("cannot send by TLS") }
+            guard case .all = connection.send(descriptor, from: &output) else {
+                throw LoadError("cannot send over TLS")
+            }
             if connection.isEstablished { return }
-            guard ServerPlace.isReady(descriptor, POLLIN) else { throw LoadError("no answer by TLS") }
+            guard ServerPlace.isReady(descriptor, POLLIN) else { throw LoadError("the TLS handshake timed out") }
             switch receive(descriptor, max: 32 * 1024) {
             case .bytes, .wouldBlock: break
-            case .closed, .failed: throw LoadError("the server does not speak TLS")
+            case .closed, .failed: throw LoadError("the server does not accept TLS")
             }
         }
     }

@@ -12,10 +12,10 @@ package struct Workload: Sendable {
     /// number of the first. Keys are renumbered by that rank, which changes nothing for a cache.
     package init(trace path: String, sizes sizesPath: String?, otherwise: SizeTable) throws(LoadError) {
         let recorded = try Self.numbers(path)
-        guard !recorded.isEmpty else { throw LoadError("\(path) holds no requests") }
+        guard !recorded.isEmpty else { throw LoadError("\(path) contains no requests") }
         let distinct = Self.distinct(recorded)
         keyCount = distinct.count
-        guard UInt64(keyCount) <= KeyText.numbersMax else { throw LoadError("\(path) has \(keyCount) keys: too many") }
+        guard UInt64(keyCount) <= KeyText.numbersMax else { throw LoadError("\(path) has too many keys (\(keyCount))") }
         trace = Trace(recorded.map { Self.rank($0, in: distinct) })
         guard let sizesPath else {
             sizes = otherwise
@@ -112,7 +112,7 @@ package struct Workload: Sendable {
     /// The numbers of a file of 4-byte little-endian ones.
     package static func numbers(_ path: String) throws(LoadError) -> [UInt32] {
         let bytes = try contents(path)
-        guard bytes.count % 4 == 0 else { throw LoadError("\(path) has \(bytes.count) bytes, no multiple of 4") }
+        guard bytes.count % 4 == 0 else { throw LoadError("\(path) has \(bytes.count) bytes, not a multiple of 4") }
         return bytes.withUnsafeBytes { memory in
             (0..<memory.count / 4).map {
                 UInt32(littleEndian: memory.loadUnaligned(fromByteOffset: 4 * $0, as: UInt32.self))

@@ -66,7 +66,7 @@ struct Worker {
     /// Connects. `keysMax` is what a connection may have in flight, in keys; `batchBytes` what one send may hold.
     init(plan: LoadPlan, servers: [ServerPlace], keysMax: Int, batchBytes: Int, valueBytesMax: Int) throws(LoadError) {
         epoll = clinux_epoll_create()
-        guard epoll >= 0 else { throw LoadError("cannot create an epoll: \(SystemError.describe(errno))") }
+        guard epoll >= 0 else { throw LoadError("cannot create an epoll instance: \(SystemError.describe(errno))") }
         connectionCount = servers.count
         connections = .allocate(capacity: servers.count)
         events = .allocate(capacity: Self.eventsMax)
@@ -144,7 +144,7 @@ struct Worker {
         guard isSent else { throw LoadError("cannot send a login") }
         var answer: [UInt8] = []
         while !answer.contains(0x0a) {
-            guard ServerPlace.isReady(descriptor, POLLIN) else { throw LoadError("no answer to a login") }
+            guard ServerPlace.isReady(descriptor, POLLIN) else { throw LoadError("the login timed out") }
             if let pipe {
                 _ = pipe.receive(descriptor, max: 1024)
                 answer += pipe.input.array()
@@ -152,12 +152,12 @@ struct Worker {
             } else {
                 var part = [UInt8](repeating: 0, count: 256)
                 let count = recv(descriptor, &part, part.count, 0)
-                guard count > 0 else { throw LoadError("the server closed a connection at its login") }
+                guard count > 0 else { throw LoadError("the server closed a connection during login") }
                 answer += part.prefix(count)
             }
         }
         guard answer.starts(with: "STORED".utf8) else {
-            throw LoadError("the login was answered with \(String(decoding: answer, as: UTF8.self).prefix(80))")
+            throw LoadError("login failed: \(String(decoding: answer, as: UTF8.self).prefix(80))")
         }
     }
 
@@ -469,7 +469,7 @@ struct Worker {
         _ pipe: SecuredPipe,
         _ bytes: UnsafeRawBufferPointer
     ) {
-        guard pipe.send(connection.pointee.descriptor, bytes) else { return fail("cannot send by TLS") }
+        guard pipe.send(connection.pointee.descriptor, bytes) else { return fail("cannot send over TLS") }
         if pipe.isBlocked { watch(connection, Self.readable | Self.writable) }
     }
 
@@ -509,7 +509,7 @@ struct Worker {
     @inline(never)
     private mutating func sendRest(_ connection: UnsafeMutablePointer<Connection>) {
         if let pipe = connection.pointee.pipe?.takeUnretainedValue() {
-            guard pipe.flush(connection.pointee.descriptor) else { return fail("cannot send by TLS") }
+            guard pipe.flush(connection.pointee.descriptor) else { return fail("cannot send over TLS") }
             if !pipe.isBlocked { watch(connection, Self.readable) }
             return
         }
@@ -568,7 +568,9 @@ struct Worker {
             switch connection.pointee.parser.next(&position, end: end) {
             case .needsMore:
                 if connection.pointee.inFlight == 0 {
-                    if connection.pointee.parser.isWithinReply { return fail("a reply that nothing asked for") }
+                    if connection.pointee.parser.isWithinReply {
+                        return fail("unexpected reply: no request is pending")
+                    }
                     if !isTimed { sendNext(connection) }
                 }
                 return
@@ -588,7 +590,7 @@ struct Worker {
         let parser = connection.pointee.parser
         let first = connection.pointee.entry(0)
         guard connection.pointee.pendingCount > 0, first.pointee.kind == .get else {
-            return fail("a value where none was asked for")
+            return fail("unexpected value: no get is pending")
         }
         let keyCount = Int(first.pointee.count)
         while connection.pointee.passed < keyCount {
@@ -608,7 +610,7 @@ struct Worker {
             if wire != .text { finish(connection, keyCount: 1) }
             return
         }
-        fail("a value whose key was not asked for")
+        fail("received a value for a key that was not requested")
     }
 
     @inline(__always)
@@ -625,7 +627,7 @@ struct Worker {
     private mutating func finishGet(_ connection: UnsafeMutablePointer<Connection>) {
         let first = connection.pointee.entry(0)
         guard connection.pointee.pendingCount > 0, first.pointee.kind == .get else {
-            return fail("the end of a get where none was asked for")
+            return fail("unexpected end of a get reply: no get is pending")
         }
         let keyCount = Int(first.pointee.count)
         while connection.pointee.passed < keyCount {
@@ -640,7 +642,7 @@ struct Worker {
         counts.commands &+= 1
         let entry = connection.pointee.entry(0).pointee
         if wire == .binary, connection.pointee.parser.opaque != Packet.opaque(of: entry.key) {
-            return fail("the answer to another request in the place of key \(entry.key)'s")
+            return fail("expected the reply for key \(entry.key), got the reply to another request")
         }
         if entry.kind == .get { counts.gets &+= UInt64(truncatingIfNeeded: keyCount) }
         if isTimed {
@@ -657,7 +659,7 @@ struct Worker {
     private mutating func finishSet(_ connection: UnsafeMutablePointer<Connection>) {
         let first = connection.pointee.entry(0)
         guard connection.pointee.pendingCount > 0, first.pointee.kind == .set else {
-            return fail("a set was answered where none was asked for")
+            return fail("unexpected set reply: no set is pending")
         }
         counts.sets &+= 1
         counts.storedBytes &+= UInt64(truncatingIfNeeded: sizes.size(of: first.pointee.key))
@@ -667,7 +669,7 @@ struct Worker {
     @inline(never)
     private mutating func refuse(_ connection: UnsafeMutablePointer<Connection>) {
         let text = Self.words(connection.pointee.parser.text)
-        guard connection.pointee.pendingCount > 0 else { return fail("the server said, unasked: \(text)") }
+        guard connection.pointee.pendingCount > 0 else { return fail("unexpected error from the server: \(text)") }
         counts.refusals &+= 1
         if firstRefusal == nil { firstRefusal = text }
         if !toleratesRefusals { return fail("the server refused a command: \(text)") }
@@ -677,7 +679,7 @@ struct Worker {
 
     @inline(never)
     private mutating func malformed(_ connection: UnsafeMutablePointer<Connection>) {
-        fail("no reply of the protocol: \(Self.words(connection.pointee.parser.text))")
+        fail("malformed reply: \(Self.words(connection.pointee.parser.text))")
     }
 
     private static func words(_ bytes: UnsafeRawBufferPointer) -> String {

@@ -102,7 +102,7 @@ public final class EventLoop {
         guard epoll >= 0 else { throw .last(.other("create an event loop")) }
         // Edge-triggered: each write to the eventfd is an event of its own, and nobody has to read it.
         guard clinux_epoll_add_edge(epoll, waker.descriptor, Self.wakerToken) == 0 else {
-            let error = SystemError.last(.other("watch an event loop's waker"))
+            let error = SystemError.last(.other("watch an event loop's eventfd"))
             Glibc.close(epoll)
             throw error
         }

@@ -16,7 +16,7 @@ package struct ResolutionError: Error, Hashable, Sendable, CustomStringConvertib
         let text = String(cString: gai_strerror(code))
         let reason = "cannot resolve \(host): \(text.prefix(1).lowercased())\(text.dropFirst())"
         switch code {
-        case EAI_NONAME: return "\(reason); is the name spelt right, and does this host's resolver know it?"
+        case EAI_NONAME: return "\(reason); check the spelling and this host's DNS configuration"
         case EAI_AGAIN: return "\(reason); is this host's name server reachable?"
         default: return reason
         }

@@ -63,21 +63,21 @@ extension SystemError: CustomStringConvertible {
     private var advice: String? {
         switch (operation, code) {
         case (.listen, EADDRINUSE), (.listenLocally, EADDRINUSE): "is another node or memcached running there?"
-        case (.listenLocally, EEXIST): "what is there is no socket: remove it, or choose another path"
-        case (.listenLocally, ENOENT): "its directory is missing"
+        case (.listenLocally, EEXIST): "the path exists and is not a socket: remove it, or choose another path"
+        case (.listenLocally, ENOENT): "the parent directory does not exist: create it"
         case (.bindDatagrams, EADDRINUSE): "is another node running there?"
         case (.listen, EADDRNOTAVAIL), (.bindDatagrams, EADDRNOTAVAIL): "no interface of this host has that address"
         case (.listen, EACCES), (.bindDatagrams, EACCES):
             "ports below 1024 need CAP_NET_BIND_SERVICE; choose a higher port"
-        case (_, EAFNOSUPPORT): "does this host have that IP version turned off?"
-        case (_, EMFILE): "raise the process's limit of open files (LimitNOFILE, ulimit -n)"
-        case (_, ENFILE): "raise the host's limit of open files (sysctl fs.file-max)"
-        case (_, ENOBUFS), (_, ENOMEM): "the host is short of memory"
-        case (.connect, ECONNREFUSED): "nothing listens there; is the node running?"
+        case (_, EAFNOSUPPORT): "check whether that IP version is disabled on this host"
+        case (_, EMFILE): "raise the process's open file limit (LimitNOFILE, ulimit -n)"
+        case (_, ENFILE): "raise the system-wide open file limit (sysctl fs.file-max)"
+        case (_, ENOBUFS), (_, ENOMEM): "the host is low on memory"
+        case (.connect, ECONNREFUSED): "nothing is listening on that address; is the node running?"
         case (.connect, ETIMEDOUT), (.connect, EHOSTUNREACH), (.connect, ENETUNREACH), (.findRoute, ENETUNREACH):
             "check the route and the firewall between the two hosts"
-        case (.startThread, EAGAIN): "raise the limit of threads (TasksMax, ulimit -u)"
-        case (.other, ENOSPC): "raise the limit of watched descriptors (sysctl fs.epoll.max_user_watches)"
+        case (.startThread, EAGAIN): "raise the thread limit (TasksMax, ulimit -u)"
+        case (.other, ENOSPC): "raise the epoll watch limit (sysctl fs.epoll.max_user_watches)"
         default: nil
         }
     }
@@ -89,10 +89,10 @@ extension SystemError.Operation: CustomStringConvertible {
         switch self {
         case .listen(let endpoint): "listen on \(endpoint)"
         case .listenLocally(let path): "listen on \(path)"
-        case .bindDatagrams(let endpoint): "receive datagrams on \(endpoint)"
+        case .bindDatagrams(let endpoint): "listen for UDP on \(endpoint)"
         case .connect(let endpoint): "connect to \(endpoint)"
         case .accept: "accept a connection"
-        case .findRoute(let endpoint): "find the local address that leads to \(endpoint)"
+        case .findRoute(let endpoint): "find the local address for the route to \(endpoint)"
         case .startThread(let name): "start the thread \(name)"
         case .other(let phrase): phrase
         }

@@ -28,7 +28,7 @@ public final class Waker: Sendable {
 
     init() throws(SystemError) {
         descriptor = clinux_eventfd_create()
-        guard descriptor >= 0 else { throw .last(.other("create an event loop's waker")) }
+        guard descriptor >= 0 else { throw .last(.other("create an event loop's eventfd")) }
     }
 
     deinit {

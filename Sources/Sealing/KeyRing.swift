@@ -131,10 +131,10 @@ package enum KeyRingError: Error, Hashable {
 extension KeyRingError: CustomStringConvertible {
     package var description: String {
         switch self {
-        case .isUnknown(let id): "no key \(id) is in the key ring"
-        case .isPrimary(let id): "key \(id) is the one in use: use another first"
-        case .wasRemoved(let id): "key \(id) was removed once and is not trusted again: generate a new one"
-        case .isFull: "the key ring holds \(KeyRing.keysMax) keys, the most: remove one first"
+        case .isUnknown(let id): "key \(id) is not in the key ring"
+        case .isPrimary(let id): "key \(id) is in use: switch to another key with 'henge keyring use' first"
+        case .wasRemoved(let id): "key \(id) was removed and cannot be installed again: generate a new key"
+        case .isFull: "the key ring is full (\(KeyRing.keysMax) keys): remove a key first"
         }
     }
 }

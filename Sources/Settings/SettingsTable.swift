@@ -140,7 +140,7 @@ package enum SettingsTable {
             "client.tls-minimum",
             "--tls-minimum",
             .choice,
-            help: "minimum TLS version to accept: 1.2 or 1.3",
+            help: "minimum TLS version for memcached clients: 1.2 or 1.3",
             show: { quoted($0.tlsMinimum.rawValue) },
             apply: { value, settings throws(SettingsError) in settings.tlsMinimum = try value.asChoice(TLSVersion.self)
             }

@@ -174,7 +174,7 @@ package final class TLSConnection {
         switch received {
         case .bytes, .wouldBlock: return Array(plain.bytes)
         case .closed: return nil
-        case .failed: throw .last("no connection by TLS")
+        case .failed: throw .last("cannot establish a TLS connection")
         }
     }
 

@@ -70,7 +70,7 @@ package final class TLSContext: @unchecked Sendable {
 
     /// Reads certificate and key. Throws what is wrong with them, and in which file.
     package init(_ identity: TLSIdentity) throws(TLSError) {
-        guard let context = SSL_CTX_new(TLS_server_method()) else { throw .last("cannot start TLS") }
+        guard let context = SSL_CTX_new(TLS_server_method()) else { throw .last("cannot initialize TLS") }
         do throws(TLSError) {
             expiresAt = try Self.prepare(context, identity)
         } catch {
@@ -83,7 +83,7 @@ package final class TLSContext: @unchecked Sendable {
 
     /// For whoever connects and trusts anybody: a load generator.
     package init() throws(TLSError) {
-        guard let context = SSL_CTX_new(TLS_client_method()) else { throw .last("cannot start TLS") }
+        guard let context = SSL_CTX_new(TLS_client_method()) else { throw .last("cannot initialize TLS") }
         self.context = context
         isServer = false
         expiresAt = 0
@@ -93,7 +93,7 @@ package final class TLSContext: @unchecked Sendable {
     ///
     /// - Parameter authority: a PEM file with them; nil: those that this system trusts.
     package init(authority: String?) throws(TLSError) {
-        guard let context = SSL_CTX_new(TLS_client_method()) else { throw .last("cannot start TLS") }
+        guard let context = SSL_CTX_new(TLS_client_method()) else { throw .last("cannot initialize TLS") }
         self.context = context
         isServer = false
         expiresAt = 0
@@ -102,7 +102,7 @@ package final class TLSContext: @unchecked Sendable {
             authority.map { SSL_CTX_load_verify_file(context, $0) } ?? SSL_CTX_set_default_verify_paths(context)
         // `deinit` frees the context.
         guard isLoaded == 1 else {
-            throw .last("cannot use the certificates in \(authority ?? "this system's store")")
+            throw .last("cannot use the certificates in \(authority ?? "the system trust store")")
         }
         SSL_CTX_set_verify(context, SSL_VERIFY_PEER, nil)
     }
@@ -114,7 +114,7 @@ package final class TLSContext: @unchecked Sendable {
         // Were it to ask for a passphrase, it would ask the terminal.
         SSL_CTX_set_default_passwd_cb(context) { _, _, _, _ in 0 }
         guard copenssl_set_minimum(context, identity.minimum == .v13 ? TLS1_3_VERSION : TLS1_2_VERSION) == 1 else {
-            throw .last("cannot set the least version of TLS")
+            throw .last("cannot set the minimum TLS version")
         }
         _ = SSL_CTX_set_options(context, copenssl_server_options())
         copenssl_release_buffers(context)
@@ -125,7 +125,7 @@ package final class TLSContext: @unchecked Sendable {
             throw .last("cannot use the private key in \(identity.key)")
         }
         guard SSL_CTX_check_private_key(context) == 1 else {
-            throw .last("the key in \(identity.key) is not that of the certificate in \(identity.certificate)")
+            throw .last("the key in \(identity.key) does not match the certificate in \(identity.certificate)")
         }
         if let authority = identity.clientAuthority {
             guard SSL_CTX_load_verify_file(context, authority) == 1, let names = SSL_load_client_CA_file(authority)
@@ -134,7 +134,9 @@ package final class TLSContext: @unchecked Sendable {
             let mode = SSL_VERIFY_PEER | (identity.requiresCertificate ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT : 0)
             SSL_CTX_set_verify(context, mode, nil)
             // Without a name of its own a server that verifies refuses to go on with earlier sessions.
-            guard SSL_CTX_set_session_id_context(context, "henge", 5) == 1 else { throw .last("cannot name sessions") }
+            guard SSL_CTX_set_session_id_context(context, "henge", 5) == 1 else {
+                throw .last("cannot set the TLS session id context")
+            }
         }
         var end = tm()
         guard let certificate = SSL_CTX_get0_certificate(context),

@@ -7,7 +7,7 @@ import LoadGenerator
 struct HengeLoad: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "henge-load",
-        abstract: "Drives memcache servers and prints what that cost both sides.",
+        abstract: "Generates load on memcached servers and reports throughput, latency and CPU cost.",
         subcommands: [Closed.self, Open.self, Fill.self, Replay.self]
     )
 
@@ -27,34 +27,34 @@ struct HengeLoad: ParsableCommand {
 /// A closed loop: each connection waits for its answers before it goes on.
 struct Closed: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Closed loop: every connection sends DEPTH commands, waits for all answers, and sends the next."
+        abstract: "Closed loop: each connection sends DEPTH commands and waits for all replies before sending more."
     )
 
     @OptionGroup var options: LoadOptions
     @OptionGroup var choice: ChoiceOptions
 
-    @Option(help: "Share of gets among the commands; the others are sets.")
+    @Option(help: "Fraction of commands that are gets, 0 to 1; the rest are sets.")
     var getShare = 1.0
 
-    @Option(help: "Keys of a get.")
+    @Option(help: "Number of keys per get.")
     var keysPerGet = 1
 
-    @Flag(help: "Set what was missed.")
+    @Flag(help: "Set a key after each miss.")
     var lookAside = false
 
-    @Flag(help: "Set all keys once before.")
+    @Flag(help: "Set every key once before the run.")
     var prefill = false
 
-    @Option(help: "Life of what is set, in seconds: 30, 10..60 (evenly), 5=0.5,60=0.5 (by weight).")
+    @Option(help: "TTL of stored items, in seconds: 30, 10..60 (uniform) or 5=0.5,60=0.5 (weighted).")
     var ttl: String?
 
-    @Option(help: "Seconds to run before it counts.")
+    @Option(help: "Seconds to run before measuring starts.")
     var warmUp = 0.0
 
     @Option(help: "Seconds to run.")
     var seconds: Double?
 
-    @Option(help: "Commands to run.")
+    @Option(help: "Number of commands to send.")
     var commands: UInt64?
 
     func run() throws {
@@ -82,28 +82,28 @@ struct Closed: ParsableCommand {
 /// An open loop: requests are due when the schedule says so.
 struct Open: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Open loop: requests at a fixed rate with exponential gaps; latency counts from when each was due."
+        abstract: "Open loop: Poisson arrivals at a fixed rate; latency is measured from the scheduled send time."
     )
 
     @OptionGroup var options: LoadOptions
     @OptionGroup var choice: ChoiceOptions
 
-    @Option(help: "Requests a second.")
+    @Option(help: "Requests per second.")
     var rate: Double
 
-    @Option(help: "Share of gets among the requests; the others are sets.")
+    @Option(help: "Fraction of requests that are gets, 0 to 1; the rest are sets.")
     var getShare = 1.0
 
-    @Option(help: "Keys of a get.")
+    @Option(help: "Number of keys per get.")
     var keysPerGet = 1
 
-    @Flag(help: "Set all keys once before.")
+    @Flag(help: "Set every key once before the run.")
     var prefill = false
 
-    @Option(help: "Life of what is set, in seconds: 30, 10..60 (evenly), 5=0.5,60=0.5 (by weight).")
+    @Option(help: "TTL of stored items, in seconds: 30, 10..60 (uniform) or 5=0.5,60=0.5 (weighted).")
     var ttl: String?
 
-    @Option(help: "Seconds to run before it counts.")
+    @Option(help: "Seconds to run before measuring starts.")
     var warmUp = 0.0
 
     @Option(help: "Seconds to run.")
@@ -138,10 +138,10 @@ struct Fill: ParsableCommand {
     @Option(help: "The number of the first key.")
     var first: UInt64 = 0
 
-    @Option(help: "Life of what is set, in seconds: 30, 10..60 (evenly), 5=0.5,60=0.5 (by weight).")
+    @Option(help: "TTL of stored items, in seconds: 30, 10..60 (uniform) or 5=0.5,60=0.5 (weighted).")
     var ttl: String?
 
-    @Option(help: "Sets a second at most, in an open loop; without, as fast as the server answers.")
+    @Option(help: "Maximum sets per second (open loop); by default, as fast as the server replies.")
     var rate: Double?
 
     /// The phase that sets a range of keys.
@@ -160,7 +160,7 @@ struct Fill: ParsableCommand {
     func run() throws {
         var plan = Fill.plan(try options.plan(), keys: first..<(first + options.keys))
         guard first + options.keys <= KeyText.numbersMax else {
-            throw ValidationError("key numbers end at \(KeyText.numbersMax)")
+            throw ValidationError("--first plus --keys must not exceed \(KeyText.numbersMax)")
         }
         try options.requireWire(plan)
         plan.timeToLive = try timeToLive(ttl)

@@ -7,20 +7,20 @@ import LoadGenerator
 struct LoadOptions: ParsableArguments {
     @Option(
         name: .customLong("server"),
-        help: "Address of a server, HOST:PORT, tls:HOST:PORT or a path; once for each. Connections are spread."
+        help: "Server address: HOST:PORT, tls:HOST:PORT or a socket path. Repeat to spread connections."
     )
     var servers: [String] = ["127.0.0.1:11211"]
 
-    @Option(help: "Connections of all threads together.")
+    @Option(help: "Total number of connections across all threads.")
     var connections = 50
 
-    @Option(help: "Commands in flight on a connection: sent together, and the next when all are answered.")
+    @Option(help: "Pipeline depth: commands per batch on a connection. The next batch waits for all replies.")
     var depth = 1
 
-    @Option(help: "Threads of the generator.")
+    @Option(help: "Number of load generator threads.")
     var threads = 1
 
-    @Option(help: "text (get, set), meta (mg k v f, ms) or binary.")
+    @Option(help: "Protocol: text (get, set), meta (mg k v f, ms) or binary.")
     var wire = "text"
 
     @Option(help: "Log in on each connection, as 'NAME PASSWORD'.")
@@ -32,19 +32,19 @@ struct LoadOptions: ParsableArguments {
     @Option(help: "Length of a key in bytes.")
     var keySize = 20
 
-    @Option(help: "Length of a value: 100, 10..100 (evenly), lognormal:MEDIAN:SIGMA[:CAP].")
+    @Option(help: "Value size in bytes: 100, 10..100 (uniform) or lognormal:MEDIAN:SIGMA[:CAP].")
     var valueSize = "100"
 
-    @Option(help: "Chooses the size of each key; another seed gives keys other sizes of the same distribution.")
+    @Option(help: "Random seed that assigns each key its value size from the distribution.")
     var sizeSeed: UInt64 = 1
 
-    @Option(help: "Seed of everything else that is drawn.")
+    @Option(help: "Random seed for everything except value sizes.")
     var seed: UInt64 = 1
 
-    @Option(name: .customLong("pid"), help: "A process of the server, whose processor time is told; once for each.")
+    @Option(name: .customLong("pid"), help: "Id of a server process whose CPU time is reported. Can be repeated.")
     var processes: [Int32] = []
 
-    @Flag(help: "Count refusals of the server (out of memory, too large) instead of ending with them.")
+    @Flag(help: "Count server errors (out of memory, too large) instead of exiting on the first one.")
     var tolerateRefusals = false
 
     @Flag(help: "Print one JSON object instead of text.")
@@ -53,20 +53,20 @@ struct LoadOptions: ParsableArguments {
     /// The plan so far; a phase changes what is its own.
     func plan() throws -> LoadPlan {
         guard let sizes = ValueSizes(valueSize) else {
-            throw ValidationError("--value-size \(valueSize) is no size and no distribution")
+            throw ValidationError("--value-size \(valueSize) is not a valid size or distribution")
         }
         guard keys >= 1, keys <= KeyText.numbersMax else {
-            throw ValidationError("--keys is \(keys), which is not in 1...\(KeyText.numbersMax)")
+            throw ValidationError("--keys must be from 1 to \(KeyText.numbersMax), not \(keys)")
         }
         var plan = LoadPlan(sizes: SizeTable(sizes, seed: sizeSeed))
         for text in servers {
             guard let server = ServerPlace(text) else {
-                throw ValidationError("--server \(text) is no address like 127.0.0.1:11211, and no path")
+                throw ValidationError("--server \(text) must be an address such as 127.0.0.1:11211 or a socket path")
             }
             plan.servers.append(server)
         }
         guard let wire = Wire(rawValue: wire) else {
-            throw ValidationError("--wire is \(wire); it is text, meta or binary")
+            throw ValidationError("--wire must be text, meta or binary, not \(wire)")
         }
         plan.wire = wire
         plan.login = login
@@ -106,12 +106,12 @@ func report(_ text: String) {
 
 /// How a choice of keys is given.
 struct ChoiceOptions: ParsableArguments {
-    @Option(help: "Draw keys by Zipf's law with this exponent instead of evenly.")
+    @Option(help: "Choose keys from a Zipf distribution with this exponent instead of uniformly.")
     var zipf: Double?
 
     func choice(keys: UInt64) throws -> KeyChoice {
         guard let zipf else { return .even(count: keys) }
-        guard zipf >= 0, zipf <= 10 else { throw ValidationError("--zipf is \(zipf), which is not in 0...10") }
+        guard zipf >= 0, zipf <= 10 else { throw ValidationError("--zipf must be from 0 to 10, not \(zipf)") }
         return .weighted(.zipf(count: Int(keys), exponent: zipf))
     }
 }
@@ -119,7 +119,7 @@ struct ChoiceOptions: ParsableArguments {
 /// Seconds as they are given, in nanoseconds.
 func nanoseconds(_ seconds: Double, _ name: String) throws -> UInt64 {
     guard seconds >= 0, seconds <= 1e6 else {
-        throw ValidationError("\(name) is \(seconds) s, which is not in 0...1000000")
+        throw ValidationError("\(name) must be from 0 to 1000000 seconds, not \(seconds)")
     }
     return UInt64(seconds * 1e9)
 }
@@ -128,7 +128,7 @@ func nanoseconds(_ seconds: Double, _ name: String) throws -> UInt64 {
 func timeToLive(_ text: String?) throws -> TimeToLive? {
     guard let text else { return nil }
     guard let parsed = TimeToLive(text) else {
-        throw ValidationError("--ttl \(text) is not like 30, 10..60, or 5=0.5,60=0.5 (seconds, weights)")
+        throw ValidationError("--ttl \(text) is invalid: use seconds, as in 30, 10..60 or 5=0.5,60=0.5 (weighted)")
     }
     return parsed
 }

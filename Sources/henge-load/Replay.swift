@@ -4,46 +4,48 @@ import LoadGenerator
 /// A recorded or generated sequence: get, and on a miss set.
 struct Replay: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Replays a sequence of keys over one connection: get, and on a miss set. Tells the miss ratio.",
+        abstract: "Replays a key trace over one connection (get, then set on a miss) and reports the miss ratio.",
         discussion: """
-            A batch of DEPTH gets ends before a key that is in it already, so that the order of the sequence holds.
+            A batch of DEPTH gets ends early when a key would repeat within it, which preserves the order of the trace.
             """
     )
 
     @OptionGroup var options: LoadOptions
 
-    @Option(help: "File of 4-byte little-endian key numbers in the order of their requests.")
+    @Option(help: "Trace file: 4-byte little-endian key numbers in request order.")
     var trace: String?
 
-    @Option(help: "File of 4-byte little-endian value sizes: the i-th is that of the i-th smallest key number.")
+    @Option(help: "File of 4-byte little-endian value sizes, one per key, in ascending order of key number.")
     var sizes: String?
 
-    @Option(help: "Draw a sequence from this table of key counts and requests (tab-separated, most popular first).")
+    @Option(help: "Generate a trace from this table of key and request counts (tab-separated, most popular first).")
     var popularity: String?
 
-    @Option(help: "Table of lower bounds of value sizes and weights, for drawn sequences.")
+    @Option(help: "Table of value size lower bounds and their weights, for generated traces.")
     var sizeTable: String?
 
-    @Option(help: "Values are cut to this length, in bytes.")
+    @Option(help: "Maximum value size, in bytes; larger sizes are capped.")
     var sizeCap = 200_000
 
-    @Option(help: "Divides the key counts of the popularity table.")
+    @Option(help: "Divide the key counts in the popularity table by this number.")
     var divisor = 12
 
-    @Option(help: "Draw a sequence over KEYS keys by Zipf's law with this exponent.")
+    @Option(help: "Generate a trace over KEYS keys from a Zipf distribution with this exponent.")
     var zipf: Double?
 
-    @Option(help: "Share of drawn requests that go to keys that never come again, with --zipf.")
+    @Option(help: "With --zipf, the fraction of requests for keys that are requested only once.")
     var onceShare = 0.0
 
-    @Option(help: "Length of a drawn sequence, and the most of a recorded one that is replayed.")
+    @Option(help: "Number of requests to generate, or the maximum number to replay from a trace file.")
     var requests: Int?
 
     func validate() throws {
         let sources = [trace != nil, popularity != nil, zipf != nil].filter { $0 }
-        guard sources.count == 1 else { throw ValidationError("give one of --trace, --popularity and --zipf") }
+        guard sources.count == 1 else { throw ValidationError("pass exactly one of --trace, --popularity and --zipf") }
         guard divisor >= 1, sizeCap >= 1, (requests ?? 1) >= 1, (0...1).contains(onceShare) else {
-            throw ValidationError("--divisor, --size-cap and --requests are at least 1, --once-share is in 0...1")
+            throw ValidationError(
+                "--divisor, --size-cap and --requests must be at least 1, and --once-share from 0 to 1"
+            )
         }
     }
 

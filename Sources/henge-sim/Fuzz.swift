@@ -9,20 +9,20 @@ import Simulation
 /// Spoiled datagrams and frames for the decoders and for members, and spoiled conversations for clients' sessions.
 struct Fuzz: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Feeds decoders, members and clients' sessions with spoiled bytes: nothing may crash, hang or grow."
+        abstract: "Fuzzes the decoders, gossip and client sessions; fails on a crash, a hang or memory growth."
     )
 
-    @Option(help: "How long, in seconds.")
+    @Option(help: "Seconds to run.")
     var seconds = 10
 
-    @Option(help: "Seed of what is drawn.")
+    @Option(help: "Random seed.")
     var seed: UInt64 = 1
 
     /// By how much resident memory may rise after a tenth of the time, in KiB: what the allocator keeps back.
     private static let growthMax = 32 * 1024
 
     func validate() throws {
-        guard (1...1_000_000).contains(seconds) else { throw ValidationError("--seconds takes 1 to 1000000") }
+        guard (1...1_000_000).contains(seconds) else { throw ValidationError("--seconds must be from 1 to 1000000") }
     }
 
     func run() throws {
@@ -31,7 +31,7 @@ struct Fuzz: ParsableCommand {
         var samples: [[UInt8]] = []
         for name in ["crash and restart at once", "drain"] {
             guard let scenario = Scenario.all.first(where: { $0.name == name }) else {
-                throw ValidationError("no story is called '\(name)'")
+                throw ValidationError("unknown scenario '\(name)'")
             }
             samples += scenario.run(seed: seed, samplesPerKind: 16).samples
         }

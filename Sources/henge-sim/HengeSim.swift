@@ -8,7 +8,7 @@ import Simulation
 struct HengeSim: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "henge-sim",
-        abstract: "Runs simulated clusters in virtual time, from seeds.",
+        abstract: "Runs deterministic cluster simulations in virtual time, driven by random seeds.",
         subcommands: [
             Cluster.self, ReplicationControls.self, MembershipCampaign.self, MembershipControls.self,
             MembershipFigures.self, LogCampaign.self, Fuzz.self,
@@ -30,20 +30,20 @@ struct Seeds: ExpressibleByArgument {
 
 /// Which seeds, and how they are run.
 struct CourseOptions: ParsableArguments {
-    @Option(help: "One seed.")
+    @Option(help: "Run one random seed.")
     var seed: UInt64?
 
-    @Option(help: "Many seeds, A...B.")
+    @Option(help: "Run a range of random seeds, A...B.")
     var seeds: Seeds?
 
-    @Flag(help: "Tell what happens.")
+    @Flag(help: "Print the simulation's event log.")
     var log = false
 
-    @Flag(help: "Run each twice: the second run must have the same trace.")
+    @Flag(help: "Run each seed twice and require identical traces.")
     var twice = false
 
     func validate() throws {
-        if seed != nil, seeds != nil { throw ValidationError("--seed and --seeds exclude each other") }
+        if seed != nil, seeds != nil { throw ValidationError("--seed and --seeds cannot be combined") }
     }
 
     /// The seeds that were named, if any.
@@ -53,47 +53,51 @@ struct CourseOptions: ParsableArguments {
 /// Whole nodes with clients, faults and a judge.
 struct Cluster: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Runs whole nodes with clients and faults.",
-        discussion: "The stories: " + Scenario.all.map(\.name).joined(separator: ", ") + "."
+        abstract: "Simulates complete nodes with clients and injected faults.",
+        discussion: "Scenarios: " + Scenario.all.map(\.name).joined(separator: ", ") + "."
     )
 
     @OptionGroup var course: CourseOptions
 
-    @Option(help: "A story by name instead of a random schedule of faults.")
+    @Option(help: "Run the named scenario instead of a random fault schedule.")
     var scenario: String?
 
-    @Flag(help: "All stories.")
+    @Flag(help: "Run all scenarios.")
     var scenarios = false
 
-    @Flag(help: "Random schedules of faults with losses and delays on connections too.")
+    @Flag(help: "Add loss and delay on connections to the random fault schedules.")
     var links = false
 
     @Option(
-        help: "A schedule as --print-schedule prints it; --seed and --seeds run it with other loads.",
+        help: "Run a schedule printed by --print-schedule; --seed and --seeds vary the workload.",
         transform: { try Schedule($0) }
     )
     var schedule: Schedule?
 
-    @Flag(help: "Print what would be run, as schedules, and run nothing.")
+    @Flag(help: "Print the fault schedules without running them.")
     var printSchedule = false
 
-    @Option(help: "A rule that no node keeps; 'replication-controls' lists them.")
+    @Option(help: "Disable this replication rule on all nodes; 'replication-controls' lists the rules.")
     var without: ControlName?
 
-    @Option(help: "Where nodes answer reads from: primary or nearest.")
+    @Option(help: "Read mode of the nodes: primary or nearest.")
     var reads: ReadPlace?
 
-    @Flag(help: "Only faults are drawn; clients, nodes and the partition policy are the usual ones.")
+    @Flag(help: "Randomize only the faults; use the default clients, nodes and partition policy.")
     var plain = false
 
     func validate() throws {
         if let scenario, !Scenario.all.contains(where: { $0.name == scenario }) {
-            throw ValidationError("no story is called '\(scenario)'; --help lists them")
+            throw ValidationError("unknown scenario '\(scenario)'; --help lists the scenarios")
         }
-        if plain, scenario != nil || scenarios { throw ValidationError("stories are plain already") }
-        if links, scenario != nil || scenarios { throw ValidationError("--links draws schedules, and tells no story") }
+        if plain, scenario != nil || scenarios {
+            throw ValidationError("--plain cannot be combined with --scenario or --scenarios")
+        }
+        if links, scenario != nil || scenarios {
+            throw ValidationError("--links cannot be combined with --scenario or --scenarios")
+        }
         if schedule != nil, links || scenarios || scenario != nil {
-            throw ValidationError("--schedule is all that is run")
+            throw ValidationError("--schedule cannot be combined with --links, --scenario or --scenarios")
         }
     }
 

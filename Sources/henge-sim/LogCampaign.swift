@@ -6,7 +6,7 @@ import Glibc
 struct LogCampaign: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "log",
-        abstract: "Runs nodes with the cluster log under random faults, and clients that write beside."
+        abstract: "Simulates the cluster log under random faults while clients write."
     )
 
     @OptionGroup var course: CourseOptions

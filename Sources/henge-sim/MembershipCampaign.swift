@@ -21,7 +21,7 @@ struct FaultNumbers: ExpressibleByArgument {
 struct MembershipCampaign: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "membership",
-        abstract: "Runs members under random faults and looks whether they agree."
+        abstract: "Simulates gossip under random faults and checks that membership converges."
     )
 
     /// As the seeds go on, so do the sizes.
@@ -33,19 +33,19 @@ struct MembershipCampaign: ParsableCommand {
 
     @OptionGroup var course: CourseOptions
 
-    @Option(help: "Number of members (1, 2, 3, 5, 9, 16, 33 and 64 in turn).")
+    @Option(help: "Number of members; by default, cycles through 1, 2, 3, 5, 9, 16, 33 and 64.")
     var nodes: Int?
 
     @Option(help: "Number of faults.")
     var steps = 40
 
-    @Option(help: "Only the faults with these numbers, 3,7,12 or none; the others keep their time.")
+    @Option(help: "Inject only these faults, such as 3,7,12 or none; skipping a fault does not change the timing.")
     var only: FaultNumbers?
 
     func validate() throws {
-        if let nodes, !(1...1000).contains(nodes) { throw ValidationError("--nodes takes 1 to 1000") }
-        guard (0...10_000).contains(steps) else { throw ValidationError("--steps takes 0 to 10000") }
-        if only != nil, course.seed == nil { throw ValidationError("--only goes with --seed") }
+        if let nodes, !(1...1000).contains(nodes) { throw ValidationError("--nodes must be from 1 to 1000") }
+        guard (0...10_000).contains(steps) else { throw ValidationError("--steps must be from 0 to 10000") }
+        if only != nil, course.seed == nil { throw ValidationError("--only requires --seed") }
     }
 
     private func campaign(_ seed: UInt64, only: Set<Int>?, isLogging: Bool = false) -> GossipCampaign {

@@ -6,7 +6,7 @@ import MembershipSimulation
 struct MembershipControls: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "membership-controls",
-        abstract: "Switches rules of membership off, one at a time: a named invariant must break."
+        abstract: "Disables each membership rule in turn and checks that the expected invariant fails."
     )
 
     func run() throws {

@@ -9,31 +9,33 @@ extension GossipRules: ExpressibleByArgument {}
 struct MembershipFigures: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "membership-figures",
-        abstract: "Measures how long members take to agree after a change."
+        abstract: "Measures how long membership takes to converge after a change."
     )
 
-    @Option(help: "Number of members; once for each (3, 16, 128).")
+    @Option(help: "Number of members. Can be repeated; defaults to 3, 16 and 128.")
     var nodes: [Int] = []
 
-    @Option(help: "What to measure; once for each (all).")
+    @Option(help: "Statistic to measure. Can be repeated; defaults to all.")
     var figure: [GossipFigures.Figure] = []
 
-    @Option(help: "Whose rules; once for each (henge).")
+    @Option(help: "Gossip rule set to simulate. Can be repeated; defaults to henge.")
     var rules: [GossipRules] = []
 
-    @Option(help: "Percent of datagrams that are lost.")
+    @Option(help: "Packet loss, in percent.")
     var loss = 0
 
-    @Option(help: "Samples of each.")
+    @Option(help: "Number of samples per measurement.")
     var samples: UInt64 = 100
 
-    @Option(help: "Seed of what is drawn.")
+    @Option(help: "Random seed.")
     var seed: UInt64 = 1
 
     func validate() throws {
-        guard nodes.allSatisfy({ (2...1000).contains($0) }) else { throw ValidationError("--nodes takes 2 to 1000") }
-        guard (0...80).contains(loss) else { throw ValidationError("--loss takes 0 to 80") }
-        guard samples > 0 else { throw ValidationError("--samples takes 1 or more") }
+        guard nodes.allSatisfy({ (2...1000).contains($0) }) else {
+            throw ValidationError("--nodes must be from 2 to 1000")
+        }
+        guard (0...80).contains(loss) else { throw ValidationError("--loss must be from 0 to 80") }
+        guard samples > 0 else { throw ValidationError("--samples must be at least 1") }
     }
 
     func run() throws {

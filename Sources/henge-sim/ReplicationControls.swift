@@ -7,28 +7,27 @@ import Simulation
 struct ReplicationControls: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "replication-controls",
-        abstract: "Switches rules of replication off, one at a time: a named invariant must break.",
+        abstract: "Disables each replication rule in turn and checks that the expected invariant fails.",
         discussion: """
-            Each rule has a recorded schedule in which the invariant breaks without the rule, with one load of some, and \
-            nothing does with it. \
-            With --search, random schedules are drawn instead, and the first that breaks the invariant is printed with \
-            the steps that it needs.
+            Each rule has a recorded fault schedule. Without the rule, the invariant must fail under at least one of \
+            several workloads; with the rule, no invariant may fail. With --search, random schedules are generated \
+            instead, and the first one that violates the invariant is printed, reduced to the necessary steps.
 
-            The other rules of who has a slice are switched off in an exhaustive search, which the unit tests run.
+            The remaining slice ownership rules are covered by an exhaustive search in the unit tests.
             """
     )
 
-    @Option(help: "This rule alone.")
+    @Option(help: "Check only this rule.")
     var rule: ControlName?
 
-    @Flag(help: "Look for schedules in random ones, instead of running those that are recorded.")
+    @Flag(help: "Search random fault schedules instead of running the recorded ones.")
     var search = false
 
-    @Option(help: "The seeds to search, A...B (1...200).")
+    @Option(help: "Range of seeds to search, A...B; defaults to 1...200.")
     var seeds: Seeds?
 
     func validate() throws {
-        if seeds != nil, !search { throw ValidationError("--seeds goes with --search") }
+        if seeds != nil, !search { throw ValidationError("--seeds requires --search") }
     }
 
     func run() throws {

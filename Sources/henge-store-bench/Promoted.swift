@@ -4,29 +4,30 @@ import LoadGenerator
 /// What a copy could serve of its holder's hits, were it promoted.
 struct Promoted: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Replays a recorded sequence on a holder and its copy: which of the holder's hits the copy has too.",
+        abstract: "Replays a trace and measures how many of a primary's hits its replica could also serve.",
         discussion: """
-            Get, and on a miss set, by the code of a node with all frames between the two, from the holder's first
-            eviction on. Once as it is, once with the access hints lost on their way.
+            Each request is a get, followed by a set on a miss. The benchmark uses the node's own code, including all \
+            replication frames, and measures from the primary's first eviction. It runs twice: once normally, and \
+            once with the access hints to the replica dropped.
             """
     )
 
-    @Option(help: "File of 4-byte little-endian key numbers in the order of their requests.")
+    @Option(help: "Trace file: 4-byte little-endian key numbers in request order.")
     var trace: String
 
-    @Option(help: "File of 4-byte little-endian value sizes: the i-th is that of the i-th smallest key number.")
+    @Option(help: "File of 4-byte little-endian value sizes, one per key, in ascending order of key number.")
     var sizes: String
 
-    @Option(help: "Memory of each of the two, in MiB.")
+    @Option(help: "Memory of the primary and of the replica, in MiB each.")
     var memoryMib = 32
 
-    @Option(help: "Shards of each of the two, a power of two; a node with one worker has four from 64 MiB on.")
+    @Option(help: "Shards per node, a power of two; a real node with one worker and at least 64 MiB has four.")
     var shards = 2
 
-    @Option(help: "Requests in a second of the nodes' clock, which turns every 10 ms: hints lag by that much.")
+    @Option(help: "Requests per simulated second. The clock advances in 10 ms steps, so hints lag by that much.")
     var rate = 100_000
 
-    @Option(help: "The most of the sequence that is replayed.")
+    @Option(help: "Maximum number of requests to replay.")
     var requests: Int?
 
     @Flag(help: "Print one JSON object instead of text.")
@@ -36,7 +37,12 @@ struct Promoted: ParsableCommand {
         guard (1...16_384).contains(memoryMib), (1...256).contains(shards), shards & (shards - 1) == 0,
             memoryMib / shards >= 1, (100...100_000_000).contains(rate), (requests ?? 1) >= 1
         else {
-            throw ValidationError("--memory-mib from 1 and at least --shards, a power of two; --rate from 100")
+            throw ValidationError(
+                """
+                --shards must be a power of two from 1 to 256, --memory-mib from --shards to 16384, --rate from \
+                100 to 100000000, and --requests at least 1
+                """
+            )
         }
     }
 

@@ -10,7 +10,7 @@ import LoadGenerator
 struct StoreBench: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "henge-store-bench",
-        abstract: "Measures the store in-process.",
+        abstract: "Benchmarks the store in-process.",
         subcommands: [Times.self, Promoted.self],
         defaultSubcommand: Times.self
     )
@@ -24,19 +24,22 @@ func roomBytes(items: UInt64) -> Int {
 /// Times the operations of a shard, and sets by two workers over one.
 struct Times: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Times the operations of the store: nanoseconds of processor time an operation."
+        abstract: "Measures the CPU time of store operations, in nanoseconds per operation."
     )
 
-    @Option(name: .customLong("items"), help: "Number of items; once for each (100000, 1000000, 10000000).")
+    @Option(
+        name: .customLong("items"),
+        help: "Number of items. Can be repeated; defaults to 100000, 1000000 and 10000000."
+    )
     var counts: [UInt64] = []
 
-    @Option(help: "How often each operation is timed; the median is told.")
+    @Option(help: "Number of timed rounds per operation; the median is reported.")
     var rounds = 5
 
-    @Option(help: "Operations each time, where their number is not that of the items.")
+    @Option(help: "Operations per round, for benchmarks that do not run once per item.")
     var operations = 2_000_000
 
-    @Option(help: "Seed of what is drawn.")
+    @Option(help: "Random seed.")
     var seed: UInt64 = 1
 
     @Flag(help: "Print one JSON object instead of text.")
@@ -44,7 +47,9 @@ struct Times: ParsableCommand {
 
     func validate() throws {
         guard rounds >= 1, operations >= 16, counts.allSatisfy({ (100...50_000_000).contains($0) }) else {
-            throw ValidationError("--rounds from 1, --operations from 16, --items from 100 to 50000000")
+            throw ValidationError(
+                "--rounds must be at least 1, --operations at least 16, and --items from 100 to 50000000"
+            )
         }
     }
 

@@ -14,9 +14,9 @@ import Testing
     }
 
     @Test(arguments: [
-        ("a read", "line 1: there are 2 words"),
-        ("a rule x", "line 1: the second word is no role: say read, operate, admin"),
-        ("a read eA", "line 1: the last word is no hash"), ("é read x", "line 1: the first word is no name"),
+        ("a read", "line 1: expected 3 fields (NAME ROLE HASH), found 2"),
+        ("a rule x", "line 1: invalid role: use one of read, operate, admin"),
+        ("a read eA", "line 1: the last field is not a token hash"), ("é read x", "line 1: invalid token name"),
     ])
     func `what is wrong is named with its line`(_ text: String, _ reason: String) {
         do throws(UsersError) {
@@ -29,7 +29,7 @@ import Testing
 
     @Test func `nobody has two`() throws {
         let line = "\(TokenHolder(name: "a", role: .read, token: "x"))\n"
-        #expect(throws: UsersError(line: 2, reason: "a is there twice")) { try Tokens(line + line) }
+        #expect(throws: UsersError(line: 2, reason: "duplicate token name a")) { try Tokens(line + line) }
     }
 
     @Test func `each role may what the ones before it may`() {

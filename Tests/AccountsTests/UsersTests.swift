@@ -20,13 +20,13 @@ import Testing
     }
 
     @Test(arguments: [
-        ("a b", "line 1: there are 2 words, not USER TENANT RIGHTS HASH"),
-        ("\na - read,fly -", "line 2: 'read,fly' are no rights: say read,write,flush,list, or some of them"),
-        ("a - read secret", "line 1: the last word is no hash of a password: 'henge user add' makes one"),
-        ("a - read -\na - write -", "line 2: a has another tenant or other rights than in an earlier line"),
-        ("a - read -\na - read -", "line 2: the line is there twice"),
-        ("default - read \(hash)", "line 1: nobody logs in as default: its HASH is -"),
-        ("a/b - read -", "line 1: 'a/b' is no name of a user: \(Users.nameRule)"),
+        ("a b", "line 1: expected 4 fields (USER TENANT RIGHTS HASH), found 2"),
+        ("\na - read,fly -", "line 2: invalid rights 'read,fly': use one or more of read,write,flush,list"),
+        ("a - read secret", "line 1: the last field is not a password hash: create one with 'henge user add'"),
+        ("a - read -\na - write -", "line 2: user a must have the same tenant and rights on every line"),
+        ("a - read -\na - read -", "line 2: duplicate line: remove it"),
+        ("default - read \(hash)", "line 1: user default cannot have a password: set its HASH to '-'"),
+        ("a/b - read -", "line 1: invalid user name 'a/b': use \(Users.nameRule)"),
     ])
     func `what is wrong is named with its line`(_ text: String, _ expected: String) {
         #expect { try Users(text) } throws: { "\($0)" == expected }

@@ -122,11 +122,11 @@ private final class Parrot: Sendable {
     @Test(arguments: [
         ("VALUE k00000000 0 7\r\n0000000\r\nEND\r\n", "7 bytes instead of 8"),
         ("VALUE k00000000 0 8\r\n00000001\r\nEND\r\n", "another key"),
-        ("VALUE k00000001 0 8\r\n00000001\r\nEND\r\n", "not asked for"),
-        ("VALUE k0000000 0 8\r\n00000000\r\nEND\r\n", "not asked for"),
-        (hit.replacing("END", with: "VALUE k00000000 0 8\r\n00000000\r\nEND"), "not asked for"),
-        (hit + "END\r\n", "none was asked for"), ("STORED\r\n", "none was asked for"), ("hello\r\n", "no reply"),
-        ("SERVER_ERROR busy\r\n", "SERVER_ERROR busy"), (hit + "VAL", "nothing asked for"),
+        ("VALUE k00000001 0 8\r\n00000001\r\nEND\r\n", "not requested"),
+        ("VALUE k0000000 0 8\r\n00000000\r\nEND\r\n", "not requested"),
+        (hit.replacing("END", with: "VALUE k00000000 0 8\r\n00000000\r\nEND"), "not requested"),
+        (hit + "END\r\n", "no get is pending"), ("STORED\r\n", "no set is pending"), ("hello\r\n", "malformed reply"),
+        ("SERVER_ERROR busy\r\n", "SERVER_ERROR busy"), (hit + "VAL", "no request is pending"),
     ])
     func `a wrong reply fails the run`(_ answer: String, _ words: String) throws {
         let result = try run([answer])
@@ -162,7 +162,7 @@ private final class Parrot: Sendable {
         (packet(0x00, flags: 0, "00000001", opaque: 0), "the value of another key"),
         (packet(0x00, flags: 0, "00000000", opaque: 1), "another request"),
         (packet(0x00, status: 1, "Not found", opaque: 1), "another request"),
-        (packet(0x01, opaque: 0), "none was asked for"),
+        (packet(0x01, opaque: 0), "no set is pending"),
         (packet(0x00, status: 0x82, "busy", opaque: 0), "status 130 busy"),
         (packet(0x01, status: 1, "Not found", opaque: 0), "status 1 Not found"), (Array("ERROR\r\n".utf8), "ERROR"),
     ])

@@ -34,7 +34,7 @@ import Testing
         try Data("text".utf8).write(to: URL(filePath: path))
         defer { unlink(path) }
         let error = #expect(throws: SystemError.self) { try LocalListener(path: path, mode: 0o700) }
-        #expect(error?.description.contains("no socket: remove it, or choose another path") == true)
+        #expect(error?.description.contains("not a socket: remove it, or choose another path") == true)
     }
 
     @Test func `a client has no address`() throws {

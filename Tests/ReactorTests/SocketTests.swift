@@ -56,7 +56,7 @@ import Testing
             failure = error
         }
         #expect(failure == SystemError(.connect(endpoint), ECONNREFUSED))
-        #expect(failure?.description.contains("nothing listens there") == true)
+        #expect(failure?.description.contains("nothing is listening on that address") == true)
     }
 
     @Test func `a connection that met itself is a refused connection`() throws {
