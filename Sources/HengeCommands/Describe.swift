@@ -9,8 +9,15 @@ struct ManualCommand: ContextCommand {
     )
 
     @Argument(help: "the page name, as listed by 'henge manual'") var page: String?
+    @Option(help: ArgumentHelp("print a reference page in Markdown instead of a manual page", valueName: "NAME"))
+    var markdown: MarkdownPage?
 
     func run(in context: CommandContext) async throws -> ExitStatus {
+        if let markdown {
+            guard page == nil else { throw CommandError(.usage, "pass either a page name or --markdown, not both") }
+            context.output(markdown.text)
+            return .done
+        }
         let pages = ManualPage.all(version: context.version)
         guard let page else {
             context.output(pages.map { $0.fileName + "\n" }.joined())

@@ -29,13 +29,17 @@ enum Metrics {
         if let condition {
             snapshot.unavailable = condition.unserved
             let level = condition.verdict.level
-            page.family("henge_health", "gauge", "How the cluster stands, as this node judges it: 1 for the level.")
+            page.family(
+                "henge_health",
+                "gauge",
+                "Cluster health as this node sees it: 1 for the current level, 0 for the other levels."
+            )
             for other in HealthLevel.allCases {
                 page.sample("henge_health", [("level", other.rawValue)], other == level ? 1 : 0)
             }
             page.gauge(
                 "henge_survivable_losses",
-                "So many members may be lost at the same time, whichever they are.",
+                "Failure tolerance: the number of members, whichever they are, that can fail at the same time.",
                 UInt64(condition.survivableLosses)
             )
         }
@@ -45,7 +49,7 @@ enum Metrics {
         peers(snapshot.members.filter { !$0.isOwn }, shared, &page)
         task(snapshot.ownDrain, &page)
         process(allowedBytes: allowedBytes, &page)
-        page.family("henge_node_info", "gauge", "Always 1; the labels name the node.")
+        page.family("henge_node_info", "gauge", "Always 1. The labels give the names of the cluster and of this node.")
         page.sample(
             "henge_node_info",
             [("cluster", shared.configuration.clusterName), ("node", shared.configuration.name)],
@@ -56,11 +60,11 @@ enum Metrics {
             page.family(
                 "henge_settings_info",
                 "gauge",
-                "Always 1; the label is of the settings that should be equal on all nodes."
+                "Always 1. The label is a hash of the settings that must match on all nodes. Absent on a witness."
             )
             page.sample("henge_settings_info", [("hash", hexadecimal(settingsHash))], 1)
         }
-        page.family("henge_build_info", "gauge", "Always 1; the labels tell the program.")
+        page.family("henge_build_info", "gauge", "Always 1. The label gives the Henge version of this node.")
         page.sample("henge_build_info", [("version", Main.version)], 1)
         return page.text
     }
@@ -68,74 +72,138 @@ enum Metrics {
     private static func memcached(_ facts: NodeFigures, _ page: inout Page) {
         let process = facts.process
         let commands = facts.commands
-        page.gauge("memcached_up", "Whether the node answers.", 1)
-        page.counter("memcached_uptime_seconds", "Seconds since the start.", process.uptimeSeconds)
-        page.gauge("memcached_current_bytes", "Bytes of items.", UInt64(facts.store.bytes))
-        page.gauge("memcached_limit_bytes", "Bytes that items may use.", process.memoryBytes)
-        page.gauge("memcached_current_items", "Items.", UInt64(facts.store.items))
-        page.counter("memcached_items_total", "Stores since the start.", facts.store.totalItems)
-        page.counter("memcached_items_evicted_total", "Items dropped for want of memory.", facts.store.evictions)
-        page.counter("memcached_items_reclaimed_total", "Expired items taken back.", facts.store.reclaimed)
-        page.gauge("memcached_current_connections", "Open client connections.", process.connections)
-        page.counter("memcached_connections_total", "Client connections since the start.", process.connectionsTotal)
+        page.gauge("memcached_up", "Always 1 while this node responds to scrapes.", 1)
+        page.counter("memcached_uptime_seconds", "Seconds since this node started.", process.uptimeSeconds)
+        page.gauge(
+            "memcached_current_bytes",
+            "Bytes used by the items on this node, including replicas.",
+            UInt64(facts.store.bytes)
+        )
+        page.gauge(
+            "memcached_limit_bytes",
+            "Memory limit for items and their index on this node (--memory), in bytes.",
+            process.memoryBytes
+        )
+        page.gauge(
+            "memcached_current_items",
+            "Items stored on this node, including replicas.",
+            UInt64(facts.store.items)
+        )
+        page.counter(
+            "memcached_items_total",
+            "Items written to this node's store, including overwrites.",
+            facts.store.totalItems
+        )
+        page.counter(
+            "memcached_items_evicted_total",
+            "Items that this node evicted to free memory.",
+            facts.store.evictions
+        )
+        page.counter(
+            "memcached_items_reclaimed_total",
+            "Expired items whose memory this node reclaimed.",
+            facts.store.reclaimed
+        )
+        page.gauge(
+            "memcached_current_connections",
+            "Client connections currently open on this node.",
+            process.connections
+        )
+        page.counter(
+            "memcached_connections_total",
+            "Client connections that this node accepted.",
+            process.connectionsTotal
+        )
         page.counter(
             "memcached_connections_rejected_total",
-            "Client connections refused for --max-connections.",
+            "Client connections rejected because --max-connections was reached.",
             process.connectionsRejected
         )
         page.counter(
             "henge_accept_pauses_total",
-            "Times that accepting paused because descriptors or memory had run out.",
+            "Times this node paused accepting connections because it ran out of file descriptors or memory.",
             process.acceptPauses
         )
         page.counter(
             "henge_idle_timeouts_total",
-            "Clients disconnected for their silence, --idle-timeout.",
+            "Client connections closed because they were idle for longer than --idle-timeout.",
             process.idleTimeouts
         )
-        page.counter("memcached_read_bytes_total", "Bytes from clients.", process.bytesRead)
-        page.counter("memcached_written_bytes_total", "Bytes to clients.", process.bytesWritten)
-        page.family("memcached_commands_total", "counter", "Commands of this node's clients, by command and result.")
+        page.counter("memcached_read_bytes_total", "Bytes received from clients.", process.bytesRead)
+        page.counter("memcached_written_bytes_total", "Bytes sent to clients.", process.bytesWritten)
+        page.family("memcached_commands_total", "counter", "Commands from clients of this node, by command and result.")
         for (command, status, count) in counts(commands) {
             page.sample("memcached_commands_total", [("command", command), ("status", status)], count)
         }
         requests(facts, &page)
         evictions(facts.store, &page)
         clients(facts, &page)
-        page.counter("henge_forwarded_requests_total", "Requests sent to other nodes.", commands.forwarded)
-        page.counter("henge_served_requests_total", "Requests of other nodes' clients.", commands.served)
+        page.counter(
+            "henge_forwarded_requests_total",
+            "Client requests that this node forwarded to another node.",
+            commands.forwarded
+        )
+        page.counter(
+            "henge_served_requests_total",
+            "Client requests that other nodes forwarded to this node.",
+            commands.served
+        )
         page.counter(
             "henge_outdated_requests_total",
-            "Writes of other nodes' clients that were sent before the slice changed its holder, and refused.",
+            "Forwarded writes that this node rejected because they were sent before the slice changed its primary.",
             commands.outdated
         )
-        page.counter("henge_parked_requests_total", "Times a request waited for a holder.", commands.parked)
-        page.counter("henge_timed_out_requests_total", "Requests given up.", commands.timedOut)
+        page.counter(
+            "henge_parked_requests_total",
+            "Times a client request had to wait for its slice to have an available primary.",
+            commands.parked
+        )
+        page.counter(
+            "henge_timed_out_requests_total",
+            "Client requests that timed out waiting for the primary of their slice.",
+            commands.timedOut
+        )
         page.counter(
             "henge_ambiguous_requests_total",
-            "Requests whose result is unknown because a node was lost.",
+            "Client requests with an unknown outcome: the primary may have applied them, but its reply was lost.",
             commands.ambiguous
         )
         page.counter(
             "henge_stale_turns_total",
-            "Turns whose answers were dropped because the node had slept.",
+            "Event-loop iterations whose replies were dropped because the process paused past the end of its lease.",
             facts.staleTurns
         )
         page.counter(
             "henge_link_cork_limits_total",
-            "Times that a worker was still busy when its frames to other nodes had waited 0.5 ms, or were 64 KiB.",
+            "Times a busy worker flushed its corked frames to other nodes because they reached 0.5 ms or 64 KiB.",
             facts.linkCorkLimits
         )
-        page.gauge("henge_tombstones", "Deletions that are remembered.", UInt64(facts.store.tombstones))
-        page.counter("henge_floor_raises_total", "Tombstones dropped early.", facts.store.floorRaises)
-        page.gauge("henge_store_index_bytes", "Bytes of the index.", UInt64(facts.store.indexBytes))
+        page.gauge(
+            "henge_tombstones",
+            "Tombstones (records of deleted keys) stored on this node.",
+            UInt64(facts.store.tombstones)
+        )
+        page.counter(
+            "henge_floor_raises_total",
+            "Tombstones that this node dropped early because it reached the tombstone limit.",
+            facts.store.floorRaises
+        )
+        page.gauge(
+            "henge_store_index_bytes",
+            "Bytes used by the hash index of this node's store.",
+            UInt64(facts.store.indexBytes)
+        )
         page.gauge(
             "henge_store_dead_bytes",
-            "Bytes of segments in use that hold neither items nor tombstones.",
+            "Bytes in allocated store segments that contain neither live items nor tombstones.",
             UInt64(max(0, facts.store.deadBytes))
         )
-        page.counter("henge_store_moved_bytes_total", "Bytes of items that cleaning moved.", facts.store.movedBytes)
-        page.family("process_cpu_seconds_total", "counter", "Processor time, in user mode and in the kernel.")
+        page.counter(
+            "henge_store_moved_bytes_total",
+            "Bytes of items that the store moved while compacting segments.",
+            facts.store.movedBytes
+        )
+        page.family("process_cpu_seconds_total", "counter", "User and system CPU time used by the process, in seconds.")
         page.sample(
             "process_cpu_seconds_total",
             [],
@@ -163,19 +231,23 @@ enum Metrics {
         page.family(
             name,
             "histogram",
-            "From the reading of a request to its answer, by operation, and by whether another node had the key."
+            "Seconds from reading a client request to its reply, by operation and by local or forwarded handling."
         )
         let kinds = Latencies.Kind.allCases.map { ($0, [("operation", $0.operation), ("place", $0.place)]) }
         for (kind, labels) in kinds { page.histogram(name, labels, facts.latencies[kind]) }
         page.family(
             "henge_request_errors_total",
             "counter",
-            "Requests that the cluster could not carry out; reads are misses then."
+            "Client requests that the cluster could not complete. A failed read is returned as a miss."
         )
         for (kind, labels) in kinds {
             page.sample("henge_request_errors_total", labels, facts.latencies.errors(of: kind))
         }
-        page.family("henge_request_hits_total", "counter", "Gets that found an item, by where.")
+        page.family(
+            "henge_request_hits_total",
+            "counter",
+            "Get requests that found an item, by local or forwarded handling."
+        )
         for kind in [Latencies.Kind.localRead, .forwardedRead] {
             page.sample("henge_request_hits_total", [("place", kind.place)], facts.hits(of: kind))
         }
@@ -183,7 +255,7 @@ enum Metrics {
 
     private static func evictions(_ store: StoreStatistics, _ page: inout Page) {
         let (name, bounds) = ("henge_evicted_age_seconds", StoreStatistics.evictedAgeBounds)
-        page.family(name, "histogram", "How long ago evicted items had been written.")
+        page.family(name, "histogram", "Age of items at eviction, in seconds since they were written.")
         page.histogram(
             name,
             [],
@@ -202,42 +274,50 @@ enum Metrics {
         page.family(
             "henge_copy_wait_seconds",
             "histogram",
-            "How long writes waited for their last copy, by who has it."
+            "Seconds that writes waited for replication, by the peer whose replica acknowledged last."
         )
         for (labels, figures) in peers { page.histogram("henge_copy_wait_seconds", labels, figures.waits) }
         page.family(
             "henge_peer_transfer_bytes_total",
             "counter",
-            "Bytes of slices that a member learned from this node."
+            "Bytes of slice data that this node sent to resync a peer, by peer."
         )
         for (labels, figures) in peers { page.sample("henge_peer_transfer_bytes_total", labels, figures.sentBytes) }
-        page.family("henge_copy_late_total", "counter", "Times that writes went on without a member's copy.")
+        page.family(
+            "henge_copy_late_total",
+            "counter",
+            "Times that writes continued without a peer's replica because it acknowledged too late, by peer."
+        )
         for member in members { page.sample("henge_copy_late_total", [("peer", member.record.name)], member.lateCount) }
         page.gauge(
             "henge_members_stopped",
-            "Of the members that are down, those that were stopped on purpose and are expected back.",
+            "Members that are down after a planned stop and are expected back within the re-replication delay.",
             UInt64(members.count(where: \.isExpectedBack))
         )
     }
 
     private static func task(_ last: DrainTask?, _ page: inout Page) {
         let task = last?.state == .running ? last : nil
-        page.gauge("henge_task_running", "Whether this node is being drained.", task == nil ? 0 : 1)
+        page.gauge("henge_task_running", "1 while this node is being drained, otherwise 0.", task == nil ? 0 : 1)
         page.gauge(
             "henge_task_stalled",
-            "Whether nothing of that has moved for 10 s.",
+            "1 if the drain of this node has made no progress for 10 seconds, otherwise 0.",
             task?.blocked.isEmpty == false ? 1 : 0
         )
-        page.family("henge_task_progress_ratio", "gauge", "How far this node's drain is; 0 without one.")
+        page.family(
+            "henge_task_progress_ratio",
+            "gauge",
+            "Progress of this node's drain, from 0 to 1. It is 0 when no drain is running."
+        )
         page.sample("henge_task_progress_ratio", [], task.map { Double($0.done) / Double(max(1, $0.total)) } ?? 0)
     }
 
     private static func process(allowedBytes: Int, _ page: inout Page) {
-        page.family("henge_clock_seconds", "gauge", "This node's wall clock, in Unix time.")
+        page.family("henge_clock_seconds", "gauge", "Wall-clock time of this node, in seconds since the Unix epoch.")
         page.sample("henge_clock_seconds", [], seconds(microseconds: SystemClock.read().unixMilliseconds * 1000))
         page.gauge(
             "henge_memory_allowed_bytes",
-            "The machine's memory, or the control group's limit.",
+            "Memory available to the process, in bytes: the machine's memory, or the cgroup limit if that is lower.",
             UInt64(allowedBytes)
         )
         // proc_pid_statm(5): the second number, in pages.
@@ -247,7 +327,7 @@ enum Metrics {
         guard let pages = numbers.dropFirst().first.flatMap({ UInt64($0) }) else { return }
         page.gauge(
             "process_resident_memory_bytes",
-            "Memory that the process has.",
+            "Resident memory of the process, in bytes.",
             pages * UInt64(sysconf(Int32(_SC_PAGESIZE)))
         )
     }
@@ -262,27 +342,31 @@ enum Metrics {
 
     /// Who clients are, and how they come.
     private static func clients(_ facts: NodeFigures, _ page: inout Page) {
-        page.counter("henge_logins_total", "Attempts of clients to log in.", facts.commands.logins)
+        page.counter("henge_logins_total", "Client authentication attempts.", facts.commands.logins)
         page.counter(
             "henge_logins_refused_total",
-            "Attempts with a wrong name or password, or too many of them.",
+            "Client authentication attempts rejected for invalid credentials or too many attempts.",
             facts.commands.refusedLogins
         )
-        page.counter("henge_tls_handshakes_total", "TLS clients that were let in.", facts.handshakes)
+        page.counter("henge_tls_handshakes_total", "Successful TLS handshakes with clients.", facts.handshakes)
         page.counter(
             "henge_tls_handshakes_failed_total",
-            "Connections to the TLS port that ended before they were secure: plain text, or certificates refused.",
+            "Client TLS handshakes that failed, for example because of plaintext input or a rejected certificate.",
             facts.handshakesFailed
         )
         if let expiresAt = facts.certificateExpiresAt {
             page.gauge(
                 "henge_tls_certificate_expiry_seconds",
-                "Until when the certificate for clients is valid, in Unix time.",
+                "Expiry of the client port's TLS certificate, in seconds since the Unix epoch. Present only with TLS.",
                 UInt64(max(0, expiresAt))
             )
         }
         guard !facts.tenants.isEmpty else { return }
-        page.family("henge_tenant_commands_total", "counter", "Commands of a tenant's clients at this node.")
+        page.family(
+            "henge_tenant_commands_total",
+            "counter",
+            "Commands from clients of this node, by tenant, command and result. Present only with tenants."
+        )
         for tenant in facts.tenants {
             for (command, status, count) in counts(tenant.commands) {
                 page.sample(
@@ -292,11 +376,19 @@ enum Metrics {
                 )
             }
         }
-        page.family("henge_tenant_items", "gauge", "Items of a tenant that this node has, copies included.")
+        page.family(
+            "henge_tenant_items",
+            "gauge",
+            "Items stored on this node, including replicas, by tenant. Present only with tenants."
+        )
         for tenant in facts.tenants {
             page.sample("henge_tenant_items", [("tenant", tenant.name)], UInt64(max(0, tenant.share.items)))
         }
-        page.family("henge_tenant_bytes", "gauge", "Bytes that these items take.")
+        page.family(
+            "henge_tenant_bytes",
+            "gauge",
+            "Bytes used by items on this node, including replicas, by tenant. Present only with tenants."
+        )
         for tenant in facts.tenants {
             page.sample("henge_tenant_bytes", [("tenant", tenant.name)], UInt64(max(0, tenant.share.bytes)))
         }
@@ -309,7 +401,7 @@ enum Metrics {
         _ sealing: SealingFigures?,
         _ page: inout Page
     ) {
-        page.family("henge_members", "gauge", "Members by lifecycle and liveness.")
+        page.family("henge_members", "gauge", "Cluster members known to this node, by lifecycle state and liveness.")
         for lifecycle in [Lifecycle.joining, .up, .draining, .left] {
             for liveness in [Liveness.alive, .suspect, .down] {
                 let count = snapshot.members.count {
@@ -322,79 +414,123 @@ enum Metrics {
                 )
             }
         }
-        page.family("henge_ring_info", "gauge", "Always 1; the label is the ring's hash.")
+        page.family(
+            "henge_ring_info",
+            "gauge",
+            "Always 1. The label is a hash of this node's ring; nodes that agree on the ring report the same hash."
+        )
         page.sample("henge_ring_info", [("hash", hexadecimal(snapshot.ringHash))], 1)
-        page.gauge("henge_ring_members", "Members of the ring.", UInt64(snapshot.ringSize))
-        page.gauge("henge_voters", "Members that keep the cluster log.", UInt64(snapshot.voters.count))
-        page.gauge("henge_log_index", "Entries of the cluster log that this node has applied.", snapshot.logIndex)
+        page.gauge("henge_ring_members", "Members in the hash ring, as this node sees it.", UInt64(snapshot.ringSize))
+        page.gauge("henge_voters", "Members that vote in the cluster log (Raft).", UInt64(snapshot.voters.count))
+        page.gauge("henge_log_index", "Index of the last cluster log entry that this node applied.", snapshot.logIndex)
         page.counter(
             "henge_lives_ended_total",
-            "Times that the others gave this node up although its process lived.",
+            "Times this node was fenced by the cluster while its process was still running.",
             snapshot.outcomes.livesEnded
         )
         page.counter(
             "henge_separations_total",
-            "Times that this node went on without a majority of the voters.",
+            "Times this node continued without a quorum and forked the cluster log (possible split brain).",
             snapshot.outcomes.separations
         )
-        page.counter("henge_ring_changes_total", "Rings since the start.", snapshot.outcomes.ringChanges)
+        page.counter(
+            "henge_ring_changes_total",
+            "Changes of the hash ring that this node applied.",
+            snapshot.outcomes.ringChanges
+        )
         page.counter(
             "henge_ring_changes_coalesced_total",
-            "Changes of the ring's members that became one with a later change.",
+            "Changes of ring membership that were merged into a later change.",
             snapshot.outcomes.ringChangesCoalesced
         )
         page.gauge(
             "henge_ring_brake",
-            "Whether this node takes nobody out of the ring, because many went at once or it is not well.",
+            "1 while this node pauses rebalancing because many members failed at once or it is unhealthy, otherwise 0.",
             snapshot.brake == nil ? 0 : 1
         )
         page.gauge(
             "henge_disk_failed",
-            "Whether this node does not vote, because its disk does not keep the cluster log any more.",
+            "1 if this node stopped voting because it cannot write the cluster log to disk, otherwise 0.",
             snapshot.members.contains { $0.isOwn && $0.report.hasDiskFailed } ? 1 : 0
         )
         page.gauge(
             "henge_members_damped",
-            "Members that came back and stay out of the ring for a while.",
+            "Members that rejoined and are temporarily kept out of the ring by flap damping.",
             UInt64(snapshot.members.count { $0.record.isDamped })
         )
-        page.family("henge_slices", "gauge", "Slices of the cluster by condition.")
+        page.family(
+            "henge_slices",
+            "gauge",
+            "Slices in the cluster, by state. 'moving' means rebalancing and 'short' means under-replicated."
+        )
         let conditions = [
             ("settled", snapshot.settled), ("moving", snapshot.moving), ("short", snapshot.short),
             ("unavailable", snapshot.unavailable),
         ]
         for (state, count) in conditions { page.sample("henge_slices", [("state", state)], UInt64(count)) }
         let own = snapshot.members.first { $0.isOwn }
-        page.family("henge_slices_owned", "gauge", "Slices of this node by role.")
+        page.family(
+            "henge_slices_owned",
+            "gauge",
+            "Slices on this node, by role. 'holder' means primary and 'copy' means replica."
+        )
         page.sample("henge_slices_owned", [("role", "holder")], UInt64(own?.report.primaries ?? 0))
         page.sample("henge_slices_owned", [("role", "copy")], UInt64(own?.report.copies ?? 0))
-        page.gauge("henge_serving_lease", "Whether this node may serve.", snapshot.hasLease ? 1 : 0)
-        page.counter("henge_slices_begun_total", "Slices that this node began to serve.", counters.begun)
-        page.counter("henge_slices_handed_over_total", "Slices that it let go to another.", counters.handedOver)
-        page.counter("henge_slices_lost_total", "Slices that it served and that went without it.", counters.lost)
+        page.gauge(
+            "henge_serving_lease",
+            "1 while this node has the lease that it needs to serve requests, otherwise 0.",
+            snapshot.hasLease ? 1 : 0
+        )
+        page.counter("henge_slices_begun_total", "Slices for which this node became the primary.", counters.begun)
+        page.counter(
+            "henge_slices_handed_over_total",
+            "Slices that this node handed off to a new primary.",
+            counters.handedOver
+        )
+        page.counter(
+            "henge_slices_lost_total",
+            "Slices for which this node stopped being the primary without a handoff.",
+            counters.lost
+        )
         page.counter(
             "henge_slices_emptied_total",
-            "Slices whose items were thrown away here, since newer ones were lost with their last copy.",
+            "Slices whose stale items this node discarded because every up-to-date replica was lost.",
             counters.emptied
         )
-        page.counter("henge_leases_lost_total", "Times the serving lease ended.", snapshot.outcomes.leasesLost)
-        page.counter("henge_stalls_total", "Pauses of the process.", snapshot.outcomes.stalls)
-        page.counter("henge_transfer_bytes_total", "Bytes of content sent to copies.", counters.snapshotBytes)
-        page.counter("henge_slices_learned_total", "Slices learned.", counters.learned)
+        page.counter(
+            "henge_leases_lost_total",
+            "Times this node lost the lease that it needs to serve requests.",
+            snapshot.outcomes.leasesLost
+        )
+        page.counter(
+            "henge_stalls_total",
+            "Times this node detected that its process had been paused.",
+            snapshot.outcomes.stalls
+        )
+        page.counter(
+            "henge_transfer_bytes_total",
+            "Bytes of slice data that this node sent to resync replicas.",
+            counters.snapshotBytes
+        )
+        page.counter(
+            "henge_slices_learned_total",
+            "Slices that this node resynced from their primary.",
+            counters.learned
+        )
         page.counter(
             "henge_stream_sum_mismatches_total",
-            "Slices that this node refused to be a copy of and learns again: other writes than were sent. Stays 0.",
+            "Replication checksum mismatches on this node, each of which forces a slice to resync. Should stay 0.",
             counters.sumMismatches
         )
         page.counter(
             "henge_copy_reads_total",
-            "Reads that this node answered from its copies (--reads nearest).",
+            "Reads that this node served from its own replicas (--reads nearest).",
             counters.copyReads
         )
         page.family(
             "henge_access_hints_total",
             "counter",
-            "Reads that holders tell copies of, by what became of the hint."
+            "Access hints, by result. A primary sends them so that its replicas do not evict recently read items."
         )
         let hints = [
             ("sent", counters.accessesSent), ("received", counters.accessesReceived),
@@ -402,35 +538,43 @@ enum Metrics {
             ("dropped", counters.accessesDropped + facts.store.accessesDropped),
         ]
         for (result, count) in hints { page.sample("henge_access_hints_total", [("result", result)], count) }
-        page.family("henge_write_wait_max_seconds", "gauge", "The longest that a write has waited for its copies.")
+        page.family(
+            "henge_write_wait_max_seconds",
+            "gauge",
+            "Longest time that a write has waited for its replicas since this node started, in seconds."
+        )
         page.sample(
             "henge_write_wait_max_seconds",
             [],
             seconds(microseconds: facts.longestPauseNanoseconds / 1000)
         )
         let gossip = snapshot.membership
-        page.family("henge_gossip_messages_total", "counter", "Datagrams of the gossip layer.")
+        page.family(
+            "henge_gossip_messages_total",
+            "counter",
+            "Gossip messages that this node received and sent, by direction."
+        )
         page.sample("henge_gossip_messages_total", [("direction", "in")], gossip.datagramsReceived)
         page.sample("henge_gossip_messages_total", [("direction", "out")], gossip.datagramsSent)
         page.counter(
             "henge_gossip_streamed_total",
-            "Datagrams of gossip sent over TCP: second tries of probes, and all where UDP does not pass.",
+            "Gossip messages sent over TCP: probe retries, and all messages to peers that UDP does not reach.",
             gossip.streamsSent
         )
         page.counter(
             "henge_gossip_probes_rescued_total",
-            "Probes that were answered over TCP only.",
+            "Gossip probes that got a reply over TCP but not over UDP.",
             gossip.probesRescued
         )
         page.gauge(
             "henge_gossip_streamed_addresses",
-            "Addresses of others to which gossip goes over TCP, since UDP does not pass; 'henge doctor' says what to open.",
+            "Peer addresses that get gossip over TCP because UDP is blocked. 'henge doctor' shows the ports to open.",
             UInt64(snapshot.streamedCount)
         )
         page.family(
             "henge_gossip_inbox_age_max_seconds",
             "gauge",
-            "The longest that a gossip datagram has waited for this process since its start. Above 0.125 the node is slow."
+            "Longest wait of a gossip message before this node read it, in seconds. Above 0.125 the node is slow."
         )
         page.sample(
             "henge_gossip_inbox_age_max_seconds",
@@ -439,25 +583,35 @@ enum Metrics {
         )
         page.counter(
             "henge_gossip_read_late_total",
-            "Gossip datagrams read so late that this node doubts its own health.",
+            """
+            Gossip messages that waited unread for over a quarter of the probe interval, a sign that \
+            this node is slow.
+            """,
             gossip.datagramsReadLate
         )
         page.family(
             "henge_gossip_limited_total",
             "counter",
-            "How often a limit held gossip back: pulls a second, bytes of news a second, records, tries of an update."
+            """
+            Times gossip hit a limit: state pulls per second, bytes of news per second, member records \
+            or update retries.
+            """
         )
         page.sample("henge_gossip_limited_total", [("limit", "pulls")], gossip.pullsSuppressed)
         page.sample("henge_gossip_limited_total", [("limit", "news")], gossip.gossipHeldBack)
         page.sample("henge_gossip_limited_total", [("limit", "records")], gossip.recordsRefused)
         page.sample("henge_gossip_limited_total", [("limit", "updates")], gossip.updatesAbandoned)
-        page.counter("henge_gossip_suspicions_total", "Suspicions raised here.", gossip.suspicions)
+        page.counter(
+            "henge_gossip_suspicions_total",
+            "Times this node suspected that another member had failed.",
+            gossip.suspicions
+        )
         page.counter(
             "henge_dampings_total",
-            "Times that this node came back and stayed out of the ring for a while.",
+            "Times this node rejoined and was temporarily kept out of the ring by flap damping.",
             gossip.dampings
         )
-        page.family("henge_membership_events_total", "counter", "What happened to the membership, as this node saw it.")
+        page.family("henge_membership_events_total", "counter", "Membership events that this node observed, by type.")
         for kind in MembershipEvent.Kind.allCases {
             page.sample(
                 "henge_membership_events_total",
@@ -465,7 +619,11 @@ enum Metrics {
                 snapshot.journal.count(of: kind)
             )
         }
-        page.family("henge_gossip_rejected_total", "counter", "Datagrams refused.")
+        page.family(
+            "henge_gossip_rejected_total",
+            "counter",
+            "Gossip messages rejected, by reason: malformed, from another cluster, or addressed to another node."
+        )
         page.sample("henge_gossip_rejected_total", [("reason", "malformed")], gossip.malformed)
         page.sample("henge_gossip_rejected_total", [("reason", "foreign")], gossip.foreignCluster)
         page.sample("henge_gossip_rejected_total", [("reason", "target")], gossip.wrongTarget)
@@ -473,13 +631,17 @@ enum Metrics {
     }
 
     private static func sealing(_ figures: SealingFigures, _ keyRing: KeyRingView?, _ page: inout Page) {
-        page.family("henge_sealing_packets_total", "counter", "Sealed gossip packets.")
+        page.family(
+            "henge_sealing_packets_total",
+            "counter",
+            "Encrypted gossip packets received and sent, by direction. Present only with a cluster key."
+        )
         page.sample("henge_sealing_packets_total", [("direction", "in")], figures.gossip.opened)
         page.sample("henge_sealing_packets_total", [("direction", "out")], figures.gossip.sealed)
         page.family(
             "henge_sealing_refused_total",
             "counter",
-            "Packets of gossip and connections between nodes that were refused, by cause. They change nothing."
+            "Gossip packets and peer connections rejected by the encryption layer. Present only with a cluster key."
         )
         for cause in SealingRefusal.allCases where cause != .sealed {
             page.sample(
@@ -495,21 +657,28 @@ enum Metrics {
         }
         page.counter(
             "henge_sealing_unsent_total",
-            "Datagrams dropped while their receiver was asked for its start bits.",
+            "Gossip packets dropped while an encryption session was being set up. Present only with a cluster key.",
             figures.gossip.unsent
         )
         page.gauge(
             "henge_sealing_sessions",
-            "Starts of other nodes with which packets are exchanged; at most \(GossipSealer.sessionsMax).",
+            """
+            Gossip encryption sessions with peers, at most \(GossipSealer.sessionsMax). Present only \
+            with a cluster key.
+            """,
             UInt64(figures.sessions)
         )
         guard let keyRing else { return }
         page.gauge(
             "henge_cluster_keys",
-            "Cluster keys of this node; at most \(KeyRing.keysMax).",
+            "Cluster keys installed on this node, at most \(KeyRing.keysMax). Present only with a cluster key.",
             UInt64(keyRing.keys.count)
         )
-        page.family("henge_cluster_key_members", "gauge", "Members by the key that they seal with.")
+        page.family(
+            "henge_cluster_key_members",
+            "gauge",
+            "Members by the id of the cluster key that they encrypt with. Present only with a cluster key."
+        )
         for key in keyRing.keys {
             let count = keyRing.members.count { $0.keys?.first == key }
             page.sample("henge_cluster_key_members", [("key", key.description)], UInt64(count))

@@ -59,6 +59,93 @@ import Testing
         }
     }
 
+    @Test func `the Markdown pages list every command, exit code, route and setting`() {
+        let commands = MarkdownPage.commands.text
+        for command in Henge.configuration.subcommands {
+            let name = command._commandName
+            #expect(commands.contains("\n## henge \(name)\n"), "\(name)")
+            for part in command.configuration.subcommands {
+                #expect(commands.contains("\n### henge \(name) \(part._commandName)\n"), "\(name) \(part._commandName)")
+            }
+        }
+        for status in ExitStatus.allCases { #expect(commands.contains("\n| `\(status.rawValue)` | ")) }
+        for route in AdminRouter.resources { #expect(commands.contains("\n| `\(route.method) \(route.path)` | ")) }
+        #expect(commands.contains("| `GET /livez` | none | "))
+        #expect(commands.contains("| `POST /v1/drain` | `operate` | "))
+
+        let configuration = MarkdownPage.configuration.text
+        for setting in SettingsTable.all {
+            #expect(configuration.contains("\n### `\(setting.key)`\n"), "\(setting.key)")
+            #expect(configuration.contains("\n| `\(setting.flag)` | `\(setting.environmentName)` | "), "\(setting.key)")
+        }
+        #expect(configuration.contains("| `HENGE_CLUSTER_REPLICAS` | `1` | no | yes |\n"))
+        #expect(configuration.contains("| `HENGE_CLIENT_USERS_FILE` | not set | file contents | yes |\n"))
+        #expect(configuration.contains("| `HENGE_WORKERS` | the number of processors | no | no |\n"))
+    }
+
+    @Test func `a Markdown page is printed by name`() async {
+        for page in MarkdownPage.allCases {
+            let recorder = Recorder()
+            #expect(await run("manual --markdown \(page.rawValue)", recorder.context()) == 0)
+            #expect(recorder.output == page.text)
+        }
+        #expect(await run("manual --markdown drain", Recorder().context()) == 2)
+        #expect(await run("manual henge.1 --markdown commands", Recorder().context()) == 2)
+    }
+
+    @Test func `every default that depends on the host is explained`() {
+        for entry in SettingDescription.all {
+            #expect((entry.defaultValue == nil) == (entry.computedDefault != nil), "\(entry.setting.key)")
+        }
+    }
+
+    @Test func `a setting is documented as reloadable exactly if a reload applies it`() throws {
+        let layers = SettingsLayers(host: HostFacts(name: "n1", processors: 4, isRoot: true))
+        let original = try layers.resolve()
+        let values = ["3", "true", "debug", "16M", "127.0.0.1:7", "1.3", "tcp", "safe", "nearest", "drain"]
+        for entry in SettingDescription.all {
+            var isApplied = false
+            for value in values {
+                var changed = layers
+                changed.environment = [entry.setting.environmentName: value]
+                guard let newer = try? changed.resolve() else { continue }
+                var running = original
+                if running.takeLive(from: newer).taken.contains(entry.setting.key) { isApplied = true }
+            }
+            let isDocumented = entry.reload == .value
+            #expect(isApplied == isDocumented, "\(entry.setting.key)")
+        }
+    }
+
+    @Test func `special characters are escaped in Markdown`() {
+        #expect(Markdown.inline("a <b> *c* [d] $E & \\") == #"a \<b\> \*c\* \[d\] \$E \& \\"#)
+        #expect(Markdown.inline("NO_COLOR _a_") == #"NO_COLOR \_a\_"#)
+        #expect(Markdown.code("a`b") == "`` a`b ``")
+    }
+
+    @Test func `quoted text and flags become code, and apostrophes stay`() {
+        #expect(Markdown.inline("run 'henge get <key>' (--fill-delay).") == "run `henge get <key>` (`--fill-delay`).")
+        #expect(Markdown.inline("'a', the node's 'b'") == "`a`, the node's `b`")
+        for text in ["the node's and the clients' keys", "an 'open quote", "a -- b", "'", ""] {
+            #expect(Markdown.inline(text) == text)
+        }
+    }
+
+    @Test func `a bar or a line break does not end a table cell`() {
+        var page = Markdown()
+        page.table(["Empty"], [])
+        page.table(["A", "B"], [[Markdown.code("x|y"), "one\ntwo"]])
+        #expect(page.text == "| A | B |\n|---|---|\n| `x\\|y` | one two |\n")
+    }
+
+    @Test func `paragraphs are wrapped, and indented lines become a code block`() {
+        var page = Markdown()
+        let long = String(repeating: "a", count: Markdown.columnsMax)
+        page.paragraphs("\(long) - b\n\nExample:\n  henge get *\n    more\nEnd.")
+        let expected = "\(long) -\nb\n\nExample:\n\n```text\nhenge get *\n  more\n```\n\nEnd.\n"
+        #expect(page.text == expected)
+    }
+
     @Test func `names alone can be printed`() async throws {
         try await serving(ScriptedNode([cluster("n1", [member("n1"), member("n2")])])) { address, _ in
             let recorder = Recorder()

@@ -1,0 +1,91 @@
+/// The prose that the man pages and the Markdown pages share. Text in 'single quotes' becomes code in Markdown.
+enum ManualText {
+    /// A name and its explanation.
+    typealias Entry = (term: String, text: String)
+
+    static let program = """
+        Every node of a Henge cluster runs 'henge serve'. Most other commands send a request to the admin socket or \
+        admin port of a running node, and any node can report on the whole cluster. Memcached clients can also connect \
+        to any node, which forwards each request to the primary of its key.
+        """
+
+    static let environment: [Entry] = [
+        ("HENGE_NODE", "The admin address of the node to contact when --node is not given."),
+        ("HENGE_TOKEN", "The admin token to send to a node over TCP. Create one with 'henge token'."),
+        ("HENGE_CA", "The file of CA certificates that verifies an 'https://' admin address when --ca is not given."),
+        (
+            "HENGE_KEY",
+            """
+            A setting for 'henge serve', where KEY stands for the name of the setting, as in 'HENGE_CLUSTER_SEEDS'. \
+            An empty variable is ignored. A variable that names no setting is an error.
+            """
+        ),
+        ("NO_COLOR", "Disables color when it is not empty. Color is only used on a terminal."),
+    ]
+
+    static let signals: [Entry] = [
+        (
+            "SIGTERM, SIGINT",
+            "Stop the node as the setting 'stop.on-stop' specifies. A second signal stops it immediately."
+        ),
+        ("SIGHUP", "Reload the configuration, like 'henge reload'."),
+        (
+            "SIGUSR1",
+            """
+            Make the next stop a handoff, regardless of 'stop.on-stop'. Send it before you restart a node that is \
+            configured to drain when it stops.
+            """
+        ),
+    ]
+
+    static let files: [Entry] = [
+        ("/etc/henge/henge.toml", "The configuration file of 'henge.service'."),
+        ("/etc/henge/NAME.toml", "The configuration file of 'henge@NAME.service'."),
+        ("/run/henge/NAME/admin.sock", "The admin socket of a node. Members of the group 'henge' can use it."),
+        ("/var/lib/henge/NAME", "The data directory of a node: its identity, the cluster log and the cluster keys."),
+    ]
+
+    static let settings = """
+        'henge serve --config FILE' reads its settings from a TOML file. You can also give each setting as a flag or \
+        an environment variable. Flags override variables, and variables override the file.
+
+        'henge config sample' prints a file with every setting. 'henge config check FILE' reports all errors in a \
+        file. 'henge config print' shows the effective value of each setting and its source.
+
+        'henge reload' makes a running node read its configuration file again. A reloadable setting takes effect \
+        immediately, and any other change needs a restart. For a setting that names a reloadable file, the node reads \
+        the contents of the file again, but a new path needs a restart.
+
+        A cluster-wide setting must have the same value on all nodes. If it names a file, the contents must match.
+        """
+
+    static let http = """
+        A node serves HTTP on its admin socket and on the address in 'admin.listen'. Anyone with write permission on \
+        the socket has full access. Over TCP, a request needs a token with at least the role that is listed for its \
+        route, sent as 'Authorization: Bearer TOKEN'. The roles, from least to most access, are 'read', 'operate' and \
+        'admin'. A request from a loopback address has the role 'read' without a token. With 'admin.insecure', so \
+        does any other request, except for routes that reveal cache keys.
+
+        The address in 'admin.metrics-listen' serves only '/livez', '/readyz', '/version' and '/metrics', and needs \
+        no token.
+
+        Responses are JSON, except for '/livez', '/readyz', '/metrics', item values and the event stream. Requests \
+        that change the cluster take a JSON body with 'Content-Type: application/json'. Errors are RFC 9457 problem \
+        documents.
+        """
+
+    static let httpExample = "curl --unix-socket /run/henge/henge/admin.sock http://localhost/v1/status"
+
+    /// `run a node` as `Run a node.`
+    static func sentence(_ phrase: String) -> String {
+        if phrase.isEmpty { return "" }
+        let text: String = phrase.prefix(1).uppercased() + String(phrase.dropFirst())
+        return text.hasSuffix(".") ? text : text + "."
+    }
+
+    /// The name of the role in a phrase such as `the role read`.
+    static func roleName(in phrase: String) -> String {
+        let words: [String] = phrase.split(separator: " ").map { String($0) }
+        return words.first { $0 != "the" && $0 != "role" } ?? phrase
+    }
+}
