@@ -1,4 +1,4 @@
-"""A real Prometheus that watches a cluster by the shipped rules, with seconds in the place of minutes and weeks."""
+"""A real Prometheus that monitors a cluster with the shipped rules, with minutes and weeks shortened to seconds."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def alerts() -> dict[str, dict]:
 def hastened(rules: str, patience: int = 1) -> str:
     """The rules with each wait, range and offset shortened; nothing else changes.
 
-    No factor fits both a minute and a week. A root does, and keeps their order: a minute becomes 2 s, ten minutes
+    No single factor suits both a minute and a week. A fourth root does, in order: a minute becomes 2 s, ten minutes
     3.5 s, a week 20 s; each times `patience`.
     """
 
@@ -45,7 +45,7 @@ def hastened(rules: str, patience: int = 1) -> str:
 
 
 class Prometheus:
-    """A context: scrapes all nodes of the cluster, whether they run or not."""
+    """A context manager that scrapes all nodes of the cluster, whether they run or not."""
 
     def __init__(self, cluster: nodes.Cluster, patience: int):
         self.address = (nodes.HOST, *ports.free(1))
@@ -84,7 +84,7 @@ class Prometheus:
         wait(f"a result of {expression}", lambda: self.query(expression))
 
     def wait_turn(self) -> None:
-        """Until all nodes have been asked anew, and the rules have seen what they said."""
+        """Waits until every node has been scraped again and the rules have been evaluated."""
         self.wait_for(f"min(timestamp(up)) > {time.time()}")
         self.wait_for(f"timestamp(henge:health:nodes) > {time.time()}")
 
@@ -92,7 +92,7 @@ class Prometheus:
         return self._names('ALERTS{alertstate="firing"}')
 
     def active(self) -> set[str]:
-        """Alerts that fire, or will if all stays as it is."""
+        """Alerts that are firing or pending."""
         return self._names("ALERTS")
 
     def ever_fired(self) -> set[str]:

@@ -1,4 +1,4 @@
-"""A file of ops/runbooks: its commands, what it shows of them, and what they print at a real node."""
+"""A file in ops/runbooks: its commands, their recorded output, and their output on a real node."""
 
 from __future__ import annotations
 
@@ -28,14 +28,14 @@ class Runbook:
 
 
 def headings(output: str) -> list[str]:
-    """Those of the output's first table. Further ones, as that of hot keys, come and go with what was sampled."""
+    """The column headings of the first table. Later tables, such as hot keys, depend on sampling."""
     line = re.search(r"^[A-Z]{2,} [^a-z\n]+$", output, re.M)
     return line[0].split() if line else []
 
 
 def typed(command: str, cluster: Cluster) -> str:
-    """What a shell on the machine of n1 prints. Runbooks name the places of an installed node; the test's are put in
-    for them, and taken out again."""
+    """Runs the command in a shell on n1's host. Runbooks use the paths of an installed node; the test's paths are
+    substituted in the command and mapped back in the output."""
     node = cluster.node("n1")
     command = command.replace("127.0.0.1:11213", node.admin_address)
     places = {"/var/lib/henge/n1": str(node.data), "/etc/henge": str(node.data.parent)}

@@ -1,4 +1,4 @@
-"""Metrics, rules and the dashboard, by Prometheus and its own tool."""
+"""Tests the metrics, rules and Grafana dashboard with Prometheus and promtool."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ from watched import WatchedTest, flood, shoppers
 
 RULE_TESTS = sorted(RULES.parent.glob("*.test.yml"))
 DASHBOARD = OPS / "grafana/henge.json"
-# What Grafana would put in.
+# Values that Grafana would substitute.
 VARIABLES = {"$cluster": "shop", "$node": ".*", "$__rate_interval": "1m"}
-# Named by the exporter that existing dashboards were made for.
+# Keeps memcached_exporter's name, which existing dashboards use.
 EXCEPTION = "memcached_uptime_seconds"
 
 
@@ -43,7 +43,7 @@ def samples(node: nodes.Node) -> dict[str, float]:
 
 
 def dashboard_queries() -> list[tuple[str, str]]:
-    """Those of variables and of panels, each behind its title."""
+    """The queries of all variables and panels, as (title, query)."""
     dashboard = json.loads(re.sub(r"\$\w+", lambda name: VARIABLES.get(name[0], name[0]), DASHBOARD.read_text()))
     variables = [
         (variable["name"], re.sub(r"label_values\((.+), (\w+)\)", r'\1 and {\2!=""}', variable["query"]))
@@ -75,7 +75,7 @@ class MetricsTest(Users):
         reads = self.invent_names(node)
         count = 'henge_request_duration_seconds_count{operation="read",place="%s"}'
         local, forwarded = count % "local", count % "forwarded"
-        # Workers tell their histograms once a second.
+        # Workers report their histograms once a second.
         prometheus.wait("all reads counted", lambda: sum(map(samples(node).get, (local, forwarded))) >= reads)
         after = samples(node)
         self.assertEqual(set(after), set(before))
@@ -115,12 +115,12 @@ class PrometheusTest(WatchedTest):
     def test_a_rolling_restart_under_load_fires_no_alert_and_each_query_of_the_dashboard_has_a_result(self) -> None:
         directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="henge-key-")))
         key = nodes.generate_key(support.henge, directory / "key")
-        # A node takes some 5 s to learn its slices, however much the rules are hastened.
+        # A node takes about 5 s to resync its slices, however much the rules are shortened.
         cluster = self.watch(3, patience=2, memory="8M", arguments=("--cluster-key-file", str(key)))
         for node in cluster.nodes:
             self.enterContext(shoppers(node))
         self.assert_rolling_restart_fires_nothing()
-        # Only what was evicted has an age.
+        # The eviction age panel has data only after evictions.
         with flood(cluster.node("n1")):
             self.assert_dashboard_is_filled()
 

@@ -1,5 +1,5 @@
-"""Each alert in its fault, on real nodes: it fires, its runbook's commands print what the runbook shows, and the
-runbook's remedy ends it. With RECORD_RUNBOOKS=1 in the environment, the runbooks get the outputs of this run.
+"""Injects each alert's fault into real nodes and checks that the alert fires, the runbook's commands print what it
+shows, and its resolution clears the alert. With RECORD_RUNBOOKS=1, the output of this run is written to the runbooks.
 """
 
 from __future__ import annotations
@@ -23,8 +23,8 @@ from test_disks import SmallDisks
 from test_tls import Authority
 from watched import WatchedTest, flood, repeating, settings_file, shoppers, traffic
 
-# For each command of a runbook, what the reader is to learn from it. Figures and times differ from run to run; this
-# must be in what the runbook shows and in what is printed.
+# One pattern per runbook command, for the part of its output that matters. Numbers and times vary between runs; the
+# pattern must match both the recorded and the actual output.
 ESSENTIALS = {
     "HengeDown": (r"down\W+no majority: 1 of 3", r"^n2 .* down", r"down +n2"),
     "HengeSilent": (r"^henge: .*admin\.sock", r"Failed to connect", r"henge\.toml.*fill-dealy"),
@@ -52,14 +52,14 @@ class RunbookFilesTest(unittest.TestCase):
         self.assertCountEqual(alerts, [path.stem for path in runbook.DIRECTORY.iterdir()])
         self.assertCountEqual(alerts, ESSENTIALS)
         followed = re.findall(r'self\.follow\("(\w+)"\)', pathlib.Path(__file__).read_text())
-        self.assertCountEqual(alerts, followed, "each alert needs a test that brings its fault about")
+        self.assertCountEqual(alerts, followed, "each alert needs a test that injects its fault")
         overview = prometheus.RULES.with_name("README.md").read_text()
         for name, rule in alerts.items():
             book = Runbook(name)
             self.assertEqual(rule["annotations"]["runbook_url"], f"file:///usr/share/henge/runbooks/{name}.md")
             self.assertIn(f"(../runbooks/{name}.md)", overview)
             titles = re.findall(r"^#+ (.+)", book.path.read_text(), re.M)
-            self.assertEqual(titles, [name, "What users notice", "What to type", "How it ends"])
+            self.assertEqual(titles, [name, "Impact", "Diagnosis", "Resolution"])
             self.assertEqual([bool(output) for output in book.shown.values()], [True] * 3, name)
 
 
@@ -68,7 +68,7 @@ class FaultTest(WatchedTest):
         self.followed: set[str] = set()
 
     def follow(self, alert: str) -> None:
-        """Waits for the alert, and types what its runbook says."""
+        """Waits for the alert, then runs its runbook's commands."""
         prometheus.wait(f"{alert} fires", lambda: alert in self.prometheus.firing())
         self.followed.add(alert)
         book = Runbook(alert)
@@ -85,7 +85,7 @@ class FaultTest(WatchedTest):
                     self.assertEqual(runbook.headings(shown), runbook.headings(printed[command]), outdated)
 
     def output(self, command: str, essential: re.Pattern[str]) -> str:
-        """Hastened alerts may be quicker than a node's figures, so the command gets some time to tell."""
+        """Shortened alerts can fire before a node's statistics update, so the command is retried for a while."""
         is_late = support.deadline(15)
         while True:
             output = runbook.typed(command, self.watched)
@@ -93,7 +93,7 @@ class FaultTest(WatchedTest):
                 return output
 
     def assert_alerts_end(self) -> None:
-        # After a restart some alerts are merely held back.
+        # After a restart some alerts are only suppressed, not resolved.
         self.prometheus.wait_turn()
         self.prometheus.wait_for("absent(henge:restarting)")
         names = ", ".join(sorted(self.followed))
@@ -188,7 +188,7 @@ class NetworkFaultTest(FaultTest, NetworkTest):
             self.watched.network.enter()
 
     def hold_up(self, name: str) -> None:
-        """Long enough to count as a pause, too short to be given up."""
+        """Long enough to count as a pause, but too short for the node to be fenced."""
         self.watched.pause(name)
         time.sleep(0.27)
         self.watched.resume(name)
@@ -210,7 +210,7 @@ class MachineFaultTest(FaultTest):
         filler = cluster.inside("n1") / "filler"
         with self.assertRaisesRegex(OSError, "No space left"):
             filler.write_bytes(bytes(16 << 20))
-        # The log grows when a member goes or comes.
+        # The cluster log grows when a member leaves or joins.
         self.kill("n3")
         self.start("n3")
         self.follow("HengeDiskFailed")
@@ -220,7 +220,7 @@ class MachineFaultTest(FaultTest):
 
     @contextlib.contextmanager
     def memory_limit(self, size: int) -> Iterator[None]:
-        """Nodes that start meanwhile read this as their control group's limit. No kernel enforces it."""
+        """Nodes started in this context read this as their cgroup limit. The kernel does not enforce it."""
         root = "/sys/fs/cgroup"
         group = root + re.search(r"^0::(.*)", pathlib.Path("/proc/self/cgroup").read_text(), re.M)[1]
         self.watched.run_inside("mount", "-t", "tmpfs", "limits", root)

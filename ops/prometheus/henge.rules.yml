@@ -1,23 +1,23 @@
-# Recording and alerting rules for Henge; README.md says how to use them, *.test.yml test them.
+# Recording and alerting rules for Henge. README.md explains the setup; *.test.yml contain the tests.
 #
-# What is about a cluster fires once, however many of its nodes say it. Names of clusters and nodes come from
-# henge_node_info, which also keeps out other programs' series of the names memcached_* and process_*.
-# One group, so that the alerts see what was recorded in the same turn.
+# A cluster-level alert fires once, however many nodes report the condition. Cluster and node names come from a join
+# with henge_node_info, which also excludes memcached_* and process_* series from other programs.
+# All rules are in one group, so that alerts use values recorded in the same evaluation.
 groups:
   - name: henge
     rules:
-      # How many nodes give each verdict. The nodes judge; no rule does so anew.
+      # The number of nodes that report each health level. The nodes compute health; the rules do not recompute it.
       - record: henge:health:nodes
         expr: |
           sum by (job, cluster, level) (henge_health * on (job, instance) group_left (cluster) henge_node_info)
-      # By name: a pod comes back under another address.
+      # Keyed by node name, because a restarted pod gets a new address.
       - record: henge:uptime_seconds
         expr: |
           min by (job, cluster, node) (
             memcached_uptime_seconds * on (job, instance) group_left (cluster, node) henge_node_info)
-      # There while a rolling restart goes on. In a large cluster that takes longer than any alert waits, and at each
-      # scrape some node is away. Exactly one start: a node that crashes again and again excuses nothing.
-      # The last uptime bridges the node's absence, which would else be taken from the five minutes.
+      # Present during a rolling restart. In a large cluster, a rolling restart outlasts every alert's "for" period, and
+      # some node is down at every scrape. Requiring exactly one reset keeps a crash loop from suppressing alerts.
+      # last_over_time covers the node's downtime, which would otherwise count against the five-minute window.
       - record: henge:restarting
         expr: group by (job, cluster) (resets(last_over_time(henge:uptime_seconds[30m])[5m:]) == 1)
       - record: henge:requests:rate5m
@@ -33,7 +33,7 @@ groups:
           sum by (job, cluster, status) (
             rate(memcached_commands_total{command="get"}[30m])
             * on (job, instance) group_left (cluster) henge_node_info)
-      # Of less than a get a second, a ratio is chance.
+      # Below one get per second, the ratio is mostly noise.
       - record: henge:hit_ratio:rate30m
         expr: |
           sum by (job, cluster) (henge:gets:rate30m{status="hit"}) / (sum by (job, cluster) (henge:gets:rate30m) > 1)
@@ -43,10 +43,10 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.cluster }} serves nothing at {{ $value }} of its nodes: they have no majority"
+          summary: "{{ $labels.cluster }} has no quorum on {{ $value }} node(s), which cannot serve requests"
           runbook_url: file:///usr/share/henge/runbooks/HengeDown.md
 
-      # Where all nodes are gone, none is left to say that the cluster is down.
+      # If all nodes are down, no node is left to report it.
       - alert: HengeSilent
         expr: |
           group by (job, cluster) (last_over_time(henge_node_info[1d]) and on (job) up)
@@ -54,7 +54,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "no node of {{ $labels.cluster }} answers Prometheus"
+          summary: "Prometheus cannot scrape any node of {{ $labels.cluster }}"
           runbook_url: file:///usr/share/henge/runbooks/HengeSilent.md
 
       - alert: HengeDegraded
@@ -62,7 +62,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "some requests to {{ $labels.cluster }} wait or fail"
+          summary: "{{ $labels.cluster }} is degraded: some requests are delayed or failing"
           runbook_url: file:///usr/share/henge/runbooks/HengeDegraded.md
 
       - alert: HengeAtRisk
@@ -72,10 +72,10 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "the next loss of a node costs {{ $labels.cluster }} items or service"
+          summary: "{{ $labels.cluster }} is at risk: one more node failure can cause data loss or an outage"
           runbook_url: file:///usr/share/henge/runbooks/HengeAtRisk.md
 
-      # The least count: a node that is cut off misses all the others.
+      # Uses the minimum, because an isolated node reports all other nodes as down.
       - alert: HengeNodeMissing
         expr: |
           min by (job, cluster) (
@@ -86,10 +86,10 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }} misses {{ $value }} of its nodes"
+          summary: "{{ $labels.cluster }} has {{ $value }} node(s) down"
           runbook_url: file:///usr/share/henge/runbooks/HengeNodeMissing.md
 
-      # Who sets a long fill delay and stops a node has chosen to do without its copies for so long.
+      # Suppressed while a deliberately stopped node is within the re-replication delay (cluster.fill-delay).
       - alert: HengeShortOfCopies
         expr: |
           max by (job, cluster) (
@@ -99,7 +99,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} slices of {{ $labels.cluster }} have fewer copies than wanted"
+          summary: "{{ $labels.cluster }} has {{ $value }} under-replicated slices"
           runbook_url: file:///usr/share/henge/runbooks/HengeShortOfCopies.md
 
       - alert: HengeTaskStalled
@@ -110,7 +110,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            the drain of {{ $labels.node }} of {{ $labels.cluster }} stands at {{ $value | humanizePercentage }}
+            the drain of {{ $labels.node }} in {{ $labels.cluster }} is stalled at {{ $value | humanizePercentage }}
           runbook_url: file:///usr/share/henge/runbooks/HengeTaskStalled.md
 
       - alert: HengeSlow
@@ -118,8 +118,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: >-
-            1 of 100 requests to {{ $labels.node }} of {{ $labels.cluster }} takes over {{ $value | humanizeDuration }}
+          summary: "p99 latency on {{ $labels.node }} in {{ $labels.cluster }} is {{ $value | humanizeDuration }}"
           runbook_url: file:///usr/share/henge/runbooks/HengeSlow.md
 
       - alert: HengeHitRatioFell
@@ -128,11 +127,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            {{ $labels.cluster }} finds {{ $value | humanizePercentage }} of the keys, over 10 points less than a week
-            ago
+            the hit ratio of {{ $labels.cluster }} is {{ $value | humanizePercentage }}, more than 10 points lower than
+            a week ago
           runbook_url: file:///usr/share/henge/runbooks/HengeHitRatioFell.md
 
-      # A full cache evicts, and that is no fault. Prometheus 3 writes the bound as 300.0.
+      # Evictions alone are normal in a full cache. Prometheus 3 formats the bucket bound as 300.0.
       - alert: HengeEvictsYoungItems
         expr: |
           (sum by (job, instance) (rate(henge_evicted_age_seconds_bucket{le=~"300(.0)?"}[10m]))
@@ -142,11 +141,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            {{ $value | humanizePercentage }} of what {{ $labels.node }} of {{ $labels.cluster }} evicts is younger than
-            five minutes
+            {{ $value | humanizePercentage }} of the items evicted by {{ $labels.node }} in {{ $labels.cluster }} are
+            less than 5 minutes old
           runbook_url: file:///usr/share/henge/runbooks/HengeEvictsYoungItems.md
 
-      # Not the limit for items, which a cache is meant to reach, but the one at which the process is killed.
+      # Compares with the limit at which the kernel kills the process, not with store.memory, which is meant to fill up.
       - alert: HengeMemoryNearLimit
         expr: |
           process_resident_memory_bytes / henge_memory_allowed_bytes
@@ -155,11 +154,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            {{ $labels.node }} of {{ $labels.cluster }} takes {{ $value | humanizePercentage }} of the memory that the
-            kernel allows it
+            {{ $labels.node }} in {{ $labels.cluster }} is using {{ $value | humanizePercentage }} of its host or cgroup
+            memory limit
           runbook_url: file:///usr/share/henge/runbooks/HengeMemoryNearLimit.md
 
-      # The second that 'henge doctor' allows, and one for the scrape.
+      # The threshold is the 1 s that 'henge doctor' allows, plus 1 s for the scrape.
       - alert: HengeClockOff
         expr: |
           abs(henge_clock_seconds - timestamp(henge_clock_seconds))
@@ -168,11 +167,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            the clock of {{ $labels.node }} of {{ $labels.cluster }} is {{ $value | humanizeDuration }} off that of
-            Prometheus
+            the clock of {{ $labels.node }} in {{ $labels.cluster }} differs from the Prometheus clock by
+            {{ $value | humanizeDuration }}
           runbook_url: file:///usr/share/henge/runbooks/HengeClockOff.md
 
-      # Outdated packets were meant for the node's last start: each restart brings some.
+      # Outdated packets were addressed to the node's previous process. Every restart causes some.
       - alert: HengeSealingRefused
         expr: |
           sum by (job, instance, cause) (rate(henge_sealing_refused_total{cause!="outdated"}[5m]))
@@ -180,10 +179,11 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.node }} of {{ $labels.cluster }} refuses packets or connections: {{ $labels.cause }}"
+          summary: >-
+            {{ $labels.node }} in {{ $labels.cluster }} is rejecting traffic on its cluster port: {{ $labels.cause }}
           runbook_url: file:///usr/share/henge/runbooks/HengeSealingRefused.md
 
-      # Members that differ; or a node that was refused for its settings, and so is not there to be scraped.
+      # Fires if members differ, or if a node was rejected because of its settings and therefore cannot be scraped.
       - alert: HengeSettingsDiffer
         expr: |
           (count by (job, cluster) (group by (job, cluster, hash) (
@@ -195,7 +195,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "settings that should be equal differ between the nodes of {{ $labels.cluster }}"
+          summary: "nodes of {{ $labels.cluster }} differ in settings that should match"
           runbook_url: file:///usr/share/henge/runbooks/HengeSettingsDiffer.md
 
       - alert: HengeDiskFailed
@@ -203,7 +203,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "the disk of {{ $labels.node }} of {{ $labels.cluster }} does not keep the cluster log"
+          summary: "{{ $labels.node }} in {{ $labels.cluster }} cannot write the cluster log to disk"
           runbook_url: file:///usr/share/henge/runbooks/HengeDiskFailed.md
 
       - alert: HengeStandsStill
@@ -211,7 +211,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "the process of {{ $labels.node }} of {{ $labels.cluster }} stands still again and again"
+          summary: "the process of {{ $labels.node }} in {{ $labels.cluster }} is pausing repeatedly"
           runbook_url: file:///usr/share/henge/runbooks/HengeStandsStill.md
 
       - alert: HengeCertificateExpires
@@ -222,5 +222,6 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            the certificate of {{ $labels.node }} of {{ $labels.cluster }} ends in {{ $value | humanizeDuration }}
+            the TLS certificate of {{ $labels.node }} in {{ $labels.cluster }} expires in
+            {{ $value | humanizeDuration }}
           runbook_url: file:///usr/share/henge/runbooks/HengeCertificateExpires.md

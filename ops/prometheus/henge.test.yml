@@ -1,11 +1,11 @@
 # promtool test rules henge.test.yml
 #
-# A sample a minute. Each alert is looked at while something harmless goes on, while it fires, and after its end;
-# where nothing is expected, it must not fire.
+# One sample per minute. Each alert is checked under a harmless condition, while it fires, and after it resolves.
+# A check without exp_alerts asserts that the alert is not firing.
 rule_files: [henge.rules.yml]
 evaluation_interval: 1m
 tests:
-  - name: HengeDown fires once for a cluster, and not for a moment
+  - name: HengeDown fires once per cluster and ignores a brief outage
     interval: 1m
     input_series:
       - &n1 {series: 'henge_node_info{job="henge", instance="a", cluster="shop", node="n1"}', values: 1x200}
@@ -20,7 +20,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: henge, cluster: shop}
             exp_annotations:
-              summary: "shop serves nothing at 2 of its nodes: they have no majority"
+              summary: "shop has no quorum on 2 node(s), which cannot serve requests"
               runbook_url: file:///usr/share/henge/runbooks/HengeDown.md
       - {alertname: HengeDown, eval_time: 7m}
 
@@ -38,11 +38,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: henge, cluster: shop}
             exp_annotations:
-              summary: "no node of shop answers Prometheus"
+              summary: "Prometheus cannot scrape any node of shop"
               runbook_url: file:///usr/share/henge/runbooks/HengeSilent.md
       - {alertname: HengeSilent, eval_time: 20m}
 
-  - name: HengeSilent ends when the job is taken away
+  - name: HengeSilent resolves when the job is removed
     interval: 1m
     input_series:
       - {series: 'henge_node_info{job="henge", instance="a", cluster="shop", node="n1"}', values: 1 stale}
@@ -54,11 +54,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: henge, cluster: shop}
             exp_annotations:
-              summary: "no node of shop answers Prometheus"
+              summary: "Prometheus cannot scrape any node of shop"
               runbook_url: file:///usr/share/henge/runbooks/HengeSilent.md
       - {alertname: HengeSilent, eval_time: 10m}
 
-  - name: HengeDegraded lets a takeover pass
+  - name: HengeDegraded ignores a failover
     interval: 1m
     input_series:
       - *n1
@@ -71,7 +71,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: henge, cluster: shop}
             exp_annotations:
-              summary: "some requests to shop wait or fail"
+              summary: "shop is degraded: some requests are delayed or failing"
               runbook_url: file:///usr/share/henge/runbooks/HengeDegraded.md
       - {alertname: HengeDegraded, eval_time: 7m}
 
@@ -88,11 +88,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: henge, cluster: shop}
             exp_annotations:
-              summary: "the next loss of a node costs shop items or service"
+              summary: "shop is at risk: one more node failure can cause data loss or an outage"
               runbook_url: file:///usr/share/henge/runbooks/HengeAtRisk.md
       - {alertname: HengeAtRisk, eval_time: 25m}
 
-  - name: HengeAtRisk gives a node that was away for long its time to learn
+  - name: HengeAtRisk allows time to resync after a long outage
     interval: 1m
     input_series:
       - *n1
@@ -107,11 +107,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: henge, cluster: shop}
             exp_annotations:
-              summary: "the next loss of a node costs shop items or service"
+              summary: "shop is at risk: one more node failure can cause data loss or an outage"
               runbook_url: file:///usr/share/henge/runbooks/HengeAtRisk.md
       - {alertname: HengeAtRisk, eval_time: 30m}
 
-  - name: HengeNodeMissing misses neither who has left nor who is expected back
+  - name: HengeNodeMissing ignores nodes that have left or are expected back
     interval: 1m
     input_series:
       - *n1
@@ -126,11 +126,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: henge, cluster: shop}
             exp_annotations:
-              summary: "shop misses 1 of its nodes"
+              summary: "shop has 1 node(s) down"
               runbook_url: file:///usr/share/henge/runbooks/HengeNodeMissing.md
       - {alertname: HengeNodeMissing, eval_time: 40m}
 
-  - name: HengeShortOfCopies waits for a fill
+  - name: HengeShortOfCopies waits for re-replication
     interval: 1m
     input_series:
       - *n1
@@ -143,11 +143,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: henge, cluster: shop}
             exp_annotations:
-              summary: "5 slices of shop have fewer copies than wanted"
+              summary: "shop has 5 under-replicated slices"
               runbook_url: file:///usr/share/henge/runbooks/HengeShortOfCopies.md
       - {alertname: HengeShortOfCopies, eval_time: 30m}
 
-  - name: HengeShortOfCopies takes no crashes in a row for a rolling restart
+  - name: HengeShortOfCopies does not mistake a crash loop for a rolling restart
     interval: 1m
     input_series:
       - *n1
@@ -162,7 +162,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: henge, cluster: shop}
             exp_annotations:
-              summary: "900 slices of shop have fewer copies than wanted"
+              summary: "shop has 900 under-replicated slices"
               runbook_url: file:///usr/share/henge/runbooks/HengeShortOfCopies.md
       - {alertname: HengeShortOfCopies, eval_time: 25m}
 
@@ -180,11 +180,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: henge, cluster: shop}
             exp_annotations:
-              summary: "900 slices of shop have fewer copies than wanted"
+              summary: "shop has 900 under-replicated slices"
               runbook_url: file:///usr/share/henge/runbooks/HengeShortOfCopies.md
       - {alertname: HengeShortOfCopies, eval_time: 40m}
 
-  - name: HengeTaskStalled leaves a slow drain alone
+  - name: HengeTaskStalled ignores a slow drain
     interval: 1m
     input_series:
       - *n1
@@ -198,11 +198,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: henge, cluster: shop, node: n1, instance: a}
             exp_annotations:
-              summary: "the drain of n1 of shop stands at 62%"
+              summary: "the drain of n1 in shop is stalled at 62%"
               runbook_url: file:///usr/share/henge/runbooks/HengeTaskStalled.md
       - {alertname: HengeTaskStalled, eval_time: 30m}
 
-  - name: HengeSlow needs slow requests, and more than a few
+  - name: HengeSlow requires high latency and a minimum request rate
     interval: 1m
     input_series:
       - *n1
@@ -224,11 +224,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: henge, cluster: shop, node: n1, instance: a}
             exp_annotations:
-              summary: "1 of 100 requests to n1 of shop takes over 99.5ms"
+              summary: "p99 latency on n1 in shop is 99.5ms"
               runbook_url: file:///usr/share/henge/runbooks/HengeSlow.md
       - {alertname: HengeSlow, eval_time: 46m}
 
-  - name: HengeEvictsYoungItems lets old items go
+  - name: HengeEvictsYoungItems ignores evictions of old items
     interval: 1m
     input_series:
       - *n1
@@ -243,7 +243,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: henge, cluster: shop, node: n1, instance: a}
             exp_annotations:
-              summary: "75% of what n1 of shop evicts is younger than five minutes"
+              summary: "75% of the items evicted by n1 in shop are less than 5 minutes old"
               runbook_url: file:///usr/share/henge/runbooks/HengeEvictsYoungItems.md
       - {alertname: HengeEvictsYoungItems, eval_time: 70m}
 
@@ -261,7 +261,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: henge, cluster: shop, node: n1, instance: a}
             exp_annotations:
-              summary: "n1 of shop takes 95% of the memory that the kernel allows it"
+              summary: "n1 in shop is using 95% of its host or cgroup memory limit"
               runbook_url: file:///usr/share/henge/runbooks/HengeMemoryNearLimit.md
       - {alertname: HengeMemoryNearLimit, eval_time: 20m}
 
@@ -278,11 +278,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: henge, cluster: shop, node: n1, instance: a}
             exp_annotations:
-              summary: "the clock of n1 of shop is 30s off that of Prometheus"
+              summary: "the clock of n1 in shop differs from the Prometheus clock by 30s"
               runbook_url: file:///usr/share/henge/runbooks/HengeClockOff.md
       - {alertname: HengeClockOff, eval_time: 40m}
 
-  - name: HengeSealingRefused lets one scan of the ports pass
+  - name: HengeSealingRefused ignores a single port scan
     interval: 1m
     input_series:
       - *n1
@@ -297,7 +297,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: henge, cluster: shop, node: n1, instance: a, cause: unknown-key}
             exp_annotations:
-              summary: "n1 of shop refuses packets or connections: unknown-key"
+              summary: "n1 in shop is rejecting traffic on its cluster port: unknown-key"
               runbook_url: file:///usr/share/henge/runbooks/HengeSealingRefused.md
       - {alertname: HengeSealingRefused, eval_time: 46m}
 
@@ -319,11 +319,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: henge, cluster: shop}
             exp_annotations:
-              summary: "settings that should be equal differ between the nodes of shop"
+              summary: "nodes of shop differ in settings that should match"
               runbook_url: file:///usr/share/henge/runbooks/HengeSettingsDiffer.md
       - {alertname: HengeSettingsDiffer, eval_time: 40m}
 
-  - name: HengeSettingsDiffer tells of a node that was refused
+  - name: HengeSettingsDiffer reports a rejected node
     interval: 1m
     input_series:
       - *n1
@@ -337,11 +337,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: henge, cluster: shop}
             exp_annotations:
-              summary: "settings that should be equal differ between the nodes of shop"
+              summary: "nodes of shop differ in settings that should match"
               runbook_url: file:///usr/share/henge/runbooks/HengeSettingsDiffer.md
       - {alertname: HengeSettingsDiffer, eval_time: 51m}
 
-  - name: HengeDiskFailed fires until the node is started again
+  - name: HengeDiskFailed fires until the node is restarted
     interval: 1m
     input_series:
       - *n1
@@ -353,11 +353,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: henge, cluster: shop, node: n1, instance: a}
             exp_annotations:
-              summary: "the disk of n1 of shop does not keep the cluster log"
+              summary: "n1 in shop cannot write the cluster log to disk"
               runbook_url: file:///usr/share/henge/runbooks/HengeDiskFailed.md
       - {alertname: HengeDiskFailed, eval_time: 10m}
 
-  - name: HengeStandsStill lets a few pauses pass
+  - name: HengeStandsStill ignores a few pauses
     interval: 1m
     input_series:
       - *n1
@@ -370,7 +370,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: henge, cluster: shop, node: n1, instance: a}
             exp_annotations:
-              summary: "the process of n1 of shop stands still again and again"
+              summary: "the process of n1 in shop is pausing repeatedly"
               runbook_url: file:///usr/share/henge/runbooks/HengeStandsStill.md
       - {alertname: HengeStandsStill, eval_time: 50m}
 
@@ -386,11 +386,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: henge, cluster: shop, node: n1, instance: a}
             exp_annotations:
-              summary: "the certificate of n1 of shop ends in 13d 23h 40m 0s"
+              summary: "the TLS certificate of n1 in shop expires in 13d 23h 40m 0s"
               runbook_url: file:///usr/share/henge/runbooks/HengeCertificateExpires.md
       - {alertname: HengeCertificateExpires, eval_time: 40m}
 
-  # At its worst: a reboot takes longer than the fill delay, a setting changes, and no scrape finds the cluster whole.
+  # Worst case: reboots outlast the re-replication delay, a setting changes, and a node is down at every scrape.
   - name: a rolling restart of 24 minutes fires nothing
     interval: 1m
     input_series:

@@ -1,4 +1,4 @@
-# What needs a week of samples: apart from henge.test.yml, since its turn a minute would make this take long.
+# Tests that need a week of samples. They would be slow at the one-minute evaluation interval of henge.test.yml.
 rule_files: [henge.rules.yml]
 evaluation_interval: 30m
 tests:
@@ -17,6 +17,6 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: henge, cluster: shop}
             exp_annotations:
-              summary: "shop finds 50% of the keys, over 10 points less than a week ago"
+              summary: "the hit ratio of shop is 50%, more than 10 points lower than a week ago"
               runbook_url: file:///usr/share/henge/runbooks/HengeHitRatioFell.md
       - {alertname: HengeHitRatioFell, eval_time: 10350m}
