@@ -91,7 +91,7 @@ class PageTest(Visits):
         first = cluster.node("n1")
         self.keep_asking(first)
         page = Browser(self, first)
-        page.shows("#verdict", "all well; any 1 of 3 nodes may fail")
+        page.shows("#verdict", "healthy; any 1 of 3 nodes may fail")
         page.shows("#hot", "user:42")
         page.shows(".chart .whole")
         self.assertEqual(page.ids(".stones:not(.pale, .hollow)"), ["n1", "n2", "n3"])
@@ -122,7 +122,7 @@ class PageTest(Visits):
         page.check("killed")
 
         cluster.kill("n2")
-        page.shows("#verdict", "no majority")
+        page.shows("#verdict", "no quorum")
         self.assertIn("down", page.driver.title)
         page.shows(".stones.hollow", "n2 down")
         page.check("no-majority")
@@ -130,7 +130,7 @@ class PageTest(Visits):
     def test_page_says_that_its_node_is_silent_or_gone_and_comes_back(self) -> None:
         cluster = self.cluster(1, seeds=False)
         page = Browser(self, cluster.node("n1"))
-        page.shows("#verdict", "one copy only")
+        page.shows("#verdict", "no replicas: start a second node")
         page.check("one-node")
         for title, lose, bring_back in (
             ("silent", cluster.pause, cluster.resume),

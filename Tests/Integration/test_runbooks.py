@@ -26,22 +26,22 @@ from watched import WatchedTest, flood, repeating, settings_file, shoppers, traf
 # One pattern per runbook command, for the part of its output that matters. Numbers and times vary between runs; the
 # pattern must match both the recorded and the actual output.
 ESSENTIALS = {
-    "HengeDown": (r"down\W+no majority: 1 of 3", r"^n2 .* down", r"down +n2"),
+    "HengeDown": (r"down\W+no quorum: 1 of 3", r"^n2 .* down", r"down +n2"),
     "HengeSilent": (r"^henge: .*admin\.sock", r"Failed to connect", r"henge\.toml.*fill-dealy"),
     "HengeDegraded": (r"degraded\W+[\d,]+ slices", r"^n4 .* down", r"down +n[45]"),
     "HengeAtRisk": (r"at risk\W+2 nodes left of 3", r"^n2 .* alive +ok +ok", r"down +n3"),
     "HengeNodeMissing": (r"^n3 +down .*:11211", r"down +n3", r"^n3 .* down"),
-    "HengeShortOfCopies": (r"short of copies [1-9]", r"fill-delay.*3600s", r"^n3 .* down"),
+    "HengeShortOfCopies": (r"under-replicated [1-9]", r"fill-delay.*3600s", r"^n3 .* down"),
     "HengeTaskStalled": (r"cannot\s+reach\s+n3", r"^n1 .*draining", r"^n3 .* down"),
     "HengeSlow": (r"^n1 .* ([5-9]\d|\d{3}) ?ms", r'"read",place="forwarded"} [1-9]', r'peer="n2"} [\d.]*[1-9]'),
     "HengeHitRatioFell": (r" 0\.0 ?%.* cart$", r"no item", r"evicted_total 0"),
     "HengeEvictsYoungItems": (r"\dM +report$", r'le="300"} [1-9]', r"memory.*16MiB"),
     "HengeMemoryNearLimit": (r"allowed_bytes \d{8,9}$", r"memory.*16MiB", r"^n1 .* up"),
-    "HengeClockOff": (r"behind n1's", r"clock_seconds \d{10}", r"all well"),
-    "HengeSealingRefused": (r'cause="malformed"} [1-9]', r"all 3 members have it", r"all well"),
+    "HengeClockOff": (r"behind n1's", r"clock_seconds \d{10}", r"^ok\W+healthy"),
+    "HengeSealingRefused": (r'cause="malformed"} [1-9]', r"all 3 members have it", r"^ok\W+healthy"),
     "HengeSettingsDiffer": (r"here\s+fill-delay=60s", r'"60s" "3600s" "3600s"', r"fill-delay.*60s.*henge\.toml"),
-    "HengeDiskFailed": (r"n1: its disk does not keep", r"/var/lib/henge/n1", r"100%"),
-    "HengeStandsStill": (r"stood still for \d+ ms", r"^n1 .* up .*%", r"^after +at risk"),
+    "HengeDiskFailed": (r"n1: cannot write the cluster log", r"/var/lib/henge/n1", r"100%"),
+    "HengeStandsStill": (r"paused for \d+ ms", r"^n1 .* up .*%", r"^after +at risk"),
     "HengeCertificateExpires": (r"/etc/henge/cache\.pem", r"notAfter=", r"expiry_seconds \d{10}"),
 }
 
