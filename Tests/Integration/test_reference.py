@@ -1,0 +1,34 @@
+"""The generated reference pages in docs/ match the program."""
+
+from __future__ import annotations
+
+import pathlib
+import re
+import subprocess
+import sys
+import unittest
+
+import support
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+# The files that write /metrics.
+METRIC_SOURCES = ("Sources/henge/Metrics.swift", "Sources/AdminServer/AdminGate.swift")
+
+
+class ReferenceTest(unittest.TestCase):
+    def test_the_generated_pages_are_up_to_date(self) -> None:
+        command = [sys.executable, str(ROOT / "ops/generate-docs"), "--henge", support.henge, "--check"]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=300, check=False)
+        if done.returncode != 0:
+            self.fail(f"ops/generate-docs --check exited with {done.returncode}\n{done.stdout}{done.stderr}")
+
+    def test_the_metrics_page_lists_every_metric_in_the_source(self) -> None:
+        # The page comes from a scrape, which misses a metric whose feature is disabled in the scraped cluster.
+        source = "".join((ROOT / name).read_text() for name in METRIC_SOURCES)
+        defined = set(re.findall(r'(?:"|# HELP )((?:henge|memcached|process)_\w+)', source))
+        listed = set(re.findall(r"^\| `(\w+)` \|", (ROOT / "docs/metrics.md").read_text(), re.MULTILINE))
+        self.assertEqual(
+            defined,
+            listed,
+            "run ops/generate-docs; if a metric is still missing, enable its feature in that script's scrape()",
+        )
