@@ -1,4 +1,4 @@
-"""The manifests for Kubernetes, and the image that they run."""
+"""The manifests for Kubernetes, and the image, built and run with the unchanged commands of docs/install.md."""
 
 from __future__ import annotations
 
@@ -10,13 +10,27 @@ import subprocess
 import tempfile
 
 import support
+from documents import TOP, blocks
 from machines import clean_debian
 from support import ClusterTest
 
-TOP = pathlib.Path(__file__).resolve().parents[2]
 MANIFESTS = TOP / "ops/kubernetes/henge.yaml"
 VALIDATE = TOP / ".build/clients-python/bin/kubernetes-validate"
 PYTHON = VALIDATE.with_name("python")
+# The sections of docs/install.md whose commands are run here. test_package.py checks that none is left out.
+HEADINGS = ("Build a container image", "Run a container")
+# Adds what a test machine needs to each podman command: private storage, a local base image, and no cgroups.
+PODMAN = """#!/bin/sh
+verb=$1
+shift
+limits='--ulimit nofile=4096:4096 --ulimit nproc=4096:4096'
+case $verb in
+build) set -- --isolation chroot --network=host --pull=never --build-arg BASE=localhost/debian $limits "$@" ;;
+run) set -- --cgroups=disabled --pull=never $limits "$@" ;;
+esac
+exec '{podman}' --root '{directory}/images' --runroot '{directory}/run' \\
+    --storage-driver vfs --cgroup-manager cgroupfs "$verb" "$@"
+"""
 
 
 class ContainersTest(ClusterTest):
@@ -46,46 +60,41 @@ class ContainersTest(ClusterTest):
     def test_an_image_is_built_and_runs_with_a_root_that_is_read_only(self) -> None:
         if os.geteuid() != 0 or not shutil.which("podman"):
             self.skipTest("this needs root, and podman installed")
-        directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="henge-image-")))
+        # A stand-in for a source tree in which the package has been built.
+        tree = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="henge-image-")))
+        shutil.copytree(TOP / "ops/container", tree / "ops/container")
         subprocess.run(
-            [TOP / "ops/debian/build", "--program", os.path.abspath(support.henge), "--output", directory / "package"],
+            [TOP / "ops/debian/build", "--program", os.path.abspath(support.henge), "--output", tree / ".build/debian"],
             check=True,
             capture_output=True,
         )
-        debian = clean_debian(directory, [])
-        podman = ["podman", "--root", directory / "images", "--runroot", directory / "run"]
-        podman += ["--storage-driver", "vfs", "--cgroup-manager", "cgroupfs"]
-        limits = ["--ulimit", "nofile=4096:4096", "--ulimit", "nproc=4096:4096"]
+        wrapper = tree / "bin/podman"
+        wrapper.parent.mkdir()
+        wrapper.write_text(PODMAN.format(podman=shutil.which("podman"), directory=tree))
+        wrapper.chmod(0o755)
 
-        def run(*command: object, timeout: float = 300) -> str:
-            # podman wants the second version of control groups, which a machine may have elsewhere or not at all.
-            inside = ["unshare", "--mount", "sh", "-c", 'mount -t cgroup2 cgroup2 /sys/fs/cgroup && exec "$@"', "sh"]
+        def run(text: str, *, offline: bool = False) -> str:
+            """Runs commands that must succeed. `offline` gives them a network namespace with only loopback."""
+            # podman needs cgroup v2, which a machine may have mounted elsewhere or not at all.
+            prepare = "mount -t cgroup2 cgroup2 /sys/fs/cgroup\n" + ("ip link set lo up\n" if offline else "")
             done = subprocess.run(
-                [*inside, *podman, *command], stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=timeout
+                ["unshare", "--mount", *(["--net"] if offline else []), "sh", "-euc", prepare + text],
+                cwd=tree,
+                env={**os.environ, "PATH": f"{wrapper.parent}:{os.environ['PATH']}"},
+                stdin=subprocess.DEVNULL,
+                capture_output=True,
+                text=True,
+                timeout=300,
             )
             self.assertEqual(done.returncode, 0, done.stdout[-2000:] + done.stderr[-2000:])
             return done.stdout
 
-        packed = directory / "debian.tar"
-        subprocess.run(["tar", "-C", debian, "-cf", packed, "."], check=True)
-        run("import", packed, "localhost/debian")
-        options = ["--isolation", "chroot", "--network=host", "--pull=never", "--build-arg", "BASE=localhost/debian"]
-        run("build", *options, *limits, "-t", "henge", "-f", TOP / "ops/container/Containerfile", directory / "package")
-        data = directory / "data"
-        data.mkdir()
-        os.chown(data, 10001, 10001)
-        started = run(
-            *("run", "--detach", "--cgroups=disabled", "--network=none", "--read-only", "--user", "10001", *limits),
-            *("--volume", f"{data}:/data", "henge", "serve", "--name", "n1"),
-        ).strip()
+        subprocess.run(["tar", "-C", clean_debian(tree, []), "-cf", tree / "debian.tar", "."], check=True)
+        run("podman import debian.tar localhost/debian")
+        (build,), (start,) = (blocks("docs/install.md", heading) for heading in HEADINGS)
+        run(build.text)
         try:
-            # Its socket is in the volume.
-            done = subprocess.run(
-                [support.henge, "status", "--wait", "--timeout", "30s", "-n", f"unix:{data}/admin.sock"],
-                capture_output=True,
-                text=True,
-            )
-            self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
-            self.assertIn("n1 *", done.stdout)
+            self.assertIn("n1 *", run(start.text, offline=True))
+            self.assertEqual(run("podman inspect --type container -f '{{.Config.User}}' henge").strip(), "10001:10001")
         finally:
-            run("stop", "--time", "20", started)
+            run("podman stop --ignore --time 20 henge")

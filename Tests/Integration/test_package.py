@@ -1,8 +1,9 @@
-"""The Debian package on clean machines, set up by README's commands as they stand there."""
+"""The Debian package on clean machines, set up with the unchanged commands of docs/install.md."""
 
 from __future__ import annotations
 
 import concurrent.futures
+import json
 import os
 import pathlib
 import re
@@ -11,16 +12,43 @@ import subprocess
 import tempfile
 
 import support
+import test_containers
+from documents import TOP, blocks
 from harness import load
 from harness.checker import Checker
 from machines import NETWORK, Machine, Wire, clean_debian
 from support import ClusterTest, reports
-from test_readme import blocks
 
-TOP = pathlib.Path(__file__).resolve().parents[2]
+INSTALL = "docs/install.md"
+# The sections of that page whose commands the tests below run.
+HEADINGS = (
+    "Build the package",
+    "Install on three machines",
+    "Check the installation",
+    "Run under systemd",
+    "Run several nodes on one machine",
+)
+BUILD, THREE_MACHINES, CHECK, SYSTEMD, SEVERAL_NODES = HEADINGS
 PROGRAM_BYTES_MAX = 30 << 20
 # What the program may need of a Debian that has nothing else.
 LIBRARIES = {"libc6", "libstdc++6", "libgcc-s1", "libsystemd0", "libsodium23", "libgcrypt20", "libssl3"}
+
+
+def commands(heading: str, page: str = INSTALL) -> str:
+    """The only code block of that section."""
+    (block,) = blocks(page, heading)
+    return block.text
+
+
+class InstallPageTest(ClusterTest):
+    """Separate from `PackageTest`, so that it also runs where that one is skipped."""
+
+    def test_every_block_of_the_install_page_is_run_by_a_test(self) -> None:
+        tested = [(heading, "sh") for heading in (*HEADINGS, *test_containers.HEADINGS)]
+        self.assertEqual([(block.heading, block.language) for block in blocks(INSTALL)], tested)
+        # An indented fence, as in a list, must not escape the comparison.
+        fences = re.findall(r"^\s*(?:```|~~~)", (TOP / INSTALL).read_text(), re.M)
+        self.assertEqual(len(fences), 2 * len(tested))
 
 
 class PackageTest(ClusterTest):
@@ -61,6 +89,24 @@ class PackageTest(ClusterTest):
             sudo.chmod(0o755)
         return machines
 
+    def shell(self, machine: Machine, text: str) -> str:
+        """Runs commands in root's home directory and returns their output. Each of them must succeed."""
+        done = machine.run("sh", "-euc", f"cd /root\n{text}", timeout=180)
+        self.assertEqual(done.returncode, 0, f"{machine.name}: {done.stdout}{done.stderr}")
+        return done.stdout
+
+    def checkout(self) -> pathlib.Path:
+        """A stand-in for a source tree, whose build script delivers the program and the package under test."""
+        tree = self.directory / "checkout"
+        script = tree / "ops/debian/build"
+        script.parent.mkdir(parents=True)
+        script.write_text(
+            "#!/bin/sh -e\nmkdir -p .build/debian .build/release\n"
+            f"cp '{self.packages[0]}' .build/debian\nln -s '{os.path.abspath(support.henge)}' .build/release/henge\n"
+        )
+        script.chmod(0o755)
+        return tree
+
     def test_package_is_small_and_needs_little_and_lintian_finds_no_error(self) -> None:
         package = self.packages[0]
         needed = {part.split()[0] for part in self.field(package, "Depends").split(",")}
@@ -68,6 +114,7 @@ class PackageTest(ClusterTest):
         subprocess.run(["dpkg-deb", "-x", package, self.directory / "content"], check=True)
         size = (self.directory / "content/usr/bin/henge").stat().st_size
         self.assertLessEqual(size, PROGRAM_BYTES_MAX)
+        self.assertTrue((self.directory / "content/usr/share/henge" / INSTALL).is_file())
         reports.append(f"the program has {size / (1 << 20):.1f} MiB, the package {package.stat().st_size / (1 << 20):.1f}")
         done = subprocess.run(["lintian", "--allow-root", "--fail-on", "error", package], capture_output=True, text=True)
         self.assertEqual(done.returncode, 0, done.stdout)
@@ -121,7 +168,7 @@ class PackageTest(ClusterTest):
         process = show("MainPID")
         # apt has its own idea of where programs are.
         said = machine.said("dpkg", "--install", f"/root/{self.packages[1].name}")
-        self.assertIn("henge.service goes on with the old program", said)
+        self.assertIn("henge.service still runs the old version", said)
         self.assertEqual(show("MainPID"), process)
         stranger.unlink()
 
@@ -133,34 +180,40 @@ class PackageTest(ClusterTest):
         self.assertEqual(files() ^ before, set())
         self.assertEqual((machine.root / "etc/passwd").read_text(), users)
 
+    def test_package_runs_several_nodes_on_one_machine(self) -> None:
+        (machine,) = self.machines("shared")
+        shutil.copy(self.packages[0], machine.root / "root")
+        self.shell(machine, f"apt-get install -y ./{self.packages[0].name}")
+        self.shell(machine, commands(SEVERAL_NODES))
+        names = self.shell(machine, "henge status --names -n unix:/run/henge/n3/admin.sock")
+        self.assertEqual(sorted(names.split()), ["n1", "n2", "n3"])
+
     def test_package_makes_three_machines_a_cluster_that_restarts_and_upgrades_without_a_miss(self) -> None:
         machines = self.machines("n1", "n2", "n3")
         wire = Wire(machines)
         self.addCleanup(wire.close)
-        build, install = (block.text for block in blocks("Three machines"))
-        build = build.replace("ops/debian/build ", f"cp {self.packages[0]} .; : ")
-        build = build.replace(".build/release/henge", os.path.abspath(support.henge))
-        home = self.directory / "home"
-        home.mkdir()
-        subprocess.run(["sh", "-euc", build], cwd=home, check=True)
-
-        def run(machine: Machine, text: str) -> None:
-            done = machine.run("sh", "-euc", f"cd /root\n{text}", timeout=180)
-            self.assertEqual(done.returncode, 0, f"{machine.name}: {done.stdout}{done.stderr}")
+        run = self.shell
+        tree = self.checkout()
+        subprocess.run(["sh", "-euc", commands(BUILD)], cwd=tree, check=True)
 
         for machine in machines:
-            for file in home.iterdir():
+            for file in (tree / "cluster.key", *tree.glob(".build/debian/*.deb")):
                 shutil.copy(file, machine.root / "root")
         with concurrent.futures.ThreadPoolExecutor() as all_at_once:
-            for done in [all_at_once.submit(run, machine, install) for machine in machines]:
+            for done in [all_at_once.submit(run, machine, commands(THREE_MACHINES)) for machine in machines]:
                 done.result()
-        self.assertRegex(machines[0].said("henge", "keyring", "list"), "seals +all 3 members have it")
+        keyring = json.loads(run(machines[0], "henge keyring list -o json"))
+        self.assertEqual(len(keyring["keys"]), 1)
+        self.assertEqual([member["keys"] for member in keyring["members"]], [keyring["keys"]] * 3)
+        self.assertRegex(run(machines[0], commands(CHECK)), r"hello\n?\Z")
+        self.assertEqual(run(machines[2], "henge get greeting").strip(), "hello")
+        self.assertIn("active (running)", run(machines[0], commands(SYSTEMD)))
 
         addresses = {machine.name: (f"{NETWORK}{number}", 11_211) for number, machine in enumerate(machines, 1)}
         keys = [f"package:{index}" for index in range(20_000)]
         checker = Checker(keys)
         load.fill(checker, addresses, keys, seed=support.seed)
-        (change,) = (block.text for block in blocks("Drain, restart, change"))
+        change = "".join(commands(heading, "docs/operations.md") for heading in ("Change settings", "Restart a node"))
         with load.Load(
             addresses, keys, checker, seed=support.seed, libraries=support.BOTH, mix=load.Mix(sets=0.1, deletes=0.0)
         ) as running:
@@ -174,7 +227,7 @@ class PackageTest(ClusterTest):
             for machine in machines:
                 shutil.copy(self.packages[1], machine.root / "root")
                 run(machine, f"apt-get install -y ./{self.packages[1].name}")
-                self.assertEqual(re.findall("goes on with the old|not settled|draining", machine.said("journalctl")), [])
+                self.assertEqual(re.findall("still runs the old|not settled|draining", machine.said("journalctl")), [])
                 running.progress(1_000)
         last = load.sweep(checker, addresses, keys)
         self.report(running.counts, checker, f"load, {restarted:,} during restarts, the rest during upgrades")

@@ -1,4 +1,4 @@
-# Three nodes of Henge. What to change: see README.md.
+# A three-node Henge cluster. README.md explains how to deploy and scale it.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -7,16 +7,16 @@ metadata:
 data:
   henge.toml: |
     [cluster]
-    # Each pod by its own name: the nodes form a cluster when a majority of this list answers each other.
+    # One DNS name per pod. The cluster bootstraps when a majority of these seeds reach each other.
     seeds = ["henge-0.henge-nodes", "henge-1.henge-nodes", "henge-2.henge-nodes"]
     key-file = "/etc/henge/key/cluster.key"
     [store]
-    # Of the container's limit.
+    # A percentage of the container's memory limit.
     memory = "75%"
     [admin]
     metrics-listen = "0.0.0.0:11215"
 ---
-# Where clients connect: any node that may serve.
+# Clients connect here and reach any ready node.
 apiVersion: v1
 kind: Service
 metadata:
@@ -27,7 +27,7 @@ spec:
   ports:
     - {name: memcache, port: 11211, targetPort: memcache}
 ---
-# Where nodes find each other, also while they are not ready: they cannot be before they have.
+# Nodes discover each other here. It includes unready pods, because a node becomes ready only after it has joined.
 apiVersion: v1
 kind: Service
 metadata:
@@ -41,7 +41,7 @@ spec:
     - {name: cluster-tcp, port: 11212, protocol: TCP}
     - {name: cluster-udp, port: 11212, protocol: UDP}
 ---
-# With one copy of every item, one node may be away at a time.
+# With one replica per item, only one node may be unavailable at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -60,9 +60,9 @@ metadata:
 spec:
   replicas: 3
   serviceName: henge-nodes
-  # One by one, the first would wait for ever for a majority.
+  # With ordered startup, the first pod would wait forever for a majority of the seeds.
   podManagementPolicy: Parallel
-  # After a node is ready again, its copies are made anew before the next one restarts.
+  # Gives a restarted node time to resync its replicas before the next one restarts.
   minReadySeconds: 15
   selector:
     matchLabels: {app.kubernetes.io/name: henge}
@@ -70,7 +70,7 @@ spec:
     metadata:
       labels: {app.kubernetes.io/name: henge}
     spec:
-      # Handing over takes about a second, and ten at most; clients have five more to end.
+      # The handoff takes about a second, and at most ten. Client connections get five more seconds to close.
       terminationGracePeriodSeconds: 60
       enableServiceLinks: false
       automountServiceAccountToken: false
@@ -126,9 +126,9 @@ spec:
         - name: key
           secret:
             secretName: henge-key
-            # Not for everybody in the container: a node refuses a key that is.
+            # A node refuses to start with a world-readable key.
             defaultMode: 0440
-  # Who a node is, and what it voted. Without it, two of three pods that restart together end the cluster.
+  # The node's identity and cluster log. Without them, restarting two of three pods together loses the quorum.
   volumeClaimTemplates:
     - metadata:
         name: data
