@@ -48,7 +48,7 @@ class ItemCommandsTest(Users):
             self.assertIn("in sync 2 of 2", cluster.run("ring", "--key", key, via=node.name).stdout)
             shown = wait(
                 "both owners answer",
-                lambda: "no answer" not in (text := cluster.run("key", key, via=node.name).stdout) and text,
+                lambda: "no reply" not in (text := cluster.run("key", key, via=node.name).stdout) and text,
             )
             self.assertRegex(shown, r"\nn\d +yes +([0-9a-f]{16}) +900,000 +in \d+ min .*\nn\d +yes +\1 +900,000 ")
 
@@ -130,7 +130,7 @@ class ClusterCommandsTest(ClusterTest):
         cluster.run("reload", via="n2")
         wait("what was done through another node", reloads)
         cluster.stop("n1")
-        wait("the loss is told", lambda: "trying again" in complaints.read_text())
+        wait("the loss is told", lambda: "retrying" in complaints.read_text())
         wait("n1 is not called down", lambda: "stopped, expected back" in cluster.run("status", via="n2").stdout)
         cluster.start("n1")
         cluster.run("reload", via="n3")
@@ -143,10 +143,10 @@ class ClusterCommandsTest(ClusterTest):
             lambda: next((port for port in ports.free(1) if all(map(ports.is_free, (port + 1, port + 2)))), None),
         )
         node = self.cluster(1, base_port=base).nodes[0]
-        for address, name in ((node.client_address, "clients' port"), (node.cluster_address, "port between nodes")):
+        for address, name in ((node.client_address, "client port"), (node.cluster_address, "cluster port")):
             done = henge("status", "-n", address)
             self.assertEqual(done.returncode, UNREACHABLE)
-            self.assertIn(f"{name}, try -n {node.admin_address}", done.stderr.decode())
+            self.assertIn(f"{name}; try -n {node.admin_address}", done.stderr.decode())
         self.assertIn(b"n1 *", henge("status", "-n", f"http://{node.admin_address}/").stdout)
         for typed, meant in (("statsu", "status"), ("debug", "debug-bundle"), ("keyring rotaet", "rotate")):
             self.assertIn(f"did you mean '{meant}'?", henge(*typed.split()).stderr.decode())

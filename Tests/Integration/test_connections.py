@@ -255,7 +255,7 @@ class ConnectionTest(ClusterTest):
         began, before = time.monotonic(), processor_seconds(node)
         nodes.poll("a second", time.monotonic() + 5, lambda: time.monotonic() - began >= 1)
         self.assertLess((processor_seconds(node) - before) / (time.monotonic() - began), 0.5)
-        self.assertIn("accepting no connections for a moment", node.log.read_text())
+        self.assertIn("temporarily not accepting connections", node.log.read_text())
         resource.prlimit(pid, resource.RLIMIT_NOFILE, (soft, hard))
         for connection in waiting:
             self.assertEqual(receive(connection, len(VERSION)), VERSION)

@@ -71,15 +71,16 @@ class DiskTest(ClusterTest):
                 nodes.poll(
                     f"{victim} named",
                     time.monotonic() + WAIT_SECONDS,
-                    lambda: f"{victim}: its disk does not keep the cluster log" in cluster.run("status", via=other).stdout,
+                    lambda: f"{victim}: cannot write the cluster log to disk"
+                    in cluster.run("status", via=other).stdout,
                 )
-                self.assertIn("the disk does not keep the cluster log any more", cluster.log_tail(victim, 50))
+                self.assertIn("cannot write the cluster log to disk", cluster.log_tail(victim, 50))
                 filler.unlink()
                 cluster.stop(victim)
                 cluster.start(victim)
                 cluster.wait_ready()
                 cluster.wait_settled()
-                self.assertNotIn("its disk", cluster.run("status", via=other).stdout)
+                self.assertNotIn("cannot write the cluster log", cluster.run("status", via=other).stdout)
         self.report(running.counts, checker, "load")
         last = load.sweep(checker, self.addresses(cluster), keys)
         self.report(last, checker, "every key through every node")

@@ -27,11 +27,11 @@ def doctor(cluster: nodes.Cluster, via: str) -> tuple[int, dict]:
 
 
 def wait_found(cluster: nodes.Cluster, wanted: str) -> None:
-    """Until the doctor says that n1 has no cluster, and these words."""
+    """Until the doctor says that n1 is not part of a cluster, and these words."""
 
     def look() -> str | None:
         texts = [finding["text"] for finding in doctor(cluster, "n1")[1]["findings"]]
-        if not any("n1 has no cluster" in text for text in texts):
+        if not any("n1 is not part of a cluster" in text for text in texts):
             raise ValueError(f"the doctor found {texts}")
         return next((text for text in texts if wanted in text), None)
 
@@ -64,7 +64,7 @@ class DoctorTest(NetworkTest):
             self.assert_found(cluster, name)
         shown = cluster.run("doctor", via="n1")
         self.assertEqual(shown.returncode, WELL)
-        self.assertIn("all is well", shown.stdout)
+        self.assertIn("all checks passed", shown.stdout)
 
         cluster.network.cut("n1", "n3", "udp")
         report = self.assert_found(cluster, "n1", ("udp", "n3"))
@@ -80,7 +80,7 @@ class DoctorTest(NetworkTest):
         for name, other in (("n1", "n3"), ("n3", "n1")):
             report = self.assert_found(cluster, name, ("udp", other))
             self.assertEqual([report["members"][other][way] for way in ("udpOut", "udpBack")], ["fails", "fails"])
-            self.assertIn("UDP does not pass either way, TCP does", report["findings"][0]["text"])
+            self.assertIn("UDP is blocked in both directions, but TCP works", report["findings"][0]["text"])
             self.assertIn("--gossip tcp", report["findings"][0]["text"])
         metric = re.compile(r"^henge_gossip_streamed_addresses 1$", re.MULTILINE)
         nodes.poll(
@@ -132,7 +132,7 @@ class DoctorTest(NetworkTest):
         cluster = self.cluster(2, start=False)
         cluster.node("n1").seeds = f"henge.test,{cluster.node('n2').cluster_address}"
         cluster.start("n1")
-        wait_found(cluster, "seed henge.test:11212 has no address: correct the name service")
+        wait_found(cluster, "seed henge.test:11212 does not resolve: correct DNS")
         wait_found(cluster, f"seed {cluster.node('n2').cluster_address} does not answer")
         self.assertEqual(cluster.run("doctor", via="n1").returncode, FOUND)
 
@@ -145,7 +145,7 @@ class DoctorOnLoopbackTest(ClusterTest):
         self.assertEqual([report["members"]["n2"][way] for way in ("udpOut", "tcpOut")], ["unused", "passes"])
         self.assertIn("gossip=tcp", report["settings"])
         lines = cluster.run("doctor", via="n2").stdout.splitlines()
-        self.assertRegex(lines[2], r"^n1 +\S+ +alive +unused +ok +[+-]\d+ ms +equal$")
+        self.assertRegex(lines[2], r"^n1 +\S+ +alive +unused +ok +[+-]\d+ ms +match$")
 
     def test_the_doctor_of_a_node_that_waits_tells_which_seeds_are_amiss(self) -> None:
         directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="henge-key-")))
@@ -161,6 +161,6 @@ class DoctorOnLoopbackTest(ClusterTest):
             return cluster
 
         blue = waiting(plain.node("n1").cluster_address, "--cluster-name", "blue")
-        wait_found(blue, "belongs to the cluster plain, not to this one")
+        wait_found(blue, "belongs to another cluster, plain:")
         stranger = waiting(red.node("n1").cluster_address, "--cluster-name", "red", "--cluster-key-file", keys[1])
         wait_found(stranger, f"seed {red.node('n1').cluster_address} does not answer")

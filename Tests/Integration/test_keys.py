@@ -181,7 +181,8 @@ class KeysTest(ClusterTest):
                 self.assertEqual(nodes.http_get(stranger.node("n1").admin, "/readyz")[0], 503)
                 self.assertEqual(len(stranger.status("n1")["members"]), 1)
                 log = cluster.node("n1").log.read_text()
-                self.assertEqual(len(re.findall(f"refused packets or calls.*cause={packet}", log)), 1, log[-2000:])
+                warnings = re.findall(f"rejected packets or connections.*cause={packet}", log)
+                self.assertEqual(len(warnings), 1, log[-2000:])
                 stranger.close()
         # A plain call, and one that is no member's.
         for bytes, cause in ((b"\x05\x00\x00\x00\x01hello", "plain"), (b"HL\x07" + b"\xff" * 80, "malformed")):
@@ -273,8 +274,8 @@ class KeysTest(ClusterTest):
         )
         done = cluster.run("keyring", "rotate", via="n1")
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
-        self.assertIn(f"key {old} stays: n3", done.stdout)
-        self.assertIn("lacking: n3 (down)", done.stdout)
+        self.assertIn(f"keeping key {old}, needed by n3", done.stdout)
+        self.assertIn("missing on: n3 (down)", done.stdout)
         new = self.keyring(cluster, "list")["keys"][0]
         self.assertNotEqual(new, old)
         refusal = cluster.run("keyring", "remove", old, via="n1")
@@ -298,15 +299,15 @@ class KeysTest(ClusterTest):
         self.assertEqual(cluster.stop("n2"), 0)
         cluster.start("n2")
         cluster.wait_settled()
-        self.assertIn("the key of --cluster-key-file is not in the node's key ring", cluster.node("n2").log.read_text())
+        self.assertIn("the key in --cluster-key-file is not in the node's key ring", cluster.node("n2").log.read_text())
 
     def test_an_operators_mistakes_are_named(self) -> None:
         cluster = self.sealed(1)
         key = self.keyring(cluster, "list")["keys"][0]
         for arguments, code, words in (
-            (("remove", key), 4, "use another first"),
-            (("use", "12345678"), 4, "no key 12345678"),
-            (("use", "xyz"), 4, "is no key's id"),
+            (("remove", key), 4, "switch to another key"),
+            (("use", "12345678"), 4, "key 12345678 is not in the key ring"),
+            (("use", "xyz"), 4, "is not a key id"),
             (("install", "/nowhere"), 2, "/nowhere"),
             (("install", __file__), 2, "larger than"),
         ):
@@ -337,8 +338,8 @@ class KeysTest(ClusterTest):
         self.assertIn(str(bad) + "x", missing.stderr)
 
         for extra, host, line in (
-            ((), "127.0.0.1", "other nodes are listened to on loopback only"),
-            (("--insecure",), "0.0.0.0", "nodes talk in the clear"),
+            ((), "127.0.0.1", "the cluster port listens on loopback only"),
+            (("--insecure",), "0.0.0.0", "cluster traffic is not encrypted"),
         ):
             cluster = self.cluster(1, start=False, seeds=False, arguments=extra)
             node = cluster.nodes[0]

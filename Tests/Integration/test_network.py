@@ -304,7 +304,7 @@ class NetworkFaultTest(NetworkTest):
         cluster.hosts("n4", {"henge.test": "10.77.0.77"})
         for name in late:
             cluster.start(name)
-        for name, why in (("n4", "no answer from henge.test"), ("n5", "no address for henge.test")):
+        for name, why in (("n4", "no answer from henge.test"), ("n5", "cannot resolve henge.test")):
             nodes.poll(
                 f"{name} says why it waits",
                 time.monotonic() + WAIT_SECONDS,
@@ -332,7 +332,7 @@ class TwoClustersTest(ClusterTest):
 
         def refused() -> bool:
             code, said = nodes.http_get(blue.node("n3").admin, "/readyz?verbose")
-            return code == 503 and f"{foreign} belongs to the cluster red" in said
+            return code == 503 and f"{foreign} belongs to cluster red" in said
 
         nodes.poll("n3 waits and says why", time.monotonic() + WAIT_SECONDS, refused)
         reports.append(nodes.http_get(blue.node("n3").admin, "/readyz?verbose")[1].splitlines()[1])
@@ -349,7 +349,7 @@ class TwoClustersTest(ClusterTest):
             lines = [
                 line
                 for line in cluster.node(name).log.read_text().splitlines()
-                if "a node of another cluster called" in line
+                if "rejected a node from another cluster" in line
             ]
             # A line for each address, however often it calls.
             self.assertTrue(lines and all(f"cluster-name={other}" in line for line in lines), lines)

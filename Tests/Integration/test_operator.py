@@ -66,7 +66,7 @@ class OperatorTest(ClusterTest):
         cluster.kill("n3")
         self.wait_down(cluster, "n3", "n1")
         code, said = self.forget(cluster, "n3", "n1")
-        self.assertEqual((code, said), (0, "n3 is forgotten; members are n1, n2\n"))
+        self.assertEqual((code, said), (0, "removed n3 from the cluster; members: n1, n2\n"))
         self.assertEqual(self.forget(cluster, "n3", "n1")[0], 1)
         cluster.wait_settled(["n1", "n2"])
         for name in ("n1", "n2"):
@@ -129,11 +129,11 @@ class OperatorTest(ClusterTest):
         )
         self.assertEqual(cluster.run("form", via="n1").returncode, 2)
         done = cluster.run("form", "--yes", via="n1")
-        self.assertEqual((done.returncode, done.stdout), (0, "n1 formed a cluster; members are n1\n"), done.stderr)
+        self.assertEqual((done.returncode, done.stdout), (0, "n1 bootstrapped a cluster; members: n1\n"), done.stderr)
         cluster.wait_ready(["n1"])
         again = cluster.run("form", "--yes", via="n1")
         self.assertEqual(again.returncode, 4, again.stderr)
-        self.assertIn("n1 is part of a cluster already", again.stderr)
+        self.assertIn("n1 is already part of a cluster", again.stderr)
         for name in ("n2", "n3"):
             cluster.start(name)
         cluster.wait_ready()
@@ -146,7 +146,7 @@ class OperatorTest(ClusterTest):
         self.assertEqual(self.forget(cluster, "n3", "n2")[0], 0)
         cluster.signal("n3", signal.SIGCONT)
         self.assertEqual(cluster.wait_exit("n3", WAIT_SECONDS), 1)
-        self.assertIn("the cluster has forgotten this node: restart it to join again", cluster.log_tail("n3"))
+        self.assertIn("removed from the cluster (forgotten or drained): restart it to rejoin", cluster.log_tail("n3"))
         cluster.start("n3")
         cluster.wait_ready(["n3"])
         cluster.wait_settled()
@@ -168,9 +168,10 @@ class OperatorTest(ClusterTest):
         )
         brake = cluster.status("n1")["ring"]["brake"]
         self.assertEqual((brake["lost"], brake["members"]), (["n2", "n4"], 5))
-        self.assertIn("brake on: n2, n4 of 5 went at once", cluster.run("status", via="n1").stdout)
+        shown = cluster.run("status", via="n1").stdout
+        self.assertIn("rebalance paused: n2, n4 (of 5 members) went down together", shown)
         self.assertIn("henge_ring_brake 1\n", nodes.http_get(cluster.node("n1").admin, "/metrics")[1])
-        self.assertIn("nobody is taken out of the ring for now", cluster.log_tail("n1"))
+        self.assertIn("rebalancing paused: down members stay in the ring", cluster.log_tail("n1"))
         # Every slice has a copy among those that are left, and is served.
         braked = load.sweep(checker, self.addresses(cluster, *left), keys)
         self.report(braked, checker, "reads while the brake is on")
@@ -181,7 +182,7 @@ class OperatorTest(ClusterTest):
         self.assertEqual(session.counts.errors, 0, session.trouble)
 
         done = cluster.run("brake", "release", via="n3")
-        self.assertEqual((done.returncode, done.stdout), (0, "no brake is on any more at n1, n3, n5\n"), done.stderr)
+        self.assertEqual((done.returncode, done.stdout), (0, "rebalance pause released on n1, n3, n5\n"), done.stderr)
         cluster.wait_settled(list(left))
         for name in left:
             self.assertNotIn("brake", cluster.status(name)["ring"])

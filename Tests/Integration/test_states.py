@@ -73,13 +73,13 @@ class StatesTest(WatchedTest, NetworkTest):
 
     def test_states_of_one_node(self) -> None:
         self.watch(1)
-        self.assert_state("one node alone", "one copy only")
+        self.assert_state("one node alone", "no replicas")
 
     def test_states_of_three_nodes_from_their_start_to_a_lost_majority(self) -> None:
         cluster = self.watch(3, start=False)
         self.prometheus.wait_for("up")
         cluster.start("n1")
-        self.assert_state("young: n1 waits for its seeds", "no cluster yet")
+        self.assert_state("young: n1 waits for its seeds", "not part of a cluster yet")
         self.start("n2", "n3")
         self.assert_state("three nodes at rest", "any 1 of 3 nodes may fail")
 
@@ -88,17 +88,17 @@ class StatesTest(WatchedTest, NetworkTest):
         cluster.network.split([one], [other])
         self.assert_state("no way between two of three", "slices", via=one)
         cluster.network.split([leader], [other])
-        self.assert_state("split, the larger side", "2 nodes left of 3", via=one)
-        self.assert_state("split, the smaller side", "no majority", via=other)
+        self.assert_state("split, the larger side", "2 of 3 nodes left", via=one)
+        self.assert_state("split, the smaller side", "no quorum", via=other)
         self.kill(other)
-        self.assert_state("one of three dead", "the next loss stops all", via=one)
+        self.assert_state("one of three dead", "one more failure would lose quorum and stop the cluster", via=one)
         self.kill(leader)
-        self.assert_state("two of three dead", "no majority: 1 of 3", via=one)
+        self.assert_state("two of three dead", "no quorum: 1 of 3", via=one)
 
     def test_states_of_five_nodes(self) -> None:
         cluster = self.watch(5)
         cluster.stop("n5")
-        self.assert_state("one stopped on purpose", "n5 stopped, expected back")
+        self.assert_state("one stopped on purpose", "n5 stopped, restart expected")
         self.start("n5")
 
         # A long way makes the drain last until it has been looked at.
@@ -110,7 +110,7 @@ class StatesTest(WatchedTest, NetworkTest):
         cluster.wait_settled()
 
         self.kill("n4", "n5")
-        self.assert_state("two of five dead at once", "slices have no holder")
+        self.assert_state("two of five dead at once", "slices have no primary")
         cluster.start("n4")
         cluster.wait_ready(["n4"])
         for node in cluster.nodes:

@@ -37,7 +37,7 @@ class StreamsTest(NetworkTest):
             and any("udp-blocked" in self.types(cluster, name) for name in others),
         )
         reports.append(f"named {time.monotonic() - began:.1f} s after the cut")
-        self.assertIn("UDP does not pass, only TCP", cluster.node("n3").log.read_text())
+        self.assertIn("UDP is blocked, but TCP works", cluster.node("n3").log.read_text())
         # News both ways: a member goes and comes back.
         cluster.kill("n5")
         began = time.monotonic()

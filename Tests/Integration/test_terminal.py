@@ -95,7 +95,7 @@ class TerminalTest(ClusterTest):
         self.filled(cluster, 2000)
         for size, name in zip(SIZES, ("n4", "n3")):
             terminal = self.terminal(cluster, *size)
-            self.assertRegex(terminal.run("status --wait")[1], r"(?m)^ok: all well")
+            self.assertRegex(terminal.run("status --wait")[1], r"(?m)^ok: healthy")
             self.assertIn("\x1b[32mok", terminal.tmux("capture-pane", "-p", "-e"))
             # Nobody answers here, so these would not end if they asked first.
             self.assertEqual(terminal.run(f"forget {name}")[0], 4)
@@ -106,7 +106,7 @@ class TerminalTest(ClusterTest):
             terminal.press("y", "Enter")
             code, shown = terminal.finish()
             self.assertEqual(code, 0, shown)
-            self.assertRegex(shown, rf"\[y/N\] y\n✔ {name} drained in [\d.]+ s: [\d,]+ copies, \S+\n\Z")
+            self.assertRegex(shown, rf"\[y/N\] y\n✔ {name} drained in [\d.]+ s: [\d,]+ replicas, \S+\n\Z")
             self.assertRegex(terminal.run("tasks")[1], rf"drain {name} +done +\d+ s ago +\d+ s ago")
             self.assertRegex(terminal.run("status")[1], rf"drain {name} +done \d+ s ago")
             self.assertIn(f"drain {name} by", terminal.run("events")[1])
@@ -133,7 +133,7 @@ class TerminalTest(ClusterTest):
         terminal = self.terminal(cluster)
         terminal.start("top")
         with load.Load(self.addresses(cluster), keys, checker, seed=support.seed, threads=1, pause=0.002):
-            terminal.wait(r"(?s)\Aok: all well.*^requests/s +[1-9].*^n3 .*HOT KEY.* key:\d.*PREFIX.*EVENT")
+            terminal.wait(r"(?s)\Aok: healthy.*^requests/s +[1-9].*^n3 .*HOT KEY.* key:\d.*PREFIX.*EVENT")
         for columns, rows in reversed(SIZES):
             terminal.resize(columns, rows)
             shown = terminal.wait(rf"\Aok: (.*\n){{{rows - 1}}}q quit.*\Z").string
@@ -146,7 +146,7 @@ class TerminalTest(ClusterTest):
         terminal.wait(r"(?s)via n[23].*^n1 +down")
         for name in ("n2", "n3"):
             cluster.pause(name)
-        terminal.wait(r"\AOLD FIGURES as of \d+ s ago")
+        terminal.wait(r"\ASTALE DATA last updated \d+ s ago")
         terminal.press("1")
         terminal.wait("show: all")
         for name in ("n2", "n3"):

@@ -221,7 +221,7 @@ class TLSTest(Users):
         nodes.poll(
             "a line in the log",
             time.monotonic() + 5,
-            lambda: "the settings stay as they were" in cluster.nodes[0].log.read_text(),
+            lambda: "reload failed, settings unchanged" in cluster.nodes[0].log.read_text(),
         )
         with contextlib.closing(SecuredTalk(address, self.context())) as talk:
             self.assertEqual(talk.ask("version"), "VERSION 1.6.45")

@@ -78,12 +78,12 @@ class UnitsTest(ClusterTest):
         self.assertEqual(self.inside("sh", "-c", f"chgrp henge {key} && chmod 640 {key}"), "")
         self.assertEqual(self.inside("systemctl", "start", "henge"), "")
         self.wait_for("henge", "running")
-        self.assertIn("seals", self.inside("henge", "keyring", "list"))
+        self.assertIn("encrypts", self.inside("henge", "keyring", "list"))
         for place, words in (("unix:/run/henge/henge/admin.sock", "Permission denied"), (admin, "needs a token")):
             command = ["setpriv", "--reuid=65534", "--clear-groups", "henge", "drain", "henge", "-n", place]
             self.assertIn(words, self.inside(*command))
         events = self.inside("henge", "events")
-        self.assertRegex(events, "drain henge by - from 127.0.0.1: this needs a token of the role operate")
+        self.assertRegex(events, "drain henge by - from 127.0.0.1: this request needs a token with the role operate")
         # Or the service manager hands over a key that only root can read.
         self.assertEqual(self.inside("systemctl", "stop", "henge"), "")
         self.inside("sh", "-c", f"chown root:root {key} && chmod 600 {key}")
@@ -94,7 +94,7 @@ class UnitsTest(ClusterTest):
         self.inside("systemctl", "daemon-reload")
         self.inside("rm", "-r", "/var/lib/henge/henge")
         self.assertEqual(self.inside("systemctl", "start", "henge"), "")
-        self.assertIn("seals", self.inside("henge", "keyring", "list"))
+        self.assertIn("encrypts", self.inside("henge", "keyring", "list"))
         exposure = self.inside("systemd-analyze", "security", "--no-pager", "henge.service").splitlines()[-1]
         found = re.search(r": ([\d.]+) ", exposure)
         self.assertTrue(found and float(found[1]) <= 1.3, exposure)

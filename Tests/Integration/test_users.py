@@ -103,14 +103,14 @@ class Users(ClusterTest):
 
     def reload(self, cluster: Cluster) -> None:
         """Has all nodes read their files again, and waits until they say so."""
-        before = {node.name: node.log.read_text().count("settings read again") for node in cluster.nodes}
+        before = {node.name: node.log.read_text().count("settings reloaded") for node in cluster.nodes}
         for node in cluster.nodes:
             cluster.signal(node.name, signal.SIGHUP)
         for node in cluster.nodes:
             nodes.poll(
                 f"{node.name} has read its files",
                 time.monotonic() + 20,
-                lambda node=node: node.log.read_text().count("settings read again") > before[node.name],
+                lambda node=node: node.log.read_text().count("settings reloaded") > before[node.name],
             )
 
 
@@ -133,7 +133,7 @@ class UsersTest(Users):
         self.assertIn("henge_logins_total 3", page)
         self.assertIn("henge_logins_refused_total 2", page)
         self.assertIn('henge_tenant_commands_total{tenant="shop",command="set",status="hit"} 1', page)
-        self.assertIn("clients gave a wrong name or password", cluster.nodes[0].log.read_text())
+        self.assertIn("client authentication failed: wrong user name or password", cluster.nodes[0].log.read_text())
 
     def test_users_of_a_tenant_have_its_keys_through_any_node_and_no_others(self) -> None:
         self.add_teams()
@@ -189,17 +189,17 @@ class UsersTest(Users):
         text = nodes.poll(
             "the complaint", time.monotonic() + 20, lambda: [t for t in [cluster.nodes[0].log.read_text()] if "fly" in t]
         )[0]
-        self.assertIn(f"line {good.count(chr(10)) + 1}: 'fly' are no rights", text)
+        self.assertIn(f"line {good.count(chr(10)) + 1}: invalid rights 'fly'", text)
         self.assertEqual(blog.set("a", "1"), "STORED")
         # A node with another file is named.
         self.file.write_text(good)
         self.edit("remove", "blog", password=None)
-        before = cluster.nodes[1].log.read_text().count("settings read again")
+        before = cluster.nodes[1].log.read_text().count("settings reloaded")
         cluster.signal("n2", signal.SIGHUP)
         nodes.poll(
             "n2 has read it",
             time.monotonic() + 20,
-            lambda: cluster.nodes[1].log.read_text().count("settings read again") > before,
+            lambda: cluster.nodes[1].log.read_text().count("settings reloaded") > before,
         )
         done = cluster.run("doctor", via="n1")
         self.assertEqual(done.returncode, 3, done.stdout)
