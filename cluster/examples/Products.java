@@ -1,4 +1,4 @@
-// A cached query, an offer that ends, and a counter, with spymemcached:
+// A cached query, an expiring item and a counter, with spymemcached:
 //     java -cp /usr/share/java/spymemcached.jar Products.java
 
 import java.util.HashMap;
@@ -29,12 +29,12 @@ public final class Products {
 
     void rename(int id, String name) throws Exception {
         database.put(id, name);
-        // With the answer in hand nobody reads the old name any more, whatever node they ask.
+        // Wait for the acknowledgment: after it, no node returns the old name.
         cache.delete("product:" + id).get();
     }
 
     public static void main(String[] arguments) throws Exception {
-        // One address is enough: a node's, or a name that leads to any of them.
+        // One address is enough: any node, or a load balancer. See docs/clients.md for failover.
         String address = Objects.requireNonNullElse(System.getenv("MEMCACHE_SERVERS"), "localhost:11211");
         MemcachedClient cache = new MemcachedClient(
             new ConnectionFactoryBuilder().setProtocol(Protocol.BINARY).setOpTimeout(2_000).build(),
@@ -52,7 +52,7 @@ public final class Products {
         }
         System.out.println("the offer is over");
 
-        // Starts at 1 where there is no counter yet.
+        // Creates the counter with the value 1 if it is missing.
         for (int visit = 0; visit < 2; visit++) {
             System.out.println("visitor " + cache.incr("visitors", 1, 1));
         }

@@ -1,4 +1,4 @@
-// A cached query, an offer that ends, and a counter, with gomemcache: go run products.go
+// A cached query, an expiring item and a counter, with gomemcache: go run products.go
 package main
 
 import (
@@ -35,7 +35,7 @@ func rename(cache *memcache.Client, id int, name string) error {
 }
 
 func main() {
-	// One address is enough: a node's, or a name that leads to any of them.
+	// One address is enough: any node, or a load balancer. See docs/clients.md for failover.
 	address := os.Getenv("MEMCACHE_SERVERS")
 	if address == "" {
 		address = "localhost:11211"
@@ -46,7 +46,7 @@ func main() {
 	fmt.Println(product(cache, 7))
 	fmt.Println(product(cache, 7))
 	if err := rename(cache, 7, "green tea"); err != nil {
-		log.Fatal("others may still read the old name: ", err)
+		log.Fatal("delete failed; the old name may still be cached: ", err)
 	}
 	fmt.Println(product(cache, 7))
 
@@ -58,7 +58,7 @@ func main() {
 	}
 	fmt.Println("the offer is over")
 
-	// Where there is a counter already, it stays.
+	// Add leaves an existing counter unchanged.
 	if err := cache.Add(&memcache.Item{Key: "visitors", Value: []byte("0")}); err != nil && err != memcache.ErrNotStored {
 		log.Fatal(err)
 	}

@@ -1,8 +1,8 @@
 <?php
-// A cached query, an offer that ends, and a counter, with php-memcached: php products.php
+// A cached query, an expiring item and a counter, with php-memcached: php products.php
 declare(strict_types=1);
 
-// One address is enough: a node's, or a name that leads to any of them.
+// One address is enough: any node, or a load balancer. See docs/clients.md for failover.
 [$host, $port] = explode(':', getenv('MEMCACHE_SERVERS') ?: 'localhost:11211');
 $cache = new Memcached();
 $cache->setOptions([
@@ -45,7 +45,7 @@ while ($cache->get('offer') !== false) {
 }
 echo "the offer is over\n";
 
-// Starts at 1 where there is no counter yet, which the binary protocol can.
+// Creates the counter with the value 1 if it is missing. This needs the binary protocol.
 for ($visit = 0; $visit < 2; $visit++) {
     echo 'visitor ', $cache->increment('visitors', 1, 1), "\n";
 }

@@ -1,12 +1,12 @@
-"""A cached query, an offer that ends, and a counter, with pymemcache: python3 products.py"""
+"""A cached query, an expiring item and a counter, with pymemcache: python3 products.py"""
 
 import os
 import time
 
 from pymemcache import PooledClient, serde
 
-# One address is enough: a node's, or a name that leads to any of them. Without `default_noreply=False` a change may
-# reach those who read through another node a few milliseconds after the call that made it.
+# One address is enough: any node, or a load balancer. See docs/clients.md for failover. Without
+# `default_noreply=False`, a write returns before it is acknowledged, and other clients can still read the old value.
 cache = PooledClient(
     os.environ.get("MEMCACHE_SERVERS", "localhost:11211"),
     connect_timeout=1,

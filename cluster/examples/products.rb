@@ -1,10 +1,10 @@
 # frozen_string_literal: true
 
-# A cached query, an offer that ends, and a counter, with Dalli: ruby products.rb
+# A cached query, an expiring item and a counter, with Dalli: ruby products.rb
 require 'dalli'
 
-# One address is enough: a node's, or a name that leads to any of them.
-CACHE = Dalli::Client.new(ENV.fetch('MEMCACHE_SERVERS', 'localhost:11211'), socket_timeout: 2)
+# One address is enough: any node, or a load balancer. See docs/clients.md for failover.
+CACHE = Dalli::Client.new(ENV.fetch('MEMCACHE_SERVERS', 'localhost:11211'), socket_timeout: 2, down_retry_delay: 0.1)
 
 DATABASE = { 7 => 'tea' }
 
@@ -29,5 +29,5 @@ CACHE.set('offer', 'half price', 1)
 sleep 0.1 while CACHE.get('offer')
 puts 'the offer is over'
 
-# Starts at 1 where there is no counter yet.
+# Creates the counter with the value 1 if it is missing.
 2.times { puts "visitor #{CACHE.incr('visitors', 1, nil, 1)}" }

@@ -1,11 +1,12 @@
 # frozen_string_literal: true
 
-# Rails' cache: ruby rails.rb. In an application the setting stands in config/environments/production.rb.
+# The Rails cache: ruby rails.rb. In an application, put the setting in config/environments/production.rb.
 require 'rails'
 
 class Shop < Rails::Application
-  # One address is enough: a node's, or a name that leads to any of them.
-  config.cache_store = :mem_cache_store, ENV.fetch('MEMCACHE_SERVERS', 'localhost:11211'), { socket_timeout: 2 }
+  # One address is enough: any node, or a load balancer. See docs/clients.md for failover.
+  config.cache_store = :mem_cache_store, ENV.fetch('MEMCACHE_SERVERS', 'localhost:11211'),
+                       { socket_timeout: 2, down_retry_delay: 0.1 }
   config.eager_load = false
   config.logger = Logger.new($stderr, level: :warn)
 end
@@ -14,7 +15,7 @@ Shop.initialize!
 DATABASE = { 7 => 'tea' }
 
 def product(id)
-  # Once it has expired whoever meets it first computes it anew, and the others get the old value for up to ten seconds.
+  # After expiry, the first reader recomputes the value. Other readers get the old value for up to ten seconds.
   Rails.cache.fetch("product:#{id}", expires_in: 5.minutes, race_condition_ttl: 10.seconds) do
     puts 'asking the database'
     DATABASE.fetch(id)
@@ -35,6 +36,6 @@ Rails.cache.write('offer', 'half price', expires_in: 1.second)
 sleep 0.1 while Rails.cache.read('offer')
 puts 'the offer is over'
 
-# Counters are kept as they are, not as Ruby objects.
+# Counters must be stored raw, not as serialized Ruby objects.
 Rails.cache.write('visitors', 0, raw: true, unless_exist: true)
 2.times { puts "visitor #{Rails.cache.increment('visitors')}" }
