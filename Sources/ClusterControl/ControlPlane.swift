@@ -316,6 +316,8 @@ package struct ControlPlane: ~Copyable {
 
     /// The brake on removals from the ring.
     package var brake: RingBrake { ring.brake }
+    /// Whether some member is reached by TCP only.
+    package var isUDPBlocked: Bool { membership.streamedCount > 0 }
 
     /// From now on these hold; also for who is away already.
     package mutating func adopt(_ settings: ChangeableSettings) {

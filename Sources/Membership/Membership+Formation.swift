@@ -100,8 +100,10 @@ extension Membership {
         contacts.contacts[index].backoffMilliseconds = backoff
         contacts.contacts[index].nextTry = now.advanced(byMilliseconds: max(1, jittered(backoff)))
         sendHello(to: contact.endpoint, nonce: contact.nonce, seesReceiver: contact.answer != nil, effects: &effects)
-        // Silent for a while: UDP may be what does not pass.
-        if backoff > configuration.seedRetryMilliseconds * 2 {
+        // A seed that has been silent for a while may be behind a firewall that drops UDP. One that answers by UDP and
+        // is waiting for the other seeds has a long backoff too, but needs no TCP connection.
+        let answersByUDP = isFresh(contact.answer, now: now) && contact.answer?.isStreamed == false
+        if backoff > configuration.seedRetryMilliseconds * 2, !answersByUDP {
             let hello = makeHello(nonce: contact.nonce, seesReceiver: contact.answer != nil)
             stream(.hello(hello), to: contact.endpoint, target: nil, effects: &effects)
         }
@@ -208,7 +210,8 @@ extension Membership {
             at: now,
             joined: hello.joined,
             seesMe: hello.seesReceiver,
-            seedListHash: hello.seedListHash
+            seedListHash: hello.seedListHash,
+            isStreamed: answering?.isStreamed == true
         )
         guard isNews else { return }
         // It has to learn at once that it was heard, and all others that the list reads otherwise now.

@@ -174,7 +174,7 @@ package struct MembershipConfiguration: Hashable, Sendable {
         let otherParts = other.split(separator: " ")
         let onlyOwn = ownParts.filter { !otherParts.contains($0) }.joined(separator: " ")
         let onlyOther = otherParts.filter { !ownParts.contains($0) }.joined(separator: " ")
-        if onlyOwn.isEmpty && onlyOther.isEmpty { return "the settings read alike, their hashes differ" }
+        if onlyOwn.isEmpty && onlyOther.isEmpty { return "the listed settings are equal, but their hashes differ" }
         return "here \(onlyOwn.isEmpty ? "nothing" : onlyOwn), there \(onlyOther.isEmpty ? "nothing" : onlyOther)"
     }
 }

@@ -33,6 +33,8 @@ struct SeedAnswer: Sendable {
     var joined: Bool
     var seesMe: Bool
     var seedListHash: UInt64
+    /// Whether it came over TCP.
+    var isStreamed: Bool
 }
 
 /// Where a node looks for its cluster, and what it found there.

@@ -178,7 +178,7 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
         deliver()
         linkTable.flush()
         flushDatagrams()
-        streams.sweep()
+        streams.sweep(dependsOnTCP: datagrams == nil || plane.isUDPBlocked)
         for refusal in shared.takeUnsaid() {
             observer.log(.refused(refusal.cause.rawValue, from: "\(refusal.address)"))
         }

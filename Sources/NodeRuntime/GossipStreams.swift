@@ -170,8 +170,10 @@ final class GossipStream: EventHandler {
 final class GossipStreams {
     /// Streams at a time; beyond it the one that was idle longest is closed.
     static let streamsMax = 1024
-    /// How long a stream may be idle before it is closed.
+    /// How long a stream may be idle before it is closed, while gossip depends on TCP.
     static let idleMilliseconds: UInt64 = 60_000
+    /// The same while UDP works. A stream then served one late probe or one silent seed, and is rarely used again.
+    static let fallbackIdleMilliseconds: UInt64 = 3000
 
     fileprivate unowned let owner: any GossipStreamOwner
     fileprivate let ownEndpoint: Endpoint
@@ -241,12 +243,11 @@ final class GossipStreams {
     }
 
     /// Closes what is idle, once a second.
-    func sweep() {
+    func sweep(dependsOnTCP: @autoclosure () -> Bool) {
         guard sweepAt <= now else { return }
         sweepAt = now.advanced(byMilliseconds: 1000)
-        for stream in Array(streams.values) where now.milliseconds(since: stream.usedAt) > Self.idleMilliseconds {
-            close(stream)
-        }
+        let idleMax = dependsOnTCP() ? Self.idleMilliseconds : Self.fallbackIdleMilliseconds
+        for stream in Array(streams.values) where now.milliseconds(since: stream.usedAt) > idleMax { close(stream) }
     }
 
     /// Follows the key ring, as links do.

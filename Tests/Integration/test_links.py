@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 import time
 
-from harness.nodes import Cluster, poll
+from harness.nodes import Cluster, http_get, poll
 from support import ClusterTest
 
 
@@ -15,7 +16,21 @@ def connection_count(cluster: Cluster) -> int:
     return len(listed.stdout.splitlines())
 
 
+def gossip_sent_over_tcp(cluster: Cluster, name: str) -> int:
+    _, page = http_get(cluster.node(name).admin, "/metrics")
+    return int(re.search(r"^henge_gossip_streamed_total\S* (\d+)$", page, re.M)[1])
+
+
 class LinksTest(ClusterTest):
+    def test_the_tcp_connection_of_a_late_probe_is_closed_once_udp_answers_again(self) -> None:
+        cluster = self.cluster()
+        before = gossip_sent_over_tcp(cluster, "n1")
+        cluster.pause("n3")
+        poll("a probe over TCP", time.monotonic() + 10, lambda: gossip_sent_over_tcp(cluster, "n1") > before)
+        cluster.resume("n3")
+        cluster.wait_settled()
+        poll("9 connections", time.monotonic() + 20, lambda: connection_count(cluster) == 3 * 2 + 3)
+
     def test_nodes_with_different_numbers_of_workers_share_the_connections_that_they_can(self) -> None:
         cluster = self.cluster(start=False)
         for workers, node in enumerate(cluster.nodes, 1):

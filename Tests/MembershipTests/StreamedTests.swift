@@ -14,8 +14,11 @@ import Testing
         /// Nothing is read by node 1; it waits, as for a process that stands still.
         var waiting: [(bytes: [UInt8], isStreamed: Bool)]?
         var events: [[MembershipEvent]] = [[], []]
+        /// Where messages were sent over TCP.
+        var streamedTo: Set<Endpoint> = []
 
-        init() {
+        /// Seeds beyond the first two never run.
+        init(seedCount: Int = 1) {
             for index in 0..<2 {
                 let record = MemberRecord(
                     id: NodeID(high: 0, low: UInt64(index + 1)),
@@ -29,7 +32,7 @@ import Testing
                     Membership(
                         configuration: .init(),
                         own: record,
-                        seeds: [GossipSimulator.seed(0)],
+                        seeds: (0..<seedCount).map(GossipSimulator.seed),
                         now: now,
                         randomSeed: UInt64(index + 7)
                     )
@@ -41,9 +44,12 @@ import Testing
             for effect in effects {
                 switch effect {
                 case .send(let bytes, let to): if isUDPOpen { deliver(bytes, to, from: index, isStreamed: false) }
-                case .stream(let bytes, let to): deliver(bytes, to, from: index, isStreamed: true)
+                case .stream(let bytes, let to):
+                    streamedTo.insert(to)
+                    deliver(bytes, to, from: index, isStreamed: true)
                 case .resolve(let host):
-                    call(index) { $0.resolved(host, to: [GossipSimulator.endpoint(0)], now: $1, effects: &$2) }
+                    let found = (0..<8).map(GossipSimulator.endpoint).filter { $0.address.description == host.host }
+                    call(index) { $0.resolved(host, to: found, now: $1, effects: &$2) }
                 case .joinedExisting, .formed: call(index) { $0.setLifecycle(.up, now: $1, effects: &$2) }
                 case .event(let event): events[index].append(event)
                 case .pull, .changed, .stop: break
@@ -52,7 +58,7 @@ import Testing
         }
 
         private mutating func deliver(_ bytes: [UInt8], _ to: Endpoint, from: Int, isStreamed: Bool) {
-            let index = to == GossipSimulator.endpoint(0) ? 0 : 1
+            guard let index = (0..<2).first(where: { GossipSimulator.endpoint($0) == to }) else { return }
             if index == 1, waiting != nil {
                 waiting?.append((bytes, isStreamed))
                 return
@@ -130,6 +136,20 @@ import Testing
 
     @Test func `a node that UDP does not reach joins`() {
         var pair = Pair()
+        pair.isUDPOpen = false
+        pair.run(seconds: 10)
+        #expect(pair.bothUp)
+    }
+
+    @Test func `a seed that answers by UDP while it waits for others is not called over TCP`() {
+        var pair = Pair(seedCount: 5)
+        pair.run(seconds: 10)
+        #expect(!pair.bothUp, "two of five seeds are no quorum")
+        #expect(pair.streamedTo == Set((2..<5).map(GossipSimulator.endpoint)), "only the silent ones")
+    }
+
+    @Test func `seeds that only TCP reaches bootstrap a cluster`() {
+        var pair = Pair(seedCount: 2)
         pair.isUDPOpen = false
         pair.run(seconds: 10)
         #expect(pair.bothUp)
