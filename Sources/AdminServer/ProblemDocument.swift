@@ -25,7 +25,7 @@ package struct ProblemDocument: Codable, Hashable, Sendable {
     init(_ error: AdministrationError) {
         switch error {
         case .unknownNode(let node, let members):
-            var detail = "no member is called '\(node)' or has that address"
+            var detail = "no member has the name or address '\(node)'"
             if !members.isEmpty {
                 detail += "; the members are " + members.prefix(Self.membersNamedMax).joined(separator: ", ")
                 if members.count > Self.membersNamedMax {

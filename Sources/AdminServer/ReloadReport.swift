@@ -15,11 +15,11 @@ package struct ReloadReport: Codable, Hashable, Sendable {
         self.restart = restart
     }
 
-    /// `applied log.level; read again: client.users-file; needs a restart: store.memory`.
+    /// `applied log.level; reread client.users-file; needs a restart: store.memory`.
     package var text: String {
         func list(_ keys: [String]) -> String { keys.joined(separator: ", ") }
         var parts = [applied.isEmpty ? "no setting has changed" : "applied \(list(applied))"]
-        if !read.isEmpty { parts.append("read again: \(list(read))") }
+        if !read.isEmpty { parts.append("reread \(list(read))") }
         if !restart.isEmpty { parts.append("needs a restart: \(list(restart))") }
         if applied.isEmpty, !restart.isEmpty { parts.removeFirst() }
         return parts.joined(separator: "; ")

@@ -35,7 +35,7 @@ enum RingText {
             ]
             return Line.facts(facts, columns: columns)
         }
-        var table = TextTable(["NODE", "PRIMARY", "REPLICAS"])
+        var table = TextTable(["NODE", "PRIMARY", "STORED"])
         for member in report.members {
             table.add([
                 member.name, Readable.change(now: member.primaries.now, wanted: member.primaries.wanted),

@@ -19,8 +19,8 @@ struct Status: ContextCommand {
             risk' (all requests are served, but one more failure would lose items or availability); 'degraded' (some \
             requests are delayed or fail); or 'down' (this side of the cluster serves no requests).
 
-            PRIMARY is the number of slices for which a node is the primary. REPLICAS is the number of slices it \
-            stores, including those.
+            PRIMARY is the number of slices for which a node is the primary. STORED is the number of slices it \
+            stores, as primary or as replica.
 
             Exits with 3 if the health is 'degraded' or 'down', or if the node reports no health.
             """

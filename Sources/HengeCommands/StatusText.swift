@@ -30,7 +30,7 @@ struct StatusText {
 
     private func table(_ members: [MemberStatus]) -> [Line] {
         var table = TextTable(
-            ["NODE", "STATE", "PRIMARY", "REPLICAS", "ITEMS", "MEMORY"]
+            ["NODE", "STATE", "PRIMARY", "STORED", "ITEMS", "MEMORY"]
                 + (isWide ? ["ADDRESS", "ADMIN", "ZONE", "WEIGHT"] : [])
         )
         for member in members {

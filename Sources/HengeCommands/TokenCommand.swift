@@ -64,7 +64,7 @@ struct TokenCommand: ParsableCommand {
             let text =
                 context.hasFile(path)
                 ? try context.readFile(path, CommandContext.accessFileBytesMax)
-                : "# Who may do what at the admin port: NAME ROLE HASH. 'henge token' edits this file.\n"
+                : "# Tokens for the admin port: NAME ROLE HASH. 'henge token' edits this file.\n"
             _ = try TokenCommand.tokens(text, path)
             var random = SystemRandomNumberGenerator()
             let token = Tokens.text(of: (0..<Tokens.bytes).map { _ in UInt8.random(in: 0...255, using: &random) })

@@ -157,5 +157,5 @@ struct UserCommand: ParsableCommand {
     }
 
     /// What a new file begins with.
-    fileprivate static let head = "# Who may use the cache: USER TENANT RIGHTS HASH. 'henge user' edits this file.\n"
+    fileprivate static let head = "# Client users: USER TENANT RIGHTS HASH. 'henge user' edits this file.\n"
 }

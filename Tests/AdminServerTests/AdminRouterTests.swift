@@ -118,7 +118,7 @@ private func text(_ response: AdminResponse) -> String { String(decoding: respon
         let unknown = await ask("POST", "/v1/forget", type: json, body: "{\"node\":\"n9\"}")
         let problem = try JSONDecoder().decode(ProblemDocument.self, from: Data(unknown.body))
         #expect(unknown.status == 404)
-        #expect(problem.detail == "no member is called 'n9' or has that address; the members are n1, n3")
+        #expect(problem.detail == "no member has the name or address 'n9'; the members are n1, n3")
         var node = FakeNode()
         node.refusal = .refused(check: "liveness", detail: "n3 is alive")
         #expect(await ask("POST", "/v1/forget", node: node, type: json, body: body).status == 409)

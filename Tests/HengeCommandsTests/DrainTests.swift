@@ -233,7 +233,7 @@ private func follower(_ task: TaskReport = drainTask(0)) -> DrainFollower {
             ),
             (
                 ScriptedNode([start], drain: .failure(.unknownNode("n9"))), "drain n9", 1,
-                "henge: no member is called 'n9' or has that address\n"
+                "henge: no member has the name or address 'n9'\n"
             ),
             (
                 ScriptedNode([start, cluster("n1", three, tasks: [drainTask(3, .failed, blocked: "n2 is full")])]),

@@ -40,7 +40,7 @@ import Testing
             (.refused(check: "liveness", detail: "n3 is alive: drain it"), 4, "henge: n3 is alive: drain it\n"),
             (
                 .unknownNode("n3", members: ["n1", "n2"]), 1,
-                "henge: no member is called 'n3' or has that address; the members are n1, n2\n"
+                "henge: no member has the name or address 'n3'; the members are n1, n2\n"
             ),
         ]
         for (objection, code, complaint) in cases {

@@ -13,7 +13,7 @@ import Testing
         #expect(ReloadReport(node: "n1", applied: [], read: [], restart: []).text == "no setting has changed")
         #expect(
             ReloadReport(node: "n1", applied: [], read: ["a"], restart: ["b"]).text
-                == "read again: a; needs a restart: b"
+                == "reread a; needs a restart: b"
         )
     }
 

@@ -17,17 +17,17 @@ import Testing
         let wide = status.text(isWide: true)
         #expect(
             wide.contains(
-                "n2    up        8,192    16,384    158,214  842M/2.0G  10.0.0.1:11211  127.0.0.1:1  rack2  1.0\n"
+                "n2    up        8,192    16,384  158,214  842M/2.0G  10.0.0.1:11211  127.0.0.1:1  rack2  1.0\n"
             )
         )
         #expect(
             status.text() == """
                 changing: n3 is draining: 62 %
                 cluster prod   2 nodes up   replicas 1   partition safe   ring 7f3c9a41
-                NODE  STATE     PRIMARY  REPLICAS  ITEMS    MEMORY
-                n1 *  up        8,192    16,384    158,214  842M/2.0G
-                n2    up        8,192    16,384    158,214  842M/2.0G
-                n3    draining  0        16,384    158,214  842M/2.0G
+                NODE  STATE     PRIMARY  STORED  ITEMS    MEMORY
+                n1 *  up        8,192    16,384  158,214  842M/2.0G
+                n2    up        8,192    16,384  158,214  842M/2.0G
+                n3    draining  0        16,384  158,214  842M/2.0G
                 slices 16,384   rebalancing 412   under-replicated 0   unavailable 0
                 task 8c1f   drain n3   running   62 %   BLOCKED n2: no acknowledgement for 11 s
 
@@ -53,7 +53,7 @@ import Testing
         #expect(
             RingText.lines(report, columns: 100).rendered() == """
                 ring 00000000000000ab
-                NODE   PRIMARY        REPLICAS
+                NODE   PRIMARY        STORED
                 n1     7,157 → 8,192  3
                 node2  5 → 0          4 → 0
 

@@ -44,7 +44,7 @@ private final class Files: Sendable {
         #expect(recorder.output.hasSuffix("shop     web     read,write  1\ndefault  -       read        -\n"))
         #expect(await run("remove shop") == 0)
         #expect(try users()["shop"] == nil)
-        #expect(files["/users"]?.hasPrefix("# Who may use the cache") == true)
+        #expect(files["/users"]?.hasPrefix("# Client users") == true)
     }
 
     @Test func `what a node would refuse is not written`() async {

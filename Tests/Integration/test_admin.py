@@ -85,7 +85,7 @@ class AdminTest(ClusterTest):
         self.assertEqual(said.returncode, 0, said.stderr)
         # The harness gives the memory by a flag, which stays.
         self.assertEqual(
-            said.stdout, "applied client.max-connections, cluster.fill-delay, log.level; read again: admin.tokens-file\n"
+            said.stdout, "applied client.max-connections, cluster.fill-delay, log.level; reread admin.tokens-file\n"
         )
         crowd = [socket.create_connection(cluster.nodes[0].client, timeout=5) for _ in range(4)]
         for connection in crowd:

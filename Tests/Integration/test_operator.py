@@ -59,7 +59,7 @@ class OperatorTest(ClusterTest):
         self.assertIn("n3 is alive: drain it", said)
         code, said = self.forget(cluster, "n9", "n1")
         self.assertEqual(code, 1, said)
-        self.assertIn("no member is called 'n9'", said)
+        self.assertIn("no member has the name or address 'n9'", said)
         self.assertIn("n1, n2, n3", said)
 
         before = self.member(cluster, "n3", "n1")

@@ -18,13 +18,13 @@ def ring(status: dict[str, Any]) -> str:
     total = max(1, slices["total"])
     lines = [
         f"  ring {status['ring']['hash']}   {slices['total']:,} slices: settled {slices['settled']:,}, "
-        f"moving {slices['moving']:,}, short of copies {slices['short']:,}, unavailable {slices['unavailable']:,}"
+        f"rebalancing {slices['moving']:,}, under-replicated {slices['short']:,}, unavailable {slices['unavailable']:,}"
     ]
     for member in sorted(status["members"], key=lambda member: member["name"]):
         state = member["lifecycle"] if member["liveness"] == "alive" else member["liveness"]
         primaries, copies = member["primaries"] / total, member["copies"] / total
         lines.append(
             f"  {member['name']:<4} {state:<9} primary {bar(primaries, '█')} {primaries:6.1%}"
-            f"   copies {bar(copies, '▒')} {copies:6.1%}   {member['items']:>8,} items {member['bytes'] / 1e6:7.1f} MB"
+            f"   stored {bar(copies, '▒')} {copies:6.1%}   {member['items']:>8,} items {member['bytes'] / 1e6:7.1f} MB"
         )
     return "\n".join(lines)
