@@ -69,7 +69,7 @@ class Show:
             cluster.start("n3")
             cluster.wait_ready(["n3"])
             cluster.wait_settled()
-            self.say("n3 has learnt its slices and serves them")
+            self.say("n3 has resynced its slices and serves them")
             running.progress(BETWEEN)
 
             self.say("killing n2 with SIGKILL")
@@ -81,7 +81,7 @@ class Show:
             cluster.start("n2")
             cluster.wait_ready(["n2"])
             cluster.wait_settled()
-            self.say("n2 is back, every slice has all its copies")
+            self.say("n2 is back, and every slice is fully replicated")
             running.progress(BETWEEN)
         if running.broken:
             raise running.broken[0]
@@ -102,7 +102,7 @@ class Show:
         ended = self.cluster.wait_exit(name, 30)
         if ended != 0:
             raise ClusterError(f"the process of {name} ended with {ended}\n{self.cluster.log_tail(name)}")
-        self.say(f"{name} is drained and its process has ended with 0")
+        self.say(f"{name} is drained and its process exited with 0")
 
     def result(self) -> bool:
         checker, counts = self.checker, self.counts
@@ -114,7 +114,7 @@ class Show:
         print(f"missed {counts.missed:,}  (reads of items that the load itself had deleted, unless lost)")
         print(
             f"errors {counts.errors:,}  moved to another node {counts.moved:,}  "
-            f"longest {counts.longest * 1e3:,.0f} ms  items in doubt {checker.uncertain:,}"
+            f"longest {counts.longest * 1e3:,.0f} ms  writes with unknown outcome {checker.uncertain:,}"
         )
         print(f"stale {stale}")
         print(f"lost {checker.lost}")
@@ -134,7 +134,7 @@ def main() -> int:
 
     cluster, kept = None, False
     try:
-        place = state.create() if options.keep else None
+        place = state.create(options.henge) if options.keep else None
         cluster = Cluster(options.henge, 3, place, detached=options.keep)
         show = Show(cluster, seed)
         show.run()
@@ -143,7 +143,7 @@ def main() -> int:
             state.save(cluster)
             kept = True
             print("\nThe cluster stays up:")
-            print(state.how_to_connect(cluster))
+            print(state.how_to_connect())
         return 0 if good else 1
     except (ClusterError, TimeoutError, OSError, load.clients.NodeError, subprocess.TimeoutExpired) as problem:
         print(f"cluster/demo: {problem}", file=sys.stderr)
