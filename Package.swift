@@ -31,10 +31,8 @@ let toml: Target.Dependency = .product(name: "TOMLKit", package: "TOMLKit")
 
 /// Has a program bring Swift's runtime along, so that it runs where there is no Swift. Only the linking differs: tests, which
 /// cannot be linked so, share its objects. Foundation's parts name each other only to who compiles against archives, too.
-/// lld comes with the toolchain; the default linker would need binutils.
 let staticRuntime: [LinkerSetting] = [
-    .unsafeFlags(["-static-stdlib", "-use-ld=lld"]),
-    .linkedLibrary("_FoundationCollections"), .linkedLibrary("_FoundationCShims"),
+    .unsafeFlags(["-static-stdlib"]), .linkedLibrary("_FoundationCollections"), .linkedLibrary("_FoundationCShims"),
 ]
 
 func pure(_ name: String, _ dependencies: [Target.Dependency] = [], _ more: [SwiftSetting] = []) -> Target {
