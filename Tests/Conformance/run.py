@@ -1,3 +1,4 @@
+#!/usr/bin/python3
 """The same bytes to Henge and to a freshly started memcached, and the replies compared byte by byte.
 
     run.py --henge PATH          Henge beside memcached, then `memccapable` against Henge

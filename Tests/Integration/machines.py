@@ -9,6 +9,7 @@ import subprocess
 import tempfile
 import unittest
 
+import skips
 from harness import namespaces
 
 BOOT = pathlib.Path(__file__).resolve().parent / "boot-systemd.sh"
@@ -20,14 +21,16 @@ class Machine:
     """Ends with `close`. Raises `unittest.SkipTest` where no systemd can start."""
 
     def __init__(self, name: str, root: pathlib.Path = pathlib.Path("/")):
-        if os.geteuid() != 0 or not os.path.exists("/lib/systemd/systemd"):
-            raise unittest.SkipTest("this needs root, and systemd installed")
+        if os.geteuid() != 0:
+            raise skips.forced("booting a systemd needs root")
+        if not os.path.exists("/lib/systemd/systemd"):
+            raise unittest.SkipTest("this needs systemd installed")
         self.name = name
         self.directory = pathlib.Path(tempfile.mkdtemp(prefix=f"henge-{name}-"))
         if self._boot("start", str(root)).returncode:
             said = (self.directory / "log").read_text()[-300:]
             shutil.rmtree(self.directory, ignore_errors=True)
-            raise unittest.SkipTest(f"no systemd starts here: {said}")
+            raise skips.forced(f"no systemd starts here: {said}")
         # As this process sees its files.
         self.root = pathlib.Path(self._boot("path").stdout.strip())
         self.pid = int((self.directory / "pid").read_text())

@@ -1,9 +1,11 @@
+#!/usr/bin/python3
 """Runs the tests against real `henge` processes on loopback: run.py --henge PATH [--seed N] [--repeat N] [NAME…].
 
 `run.py --memcached` runs those of real clients against one memcached: what fails there too is not Henge's.
 
-A NAME is a part of a test's name. A line a test with its time and its counts; the closing line says how many passed
-and failed.
+A NAME is a part of a test's name. A line a test with its time and its counts; then the skipped tests with their
+reasons; the closing line says how many passed, failed and were skipped. With CI=true, a skip that the machine does not
+force is a failure (`skips.py`).
 """
 
 from __future__ import annotations
@@ -19,11 +21,16 @@ import unittest
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE), str(HERE.parents[1] / "cluster")]
 
+import skips  # noqa: E402
 import support  # noqa: E402
 
 
 class Result(unittest.TestResult):
-    passed = failed = passed_over = 0
+    def __init__(self, chosen: list[unittest.TestCase]):
+        super().__init__()
+        self.chosen = chosen
+        self.passed = self.failed = 0
+        self.skip_lines: list[str] = []
 
     def startTest(self, test: unittest.TestCase) -> None:
         super().startTest(test)
@@ -43,7 +50,17 @@ class Result(unittest.TestResult):
     addFailure = addError
 
     def addSkip(self, test: unittest.TestCase, reason: str) -> None:
-        self.reason = reason
+        if isinstance(test, unittest.TestCase):
+            self.reason = reason
+            if skips.is_failure(reason):
+                self.problems.append("with CI=true a test may be skipped only if the machine cannot run it")
+            return
+        # A class was skipped while it was set up; unittest does not report its tests.
+        for each in self.chosen:
+            if f"({type(each).__module__}.{type(each).__qualname__})" in str(test):
+                self.startTest(each)
+                self.addSkip(each, reason)
+                self.stopTest(each)
 
     def addSubTest(self, test: unittest.TestCase, subtest: unittest.TestCase, err) -> None:
         if err is not None:
@@ -62,7 +79,7 @@ class Result(unittest.TestResult):
         if self.problems:
             self.failed += 1
         elif self.reason:
-            self.passed_over += 1
+            self.skip_lines.append(f"skipped: {name}: {' '.join(self.reason.split())}")
         else:
             self.passed += 1
 
@@ -77,6 +94,16 @@ def tests_of(suite: unittest.TestSuite):
 
 def is_long(test: unittest.TestCase) -> bool:
     return getattr(getattr(test, test._testMethodName), "is_long", False)
+
+
+def run(tests: list[unittest.TestCase]) -> int:
+    """Runs the tests and prints the totals. Returns the exit code."""
+    result = Result(tests)
+    unittest.TestSuite(tests).run(result)
+    for line in result.skip_lines:
+        print(line)
+    print(f"{result.passed} passed, {result.failed} failed, {len(result.skip_lines)} skipped")
+    return 0 if tests and not result.failed else 1
 
 
 def main() -> int:
@@ -96,7 +123,6 @@ def main() -> int:
     support.seed = options.seed if options.seed is not None else random.SystemRandom().randrange(1 << 32)
     print(f"seed {support.seed}", flush=True)
     found = unittest.TestLoader().discover(str(HERE), pattern="test_*.py", top_level_dir=str(HERE))
-    result = Result()
     names = [name.replace("_", " ") for name in options.names]
     chosen = [
         test for test in tests_of(found) if not names or any(name in test.id().replace("_", " ") for name in names)
@@ -106,11 +132,7 @@ def main() -> int:
     if options.memcached:
         chosen = [test for test in chosen if getattr(test, "against_memcached", False)]
     again = [type(test)(test._testMethodName) for test in chosen for _ in range(options.repeat)]
-    unittest.TestSuite(again).run(result)
-    if result.passed_over:
-        print(f"{result.passed_over} skipped")
-    print(f"{result.passed} passed, {result.failed} failed")
-    return 0 if result.passed and not result.failed else 1
+    return run(again)
 
 
 if __name__ == "__main__":

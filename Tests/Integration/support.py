@@ -7,6 +7,7 @@ import time
 import unittest
 from typing import Callable
 
+import skips
 from harness import load
 from harness.checker import Checker
 from harness.network import NamespacesRefused, Network, NetworkCluster
@@ -113,13 +114,13 @@ class NetworkTest(ClusterTest):
         try:
             return NetworkCluster(henge, count, network_seed=seed, **options)
         except NamespacesRefused as refused:
-            self.skipTest(str(refused))
+            raise skips.forced(str(refused)) from None
 
     def network(self, count: int, **options) -> Network:
         """A network without nodes, which ends with the test."""
         try:
             network = Network([f"n{index + 1}" for index in range(count)], seed=seed, **options)
         except NamespacesRefused as refused:
-            self.skipTest(str(refused))
+            raise skips.forced(str(refused)) from None
         self.addCleanup(network.close)
         return network

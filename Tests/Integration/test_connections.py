@@ -10,6 +10,7 @@ import socket
 import struct
 import time
 
+import skips
 from harness import nodes
 from harness.nodes import Cluster, Node
 from support import ClusterTest
@@ -106,7 +107,7 @@ class ConnectionTest(ClusterTest):
         wanted = 10_000
         soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
         if hard != resource.RLIM_INFINITY and hard < wanted + 200:
-            self.skipTest(f"only {hard} descriptors are allowed")
+            raise skips.forced(f"only {hard} descriptors are allowed")
         resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, wanted + 200), hard))
         self.addCleanup(resource.setrlimit, resource.RLIMIT_NOFILE, (soft, hard))
         _, node = self.one("--max-connections", str(wanted + 100), "--workers", "2")

@@ -9,6 +9,7 @@ import shutil
 import subprocess
 import tempfile
 
+import skips
 import support
 from documents import TOP, blocks
 from machines import clean_debian
@@ -58,8 +59,10 @@ class ContainersTest(ClusterTest):
             self.assertIn(line, done.stdout)
 
     def test_an_image_is_built_and_runs_with_a_root_that_is_read_only(self) -> None:
-        if os.geteuid() != 0 or not shutil.which("podman"):
-            self.skipTest("this needs root, and podman installed")
+        if os.geteuid() != 0:
+            raise skips.forced("podman needs root here")
+        if not shutil.which("podman"):
+            self.skipTest("this needs podman installed")
         # A stand-in for a source tree in which the package has been built.
         tree = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="henge-image-")))
         shutil.copytree(TOP / "ops/container", tree / "ops/container")

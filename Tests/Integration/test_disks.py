@@ -5,8 +5,8 @@ from __future__ import annotations
 import pathlib
 import subprocess
 import time
-import unittest
 
+import skips
 import support
 from harness import load, nodes
 from harness.nodes import Cluster, Node
@@ -29,7 +29,7 @@ class SmallDisks(Cluster):
         )
         if self._keeper.stdout.readline() != b"ready\n":
             self.close()
-            raise unittest.SkipTest("the kernel refuses mounts in a namespace")
+            raise skips.forced("the kernel refuses mounts in a namespace")
 
     def launcher(self, node: Node) -> list[str]:
         return ["nsenter", f"--mount=/proc/{self._keeper.pid}/ns/mnt"]

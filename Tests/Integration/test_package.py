@@ -11,6 +11,7 @@ import shutil
 import subprocess
 import tempfile
 
+import documents
 import support
 import test_containers
 from documents import TOP, blocks
@@ -120,6 +121,9 @@ class PackageTest(ClusterTest):
         self.assertEqual(done.returncode, 0, done.stdout)
         pages = sorted((self.directory / "content/usr/share/man").rglob("*.gz"))
         self.assertGreater(len(pages), 20)
+        manual = self.directory / "content/usr/share/doc/henge"
+        self.assertTrue((manual / "docs/install.md").exists())
+        self.assertEqual(documents.broken_links(manual), [])
         for page in pages:
             shown = subprocess.run(["man", "--warnings", "-l", page], capture_output=True, text=True)
             self.assertEqual((shown.returncode, shown.stderr), (0, ""), page.name)

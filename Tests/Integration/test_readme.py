@@ -1,72 +1,66 @@
-"""README's commands, as they stand there. Those for machines of their own are run by `test_package.py`."""
+"""README's commands as they stand there, and the scripts of the local cluster that they use."""
 
 from __future__ import annotations
 
-import dataclasses
 import os
-import pathlib
 import re
+import socket
 import subprocess
-import sys
 import tempfile
 
 import support
+from documents import TOP, blocks
+from harness import ports
 from support import ClusterTest
 
-TOP = pathlib.Path(__file__).resolve().parents[2]
-LINES_MAX = 150
-
-
-@dataclasses.dataclass(frozen=True)
-class Block:
-    heading: str
-    language: str
-    text: str
-
-
-def blocks(heading: str = "") -> list[Block]:
-    """What stands between fences, below that heading, or anywhere."""
-    found, title = [], ""
-    for part in re.finditer(r"^## ([^\n]+)$|^```(\w*)\n(.*?)^```$", (TOP / "README.md").read_text(), re.M | re.S):
-        if part[1]:
-            title = part[1]
-        else:
-            found.append(Block(title, part[2], part[3]))
-    return [block for block in found if heading in ("", block.heading)]
+LINES_MAX = 100
 
 
 class ReadmeTest(ClusterTest):
+    def setUp(self) -> None:
+        self.environment = {
+            **os.environ,
+            # The cluster is recorded there, so that another one of this user does not matter.
+            "XDG_RUNTIME_DIR": self.enterContext(tempfile.TemporaryDirectory(prefix="henge-readme-")),
+            "CLUSTER_PROGRAMS": os.path.dirname(os.path.abspath(support.henge)),
+        }
+        self.addCleanup(self.shell, "cluster/down")
+
+    def shell(self, script: str, code: int = 0) -> str:
+        done = subprocess.run(
+            ["sh", "-euc", script], cwd=TOP, env=self.environment, capture_output=True, text=True, timeout=240
+        )
+        self.assertEqual(done.returncode, code, done.stdout + done.stderr)
+        return done.stderr if code else done.stdout
+
     def test_readme_is_short_and_all_its_commands_are_run(self) -> None:
         self.assertLessEqual((TOP / "README.md").read_text().count("\n"), LINES_MAX)
-        self.assertEqual(
-            [(block.heading, block.language) for block in blocks()],
-            [
-                ("Try it", "sh"),
-                ("Try it", "python"),
-                ("Three machines", "sh"),
-                ("Three machines", "sh"),
-                ("Drain, restart, change", "sh"),
-            ],
-        )
+        self.assertEqual([(block.heading, block.language) for block in blocks("README.md")], [("Try it", "sh")])
 
     def test_readme_leads_to_an_answer(self) -> None:
-        start, program = (block.text for block in blocks("Try it"))
-        with tempfile.TemporaryDirectory(prefix="henge-readme-") as directory:
-            # The cluster is written down there, so that another one of this user does not matter.
-            environment = {
-                **os.environ,
-                "XDG_RUNTIME_DIR": directory,
-                "CLUSTER_PROGRAMS": os.path.dirname(os.path.abspath(support.henge)),
-            }
+        (block,) = blocks("README.md", "Try it")
+        output = self.shell(block.text)
+        self.assertIn("3 nodes are up", output)
+        self.assertEqual(output.splitlines()[-1:], re.findall(r"# (\S+)$", block.text, re.M))
+        for port in re.findall(r"`(?:127\.0\.0\.1)?:(\d+)`", (TOP / "README.md").read_text()):
+            with socket.create_connection(("127.0.0.1", int(port)), 5) as client:
+                client.sendall(b"get greeting\r\n")
+                self.assertEqual(client.recv(100), b"VALUE greeting 0 5\r\nhello\r\nEND\r\n")
+        self.assertIn("already up", self.shell("cluster/up", 1))
+        self.assertIn("the nodes are n1 n2 n3", self.shell("cluster/henge n4 status", 2))
+        self.assertEqual(self.shell("cluster/down; cluster/down"), "stopped n1, n2, n3\nno cluster is up\n")
+        self.assertTrue(ports.is_free(21_211))
 
-            def run(*command: str) -> str:
-                done = subprocess.run(command, cwd=TOP, env=environment, capture_output=True, text=True, timeout=120)
-                self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
-                return done.stdout
+    def test_cluster_up_names_bad_arguments_and_a_port_in_use_and_leaves_nothing(self) -> None:
+        for arguments in ("0", "25", "three", "--base-port", "--base-port 65535", "--nodes 3"):
+            self.assertIn("cluster/up: ", self.shell(f"cluster/up {arguments}", 2))
+        with socket.create_server(("127.0.0.1", 21_214)):
+            self.assertIn("--base-port", self.shell("cluster/up 2", 1))
+        self.assertTrue(ports.is_free(21_211))
+        self.assertIn("no cluster is up", self.shell("cluster/henge n1 status", 1))
 
-            try:
-                self.assertIn("3 nodes are up", run("sh", "-euc", start))
-                answers = run(sys.executable, "-c", program)
-            finally:
-                run("cluster/down")
-        self.assertEqual(answers.split(), re.findall(r"^print.*# ([^\s,]+)", program, re.M))
+    @support.long
+    def test_the_demo_loses_nothing_and_can_leave_its_cluster_up(self) -> None:
+        self.assertIn("\nstale 0\nlost 0\n", self.shell(f"cluster/demo --keep --seed {support.seed}"))
+        self.assertEqual(self.shell("cluster/henge n1 set a b; cluster/henge n3 get a"), "b")
+        self.assertEqual(self.shell("cluster/down"), "stopped n1, n2, n3\n")

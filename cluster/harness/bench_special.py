@@ -6,6 +6,7 @@ import json
 import lzma
 import pathlib
 import statistics
+import struct
 import subprocess
 import tempfile
 import time
@@ -185,10 +186,16 @@ def _sequences(bench: Bench, place: pathlib.Path) -> list[tuple[str, int, float,
 
 def _recorded(bench: Bench, place: pathlib.Path) -> list[object] | None:
     """Arguments that name T1, unpacked into a directory; None where it is not there."""
-    if bench.traces is None:
+    if bench.traces is not None:
+        for packed in ("w106.trace.xz", "w106-sizes.u32.xz"):
+            (place / packed.removesuffix(".xz")).write_bytes(lzma.decompress((bench.traces / packed).read_bytes()))
+    elif bench.smoke:
+        # A smoke run checks the code, not the result: any sequence that overflows the cache will do.
+        numbers = [index % 100 if index % 2 else index for index in range(15_000)]
+        (place / "w106.trace").write_bytes(struct.pack(f"<{len(numbers)}I", *numbers))
+        (place / "w106-sizes.u32").write_bytes(struct.pack("<I", 16_000) * len(set(numbers)))
+    else:
         return None
-    for packed in ("w106.trace.xz", "w106-sizes.u32.xz"):
-        (place / packed.removesuffix(".xz")).write_bytes(lzma.decompress((bench.traces / packed).read_bytes()))
     recorded: list[object] = ["--trace", place / "w106.trace", "--sizes", place / "w106-sizes.u32"]
     if bench.quick or bench.smoke:
         recorded += ["--requests", bench.scaled(1_500_000)]

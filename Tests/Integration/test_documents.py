@@ -1,0 +1,113 @@
+"""Checks that need no build: links between the documents, and how the test runners count."""
+
+from __future__ import annotations
+
+import contextlib
+import io
+import os
+import pathlib
+import re
+import subprocess
+import tempfile
+import unittest
+import unittest.mock
+
+import documents
+import run
+import skips
+from documents import TOP
+
+
+class LinkTest(unittest.TestCase):
+    def test_every_link_between_documents_leads_to_a_file_and_a_heading(self) -> None:
+        self.assertEqual(documents.broken_links(), [])
+
+    def test_a_broken_link_is_found(self) -> None:
+        root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (root / "a.md").write_text("# One `x`, two?\n[a](#one-x-two) [b](b.md) [c](a.md#no)\n```\n# no\n[d](d)\n```\n")
+        self.assertEqual(
+            documents.broken_links(root), ["a.md: b.md: no such file", "a.md: a.md#no: no such heading"]
+        )
+
+    def test_the_index_lists_every_page_of_the_manual(self) -> None:
+        index = TOP / "docs/README.md"
+        listed = {(index.parent / link.partition("#")[0]).resolve() for link in documents.links(index.read_text())}
+        self.assertEqual(set(documents.pages(TOP / "docs")) - listed, {index})
+
+    def test_every_document_that_a_file_names_exists(self) -> None:
+        found = subprocess.run(
+            ["git", "grep", "-IoE", r"\b(docs|ops|cluster)/[A-Za-z/-]+\.md\b"], cwd=TOP, capture_output=True, text=True
+        ).stdout.splitlines()
+        self.assertGreater(len(found), 10)
+        self.assertEqual([line for line in found if not (TOP / line.partition(":")[2]).exists()], [])
+
+    def test_the_page_on_testing_names_every_stage(self) -> None:
+        page = (TOP / "docs/internals/testing.md").read_text()
+        stages = re.findall(r"^stage_(\w+)\(\)", (TOP / "ops/test").read_text(), re.M)
+        self.assertIn("integration", stages)
+        self.assertEqual([stage for stage in stages if f"`{stage}`" not in page], [])
+
+
+class StageTest(unittest.TestCase):
+    def run_stages(self, *bodies: str, ci: str = "") -> tuple[int, list[str]]:
+        directory = self.enterContext(tempfile.TemporaryDirectory())
+        stages = "".join(f"stage_s{index}() {{ {body}; }}\n" for index, body in enumerate(bodies))
+        names = " ".join(f"s{index}" for index in range(len(bodies)))
+        script = f"set -euo pipefail; source ops/stages.sh\n{stages}run_stages {directory} {names}"
+        done = subprocess.run(
+            ["bash", "-c", script], cwd=TOP, env={**os.environ, "CI": ci}, capture_output=True, text=True
+        )
+        return done.returncode, done.stdout.splitlines()
+
+    def test_the_last_line_adds_up_all_stages(self) -> None:
+        code, lines = self.run_stages(
+            "true",
+            "echo 3 passed, 0 failed",
+            "echo '✔ Test run with 20 tests in 2 suites passed after 1 seconds.'",
+            "echo 5 cases measured, 0 skipped",
+        )
+        self.assertEqual((code, lines[-1]), (0, "29 passed, 0 failed, 0 skipped"))
+
+    def test_a_failed_stage_ends_the_run_and_is_counted(self) -> None:
+        for body, total in (
+            ("false", "1 passed, 1 failed, 0 skipped"),
+            ("echo 3 passed, 2 failed; false", "4 passed, 2 failed, 0 skipped"),
+            ("echo 3 passed, 0 failed; false", "4 passed, 1 failed, 0 skipped"),
+        ):
+            code, lines = self.run_stages("true", body, "echo 100 passed, 0 failed")
+            self.assertEqual((code, lines[-1]), (1, total), body)
+
+    def test_a_skip_is_shown_and_fails_in_ci_unless_the_machine_forces_it(self) -> None:
+        for reason, ci, expected in (
+            ("no tmux", "", (0, "2 passed, 0 failed, 1 skipped")),
+            ("no tmux", "true", (1, "2 passed, 1 failed, 0 skipped")),
+            (str(skips.forced("no root")), "true", (0, "2 passed, 0 failed, 1 skipped")),
+        ):
+            for body in (
+                f"echo 'skipped: top: {reason}'; echo 2 passed, 0 failed, 1 skipped",
+                f"echo 'get-1     skipped: {reason}'; echo 2 cases measured, 1 skipped",
+                f"echo '➜ Test top skipped: {reason}'; echo '✔ Test run with 3 tests passed'",
+            ):
+                code, lines = self.run_stages(body, ci=ci)
+                self.assertEqual((code, lines[-1]), expected, body)
+                self.assertIn(reason, lines[-3])
+
+    def test_each_test_of_a_skipped_class_is_counted(self) -> None:
+        class Sample(unittest.TestCase):
+            @classmethod
+            def setUpClass(cls) -> None:
+                raise cls.skip
+
+            def test_one(self) -> None:
+                self.fail("it is skipped")
+
+            test_two = test_one
+
+        for skip, expected in (
+            (skips.forced("no root"), (0, "0 passed, 0 failed, 2 skipped")),
+            (unittest.SkipTest("no tmux"), (1, "0 passed, 2 failed, 0 skipped")),
+        ):
+            Sample.skip = skip
+            with unittest.mock.patch.dict(os.environ, CI="true"), contextlib.redirect_stdout(io.StringIO()) as output:
+                code = run.run([Sample("test_one"), Sample("test_two")])
+            self.assertEqual((code, output.getvalue().splitlines()[-1]), expected)
