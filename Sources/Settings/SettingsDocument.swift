@@ -15,9 +15,25 @@ package enum SettingsDocument {
             """
         return head
             + render { setting in
-                "# \(setting.help)  (\(setting.flag), \(setting.environmentName))\n"
+                comment("\(setting.help) (\(setting.flag), \(setting.environmentName))")
                     + "#\(setting.lastKey) = \(setting.show(defaults))"
             }
+    }
+
+    static let commentColumnsMax = 100
+
+    /// Comment lines with the text, wrapped at spaces.
+    private static func comment(_ text: String) -> String {
+        var lines = ""
+        var line = "#"
+        for word in text.split(separator: " ") {
+            if line.count + 1 + word.count > commentColumnsMax {
+                lines += line + "\n"
+                line = "#"
+            }
+            line += " " + word
+        }
+        return lines + line + "\n"
     }
 
     /// The lines of all settings under the headings of their sections.

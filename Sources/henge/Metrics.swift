@@ -472,7 +472,7 @@ enum Metrics {
         page.family(
             "henge_slices_owned",
             "gauge",
-            "Slices on this node, by role. 'holder' means primary and 'copy' means replica."
+            "Slices on this node, by role. 'holder' counts primaries; 'copy' counts primaries and replicas."
         )
         page.sample("henge_slices_owned", [("role", "holder")], UInt64(own?.report.primaries ?? 0))
         page.sample("henge_slices_owned", [("role", "copy")], UInt64(own?.report.copies ?? 0))

@@ -96,6 +96,11 @@ def is_long(test: unittest.TestCase) -> bool:
     return getattr(getattr(test, test._testMethodName), "is_long", False)
 
 
+def anew(test: unittest.TestCase) -> unittest.TestCase:
+    """A fresh instance. What stands in for a file that could not be imported is kept: it fails with the reason."""
+    return test if type(test).__module__ == "unittest.loader" else type(test)(test._testMethodName)
+
+
 def run(tests: list[unittest.TestCase]) -> int:
     """Runs the tests and prints the totals. Returns the exit code."""
     result = Result(tests)
@@ -131,7 +136,7 @@ def main() -> int:
         chosen = [test for test in chosen if is_long(test) == options.long]
     if options.memcached:
         chosen = [test for test in chosen if getattr(test, "against_memcached", False)]
-    again = [type(test)(test._testMethodName) for test in chosen for _ in range(options.repeat)]
+    again = [anew(test) for test in chosen for _ in range(options.repeat)]
     return run(again)
 
 

@@ -13,7 +13,6 @@ from typing import Iterator
 import support
 from harness import nodes, proxy
 from harness.network import Network
-from harness.state import start_time
 from support import NetworkTest, reports
 
 PORT = 9
@@ -31,6 +30,15 @@ def place_of(network: Network, name: str) -> Iterator[None]:
         yield
     finally:
         network.leave()
+
+
+def start_time(pid: int) -> str | None:
+    """The start time of a process in the kernel's ticks, or None when there is none (or only a zombie)."""
+    try:
+        fields = pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    except OSError:
+        return None
+    return None if fields[0] == "Z" else fields[19]
 
 
 class Datagrams:

@@ -318,6 +318,7 @@ private func expectOthers(_ settings: NodeSettings) {
             #expect(resolved.origin(of: setting) != .builtIn, "\(setting.key) is not in the sample")
         }
         #expect(try resolve(file: sample).settings == NodeSettings(host: host))
+        #expect(sample.split(separator: "\n").allSatisfy { $0.count <= 100 }, "comments are wrapped")
     }
 
     @Test func `what is printed reads back as the same settings`() throws {
