@@ -7,10 +7,10 @@ struct Forget: ContextCommand {
     static let configuration = CommandConfiguration(
         abstract: "Permanently remove a node that is down from the cluster.",
         discussion: """
-            A node that is down keeps its vote. Once forgotten, it no longer counts toward the quorum, which is then a \
-            majority of the remaining voters. Items stored only on that node are lost. Forget a node only if it has \
-            stopped permanently: a node that is only partitioned may still be serving, and forgetting it causes a \
-            split brain.
+            A voter that is down counts toward the quorum until another member replaces it or it is forgotten. Items \
+            stored only on the forgotten node are lost. Forget a node only if it has stopped permanently: a node that \
+            is only partitioned may still be serving, and forgetting it causes a split brain. Without a quorum the \
+            command is refused; see 'henge form'.
 
             The command is refused for a node that is alive or suspect. Drain that node instead, or stop it and wait \
             until it is down. A node that is forgotten while it is still running exits when it detects this. If you \

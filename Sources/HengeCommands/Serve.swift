@@ -33,7 +33,10 @@ struct Config: ParsableCommand {
     struct Check: ContextCommand {
         static let configuration = CommandConfiguration(
             abstract: "Validate a settings file and print every error.",
-            discussion: "Exits with 2 if a node could not start with this file on this machine."
+            discussion: """
+                Exits with 2 if a setting is invalid on this machine. It checks that the key, users, tokens and \
+                certificate files exist, but not their contents or permissions.
+                """
         )
 
         @Argument(help: "the settings file (TOML)", completion: .file(extensions: ["toml"])) var file: String

@@ -131,10 +131,10 @@ package enum KeyRingError: Error, Hashable {
 extension KeyRingError: CustomStringConvertible {
     package var description: String {
         switch self {
-        case .isUnknown(let id): "key \(id) is not in the key ring"
+        case .isUnknown(let id): "key \(id) is not in the keyring"
         case .isPrimary(let id): "key \(id) is in use: switch to another key with 'henge keyring use' first"
         case .wasRemoved(let id): "key \(id) was removed and cannot be installed again: generate a new key"
-        case .isFull: "the key ring is full (\(KeyRing.keysMax) keys): remove a key first"
+        case .isFull: "the keyring is full (\(KeyRing.keysMax) keys): remove a key first"
         }
     }
 }

@@ -19,7 +19,7 @@ enum KeyRingFile {
         } catch {
             throw CommandError(
                 .usage,
-                "cannot read the key ring in \(path); restore it, or remove it to start with --cluster-key-file"
+                "cannot read the keyring in \(path); restore it, or remove it to start with --cluster-key-file"
             )
         }
     }

@@ -284,7 +284,7 @@ enum Server {
             if let configured, stored[configured.id] == nil {
                 logger.warning(
                     """
-                    the key in --cluster-key-file is not in the node's key ring, which takes precedence: update the \
+                    the key in --cluster-key-file is not in the node's keyring, which takes precedence: update the \
                     file
                     """,
                     metadata: [
@@ -300,7 +300,7 @@ enum Server {
         do {
             try KeyRingFile.save(ring.encoded, in: settings.dataDirectory)
         } catch {
-            throw CommandError(.usage, "cannot write the key ring in \(settings.dataDirectory): \(error)")
+            throw CommandError(.usage, "cannot write the keyring in \(settings.dataDirectory): \(error)")
         }
         return ring
     }

@@ -299,14 +299,14 @@ class KeysTest(ClusterTest):
         self.assertEqual(cluster.stop("n2"), 0)
         cluster.start("n2")
         cluster.wait_settled()
-        self.assertIn("the key in --cluster-key-file is not in the node's key ring", cluster.node("n2").log.read_text())
+        self.assertIn("the key in --cluster-key-file is not in the node's keyring", cluster.node("n2").log.read_text())
 
     def test_an_operators_mistakes_are_named(self) -> None:
         cluster = self.sealed(1)
         key = self.keyring(cluster, "list")["keys"][0]
         for arguments, code, words in (
             (("remove", key), 4, "switch to another key"),
-            (("use", "12345678"), 4, "key 12345678 is not in the key ring"),
+            (("use", "12345678"), 4, "key 12345678 is not in the keyring"),
             (("use", "xyz"), 4, "is not a key id"),
             (("install", "/nowhere"), 2, "/nowhere"),
             (("install", __file__), 2, "larger than"),
