@@ -16,6 +16,7 @@ import support
 from harness import load, nodes, ports
 from harness.checker import Checker
 from support import BOTH, ClusterTest, reports
+from test_links import connections
 
 ETH_P_IP = 0x0800
 SO_RCVBUFFORCE = 33
@@ -112,6 +113,7 @@ class KeysTest(ClusterTest):
         load.fill(checker, self.addresses(cluster), keys, seed=support.seed)
         names = [node.name for node in cluster.nodes]
         before = {name: cluster.status(name)["ring"]["hash"] for name in names}
+        links = connections(cluster)
         rotations = 3
         with load.Load(self.addresses(cluster), keys, checker, seed=support.seed, libraries=BOTH) as running:
             for _ in range(rotations):
@@ -136,8 +138,8 @@ class KeysTest(ClusterTest):
             self.assertEqual(sum(event["type"] == "keys-changed" for event in events), 3 * rotations)
             # Whoever seals with a key a moment before another has it is refused for that moment at most.
             self.assertLessEqual(sum(self.refused(cluster, name, "packet").values()), 20)
-            # Links go over to the new key; none has to be made again.
-            self.assertNotIn("out of sync", cluster.node(name).log.read_text())
+        # Links switch to the new key without reconnecting: ten pairs of nodes, with three links each.
+        self.assertGreaterEqual(len(links & connections(cluster)), 10 * 3)
 
     def test_sixteen_idle_nodes_send_at_most_half_a_kilobyte_a_second_each(self) -> None:
         cluster = self.sealed(16, memory="16M")

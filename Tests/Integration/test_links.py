@@ -10,10 +10,11 @@ from harness.nodes import Cluster, http_get, poll
 from support import ClusterTest
 
 
-def connection_count(cluster: Cluster) -> int:
+def connections(cluster: Cluster) -> set[tuple[str, ...]]:
+    """Both ends of each connection between the nodes."""
     ports = " or ".join(f"sport = :{node.cluster[1]}" for node in cluster.nodes)
     listed = subprocess.run(["ss", "-Htn", "state", "established", ports], capture_output=True, text=True, check=True)
-    return len(listed.stdout.splitlines())
+    return {tuple(line.split()[2:4]) for line in listed.stdout.splitlines()}
 
 
 def gossip_sent_over_tcp(cluster: Cluster, name: str) -> int:
@@ -29,7 +30,7 @@ class LinksTest(ClusterTest):
         poll("a probe over TCP", time.monotonic() + 10, lambda: gossip_sent_over_tcp(cluster, "n1") > before)
         cluster.resume("n3")
         cluster.wait_settled()
-        poll("9 connections", time.monotonic() + 20, lambda: connection_count(cluster) == 3 * 2 + 3)
+        poll("9 connections", time.monotonic() + 20, lambda: len(connections(cluster)) == 3 * 2 + 3)
 
     def test_nodes_with_different_numbers_of_workers_share_the_connections_that_they_can(self) -> None:
         cluster = self.cluster(start=False)
@@ -48,4 +49,4 @@ class LinksTest(ClusterTest):
         cluster.wait_settled()
         # Each pair has two for its control threads, and one for each worker of the node that has more.
         wanted = 3 * 2 + 2 + 3 + 3
-        poll(f"{wanted} connections", time.monotonic() + 10, lambda: connection_count(cluster) == wanted)
+        poll(f"{wanted} connections", time.monotonic() + 10, lambda: len(connections(cluster)) == wanted)

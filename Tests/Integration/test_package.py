@@ -115,14 +115,13 @@ class PackageTest(ClusterTest):
         subprocess.run(["dpkg-deb", "-x", package, self.directory / "content"], check=True)
         size = (self.directory / "content/usr/bin/henge").stat().st_size
         self.assertLessEqual(size, PROGRAM_BYTES_MAX)
-        self.assertTrue((self.directory / "content/usr/share/henge" / INSTALL).is_file())
         reports.append(f"the program has {size / (1 << 20):.1f} MiB, the package {package.stat().st_size / (1 << 20):.1f}")
         done = subprocess.run(["lintian", "--allow-root", "--fail-on", "error", package], capture_output=True, text=True)
         self.assertEqual(done.returncode, 0, done.stdout)
         pages = sorted((self.directory / "content/usr/share/man").rglob("*.gz"))
         self.assertGreater(len(pages), 20)
         manual = self.directory / "content/usr/share/doc/henge"
-        self.assertTrue((manual / "docs/install.md").exists())
+        self.assertTrue((manual / INSTALL).is_file())
         self.assertEqual(documents.broken_links(manual), [])
         for page in pages:
             shown = subprocess.run(["man", "--warnings", "-l", page], capture_output=True, text=True)

@@ -29,7 +29,7 @@ ESSENTIALS = {
     "HengeDown": (r"down\W+no quorum: 1 of 3", r"^n2 .* down", r"down +n2"),
     "HengeSilent": (r"^henge: .*admin\.sock", r"Failed to connect", r"henge\.toml.*fill-dealy"),
     "HengeDegraded": (r"degraded\W+[\d,]+ slices", r"^n4 .* down", r"down +n[45]"),
-    "HengeAtRisk": (r"at risk\W+2 nodes left of 3", r"^n2 .* alive +ok +ok", r"down +n3"),
+    "HengeAtRisk": (r"at risk\W+2 of 3 nodes left", r"^n2 .* alive +ok +ok", r"down +n3"),
     "HengeNodeMissing": (r"^n3 +down .*:11211", r"down +n3", r"^n3 .* down"),
     "HengeShortOfCopies": (r"under-replicated [1-9]", r"fill-delay.*3600s", r"^n3 .* down"),
     "HengeTaskStalled": (r"cannot\s+reach\s+n3", r"^n1 .*draining", r"^n3 .* down"),
