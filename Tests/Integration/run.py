@@ -96,9 +96,13 @@ def is_long(test: unittest.TestCase) -> bool:
     return getattr(getattr(test, test._testMethodName), "is_long", False)
 
 
+def is_failed_import(test: unittest.TestCase) -> bool:
+    """Whether it stands in for a file that could not be imported. It fails with the reason."""
+    return type(test).__module__ == "unittest.loader"
+
+
 def anew(test: unittest.TestCase) -> unittest.TestCase:
-    """A fresh instance. What stands in for a file that could not be imported is kept: it fails with the reason."""
-    return test if type(test).__module__ == "unittest.loader" else type(test)(test._testMethodName)
+    return test if is_failed_import(test) else type(test)(test._testMethodName)
 
 
 def run(tests: list[unittest.TestCase]) -> int:
@@ -133,7 +137,7 @@ def main() -> int:
         test for test in tests_of(found) if not names or any(name in test.id().replace("_", " ") for name in names)
     ]
     if options.long or not names:
-        chosen = [test for test in chosen if is_long(test) == options.long]
+        chosen = [test for test in chosen if is_failed_import(test) or is_long(test) == options.long]
     if options.memcached:
         chosen = [test for test in chosen if getattr(test, "against_memcached", False)]
     again = [anew(test) for test in chosen for _ in range(options.repeat)]

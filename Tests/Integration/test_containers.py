@@ -58,6 +58,7 @@ class ContainersTest(ClusterTest):
         for line in ('name = "10.1.2.3"  # HENGE_NAME', 'metrics-listen = "0.0.0.0:11215"'):
             self.assertIn(line, done.stdout)
 
+    @support.long
     def test_an_image_is_built_and_runs_with_a_root_that_is_read_only(self) -> None:
         if os.geteuid() != 0:
             raise skips.forced("podman needs root here")

@@ -51,6 +51,7 @@ class FailureTest(ClusterTest):
         self.assertEqual((back.missed, back.errors), (0, 0))
         self.assert_true_to(checker, cluster)
 
+    @support.long
     def test_2000_deletes_stay_deleted_when_a_stopped_node_continues(self) -> None:
         cluster = self.cluster()
         deleted = [f"delete:{index}" for index in range(2_000)]

@@ -141,6 +141,7 @@ class KeysTest(ClusterTest):
         # Links switch to the new key without reconnecting: ten pairs of nodes, with three links each.
         self.assertGreaterEqual(len(links & connections(cluster)), 10 * 3)
 
+    @support.long
     def test_sixteen_idle_nodes_send_at_most_half_a_kilobyte_a_second_each(self) -> None:
         cluster = self.sealed(16, memory="16M")
         tap = Tap()

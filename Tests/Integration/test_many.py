@@ -6,6 +6,7 @@ import json
 import time
 from typing import Callable
 
+import support
 from harness import nodes
 from support import ClusterTest, reports
 
@@ -64,6 +65,7 @@ class ManyNodesTest(ClusterTest):
         cluster.start("n7")
         reports.append(f"up again everywhere {self.wait_formed(cluster):.1f} s after its restart")
 
+    @support.long
     def test_a_node_that_stood_still_convicts_nobody_and_comes_back(self) -> None:
         cluster = self.sixteen()
         self.wait_formed(cluster)

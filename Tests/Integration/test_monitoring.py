@@ -112,6 +112,7 @@ class RulesTest(unittest.TestCase):
 
 
 class PrometheusTest(WatchedTest):
+    @support.long
     def test_a_rolling_restart_under_load_fires_no_alert_and_each_query_of_the_dashboard_has_a_result(self) -> None:
         directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="henge-key-")))
         key = nodes.generate_key(support.henge, directory / "key")

@@ -106,6 +106,7 @@ class NetworkFaultTest(NetworkTest):
         self.assertEqual(last.errors, 0)
         self.assert_true_to(checker, cluster)
 
+    @support.long
     def test_a_pair_that_was_split_shows_nothing_old_from_the_heal_on(self) -> None:
         for writer in ("n1", "n2"):
             cluster = self.cluster(2)
@@ -132,6 +133,7 @@ class NetworkFaultTest(NetworkTest):
             self.assertEqual((checker.stale, checker.foreign), (0, 0), checker.findings[:8])
             cluster.close()
 
+    @support.long
     def test_a_cut_from_one_node_to_another_convicts_nobody_else(self) -> None:
         cluster = self.cluster(5)
         network = cluster.network
@@ -147,6 +149,7 @@ class NetworkFaultTest(NetworkTest):
         cluster.wait_settled()
         self.assertLessEqual(self.convicted(cluster), {"n1", "n2"})
 
+    @support.long
     def test_loss_of_a_fifth_both_ways_convicts_no_healthy_node(self) -> None:
         """What the nodes hold travels over TCP, which hardly gets on under such a loss: of that, only that it recovers."""
         cluster = self.cluster(5, start=False)
@@ -175,6 +178,7 @@ class NetworkFaultTest(NetworkTest):
         reports.append(f"every slice held and copied {time.monotonic() - started:.1f} s after the heal")
         self.assertEqual(self.convicted(cluster), {"n5"})
 
+    @support.long
     def test_packets_late_doubled_and_out_of_order_lose_nothing(self) -> None:
         cluster = self.cluster(4)
         names = cluster.network.names

@@ -127,6 +127,7 @@ class PageTest(Visits):
         page.shows(".stones.hollow", "n2 down")
         page.check("no-majority")
 
+    @support.long
     def test_page_says_that_its_node_is_silent_or_gone_and_comes_back(self) -> None:
         cluster = self.cluster(1, seeds=False)
         page = Browser(self, cluster.node("n1"))
@@ -214,6 +215,7 @@ class PageTest(Visits):
         page.type("n2")
         self.go_on(page, "The drain has started")
 
+    @support.long
     def test_page_costs_at_most_5_kb_a_second_with_ten_nodes(self) -> None:
         cluster = self.cluster(10, memory="16MiB")
         for node in cluster.nodes:
@@ -228,6 +230,7 @@ class PageTest(Visits):
         reports.append(f"{rate:,.0f} bytes a second")
         self.assertLessEqual(rate, LIVE_BYTES_A_SECOND_MAX)
 
+    @support.long
     def test_page_has_room_for_24_nodes(self) -> None:
         cluster = self.cluster(24, start=False, memory="16MiB")
         cluster.start_all()

@@ -48,6 +48,7 @@ class SafetyTest(ClusterTest):
         cluster.wait_ready(["n1", "n2"])
         self.assert_all_there(cluster, checker, keys)
 
+    @support.long
     def test_a_pair_shows_nothing_old_when_each_is_killed_paused_and_stopped_in_turn(self) -> None:
         cluster = self.cluster(2)
         checker, keys = self.filled(cluster, 5_000)
@@ -135,6 +136,7 @@ class SafetyTest(ClusterTest):
 
 
 class CutTest(NetworkTest):
+    @support.long
     def test_a_node_is_ready_soon_after_a_cut_however_long_that_was(self) -> None:
         cluster = self.cluster(3)
         cluster.network.split(["n1", "n2"], ["n3"])

@@ -9,6 +9,7 @@ import socket
 from typing import NamedTuple
 
 import prometheus
+import support
 from harness.nodes import Node, http_get
 from support import NetworkTest, reports
 from watched import WatchedTest
@@ -95,6 +96,7 @@ class StatesTest(WatchedTest, NetworkTest):
         self.kill(leader)
         self.assert_state("two of three dead", "no quorum: 1 of 3", via=one)
 
+    @support.long
     def test_states_of_five_nodes(self) -> None:
         cluster = self.watch(5)
         cluster.stop("n5")

@@ -160,6 +160,7 @@ class TLSTest(Users):
         self.assertEqual(by_password.get("a"), "1")
         self.assertEqual(nobody.ask("get a"), "CLIENT_ERROR unauthenticated")
 
+    @support.long
     def test_tls_files_users_and_keys_change_under_load(self) -> None:
         """Nobody notices but those whose credentials are gone."""
         self.add_teams()
