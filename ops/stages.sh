@@ -49,8 +49,8 @@ run_stages() {
             continue
         fi
         printf 'FAILED  %4d s\n\n' $((SECONDS - started))
-        grep -aE -A 25 '^ +([0-9.]+ s  )?FAILED ' "$log" | head -n 200 || true
-        tail -n 100 "$log"
+        # The failed tests where the log marks them, and otherwise its end.
+        grep -aE -m 10 -A 25 '^ +([0-9.]+ s  )?FAILED | recorded an issue |: error: ' "$log" || tail -n 100 "$log"
         printf '\nstage %s failed; its output is in %s; run it alone with: ops/test %s\n' "$name" "$log" "$name"
         break
     done

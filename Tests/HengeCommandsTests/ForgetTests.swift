@@ -57,8 +57,8 @@ import Testing
         #expect(await run("forget --help", recorder.context()) == 0)
         let words = recorder.output.split(whereSeparator: \.isWhitespace).joined(separator: " ")
         #expect(
-            words.contains("no longer counts toward the quorum")
-                && words.contains("Items stored only on that node are lost")
+            words.contains("counts toward the quorum until")
+                && words.contains("Items stored only on the forgotten node are lost")
         )
         #expect(words.contains("If you restart it, it joins as a new node"))
     }
