@@ -5,7 +5,6 @@ A snippet's `=>` comments are the lines that it must print.
 
 from __future__ import annotations
 
-import dataclasses
 import os
 import pathlib
 import re
@@ -15,11 +14,12 @@ import time
 
 import pymemcache.client.base
 
+from documents import TOP, Block, blocks
 from harness.nodes import Cluster
 from support import ClusterTest, reports
-from test_clients import ENVIRONMENT, GO, JAR, PYTHON, ROOT
+from test_clients import ENVIRONMENT, GO, JAR, PYTHON
 
-PAGE = ROOT / "docs" / "clients.md"
+PAGE = "docs/clients.md"
 SNIPPET_SECONDS = 120
 
 # By heading and language of the fence: the name of the snippet's file, and the command that runs it.
@@ -45,12 +45,7 @@ ADDRESS = re.compile(r"""\bcache([123]?)(:|["'], )11211\b""")
 FENCE = re.compile(r"^[ \t>]*(?:```|~~~)", re.M)
 
 
-@dataclasses.dataclass(frozen=True)
-class Snippet:
-    heading: str
-    language: str
-    text: str
-
+class Snippet(Block):
     @property
     def output(self) -> list[str]:
         return re.findall(r"(?:#|//) => (.*)$", self.text, re.M)
@@ -65,20 +60,14 @@ class Snippet:
         return ADDRESS.sub(address, self.text)
 
 
-def snippets(page: str) -> list[Snippet]:
-    found, heading = [], ""
-    for part in re.finditer(r"^#+ ([^\n]+)$|^```(\w*)\n(.*?)^```$", page, re.M | re.S):
-        if part[1]:
-            heading = part[1]
-        else:
-            found.append(Snippet(heading, part[2], part[3]))
-    return found
+def snippets() -> list[Snippet]:
+    return [Snippet(block.heading, block.language, block.text) for block in blocks(PAGE)]
 
 
 class ClientDocsTest(ClusterTest):
     def test_every_block_of_the_clients_page_has_a_runner_and_shows_its_output(self) -> None:
-        page = PAGE.read_text()
-        found = snippets(page)
+        page = (TOP / PAGE).read_text()
+        found = snippets()
         self.assertEqual(len(FENCE.findall(page)), 2 * len(found), "a fenced block is not extracted as a snippet")
         self.assertEqual({(snippet.heading, snippet.language) for snippet in found}, set(RUNNERS))
         for snippet in found:
@@ -89,7 +78,7 @@ class ClientDocsTest(ClusterTest):
         client = pymemcache.client.base.Client(cluster.nodes[0].client, timeout=10, default_noreply=False)
         self.addCleanup(client.close)
         times = []
-        for snippet in snippets(PAGE.read_text()):
+        for snippet in snippets():
             with self.subTest(snippet.heading):
                 # The snippets share their keys.
                 self.assertTrue(client.flush_all())
