@@ -1,0 +1,30 @@
+/// The set of wire and disk formats that a cluster uses.
+///
+/// The cluster log records it. A node that supports a newer version keeps to the recorded one, so that it can be rolled
+/// back, until the leader finalizes the upgrade.
+package struct ClusterVersion: Hashable, Comparable, Sendable, CustomStringConvertible {
+    package var number: UInt16
+
+    package init(_ number: UInt16) { self.number = number }
+
+    /// The version of every log that records none.
+    package static let first = ClusterVersion(1)
+    /// The log records the cluster's id, `replicas` and `partition`.
+    package static let second = ClusterVersion(2)
+    /// The newest version that this program supports.
+    package static let newest = second
+
+    /// Each cluster version has one peer protocol version, this much higher.
+    private static let peerProtocolOffset: UInt16 = 13
+
+    /// The newest cluster version of a program with this peer protocol version.
+    package init(peerProtocol: UInt16) {
+        number = max(peerProtocol, Self.peerProtocolOffset + 1) - Self.peerProtocolOffset
+    }
+
+    package var peerProtocol: UInt16 { number &+ Self.peerProtocolOffset }
+
+    package var description: String { "\(number)" }
+
+    package static func < (left: ClusterVersion, right: ClusterVersion) -> Bool { left.number < right.number }
+}
