@@ -47,6 +47,12 @@ extension Membership {
             && !contacts.contacts.contains { $0.answer?.joined == true && isFresh($0.answer, now: now) }
     }
 
+    /// Takes a call over TCP from a member of a cluster that this node does not know; nil if it gave no address.
+    package mutating func noteMemberCall(from endpoint: Endpoint?, now: Instant, effects: inout [MembershipEffect]) {
+        guard stage == .seeking else { return }
+        bootstrap.noteMember(at: endpoint, now: now)
+    }
+
     // MARK: Seeking
 
     mutating func advanceSeeking(to now: Instant, effects: inout [MembershipEffect]) {

@@ -1,11 +1,5 @@
 import ClusterCore
 
-/// A check whether the id's higher generation, heard of from others, has a living holder.
-struct TwinCheck: Sendable {
-    var generation: UInt64
-    var deadline: Instant
-}
-
 extension Membership {
     /// Takes one piece of news from a member.
     mutating func learn(
@@ -240,7 +234,7 @@ extension Membership {
             hasChanged = true
         }
         if record.generation > own.generation {
-            checkTwin(record, now: now, effects: &effects)
+            stop(.superseded, effects: &effects)
             return
         }
         guard record.generation == own.generation, stage == .joined || record.isTombstone else { return }
@@ -265,7 +259,7 @@ extension Membership {
     /// Raises the own incarnation above what others said of this node.
     mutating func answer(_ word: OwnWord, now: Instant, effects: inout [MembershipEffect]) {
         guard word.incarnation < .max, word.sequence < .max, own.sequence < .max else {
-            stop(.generationBehind(seen: own.generation), effects: &effects)
+            stop(.superseded, effects: &effects)
             return
         }
         own.incarnation = max(own.incarnation, word.incarnation) + 1
@@ -289,7 +283,7 @@ extension Membership {
         effects: inout [MembershipEffect]
     ) {
         if datagram.senderGeneration > own.generation {
-            stop(.olderTwin(at: endpoint), effects: &effects)
+            stop(.clone(of: endpoint), effects: &effects)
         } else if datagram.senderGeneration < own.generation {
             send(
                 .update(sequence: 0),
@@ -302,30 +296,6 @@ extension Membership {
             contacts.markSelf(nonce: hello.nonce)
             if stage == .seeking { evaluateFormation(now, effects: &effects) }
         }
-    }
-
-    private mutating func checkTwin(
-        _ record: MemberRecord,
-        now: Instant,
-        effects: inout [MembershipEffect]
-    ) {
-        if let twin, twin.generation >= record.generation { return }
-        let wait = Suspicion.leastMilliseconds(members: table.memberCount + 1, configuration: configuration)
-        twin = TwinCheck(generation: record.generation, deadline: now.advanced(byMilliseconds: wait))
-        // A ping under the own id: a younger twin answers it, with its generation; an echo proves nothing.
-        if record.cluster != own.cluster {
-            let probe = GossipProbe(
-                sequence: makeSequence(),
-                hash: 0
-            )
-            send(.ping(probe), to: record.cluster, target: own.id, effects: &effects)
-        }
-    }
-
-    mutating func advanceTwin(to now: Instant, effects: inout [MembershipEffect]) {
-        guard let twin, twin.deadline <= now, stage == .seeking || stage == .joined else { return }
-        self.twin = nil
-        stop(.generationBehind(seen: twin.generation), effects: &effects)
     }
 
     // MARK: Names

@@ -38,7 +38,7 @@ extension Membership {
         restate(now, effects: &effects)
     }
 
-    private mutating func restate(
+    mutating func restate(
         isFarewell: Bool = false,
         _ now: Instant,
         effects: inout [MembershipEffect]

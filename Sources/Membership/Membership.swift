@@ -57,7 +57,9 @@ package struct Membership: Sendable {
     // Joining.
     var joinPull: StatePull?
     var joinSettle: JoinSettle?
-    var twin: TwinCheck?
+    var bootstrap: BootstrapGuard
+    /// The version that this node's cluster log records.
+    private(set) var clusterVersion = ClusterVersion.first
 
     // Probing.
     /// Doubt in oneself: 0 is well; stretches probes.
@@ -130,6 +132,7 @@ package struct Membership: Sendable {
         self.ownHash = own.hash
         self.random = Xoshiro256(seed: randomSeed)
         self.started = now
+        self.bootstrap = BootstrapGuard(configuration, now: now)
         self.hashChanged = now
         self.arrived = now
         self.slownessCountsFrom = now
@@ -206,6 +209,9 @@ package struct Membership: Sendable {
         return result
     }
 
+    /// Whether this node may create a new cluster log: not if it was a member, or has heard from a former member.
+    package var mayFound: Bool { bootstrap.mayFound }
+
     /// Addresses of others to which gossip goes over TCP, since UDP does not pass.
     package var streamedCount: Int { streamed.count }
 
@@ -229,7 +235,6 @@ package struct Membership: Sendable {
         case .seeking:
             fold(contacts.nextDeadline)
             if let joinPull { fold(joinPull.deadline) }
-            if let twin { fold(twin.deadline) }
             let patience = formationDeadline
             if let evaluated = contacts.evaluated {
                 if patience > evaluated { fold(patience) }
@@ -245,7 +250,6 @@ package struct Membership: Sendable {
         fold(contacts.nextLostRetry)
         if !gossip.isEmpty { fold(nextGossip) }
         if let joinSettle { fold(joinSettle.deadline(configuration)) }
-        if let twin { fold(twin.deadline) }
         if let until = damping.until { fold(until) }
         if let word = damping.word { fold(word.due) }
         for probe in probes { fold(probe.next) }
@@ -447,6 +451,15 @@ package struct Membership: Sendable {
         finish(now, effects: &effects)
     }
 
+    /// Takes the version of the cluster log, and advertises its peer protocol. Also while seeking.
+    package mutating func setClusterVersion(_ version: ClusterVersion, now: Instant, effects: inout [MembershipEffect]) {
+        guard stage == .seeking || stage == .joined else { return }
+        clusterVersion = version
+        guard own.protocolVersion != version.peerProtocol else { return }
+        own.protocolVersion = version.peerProtocol
+        restate(now, effects: &effects)
+    }
+
     /// Does what is due. Late by more than a quarter of the probe interval, it first takes back all blame that it laid
     /// while it could not listen.
     package mutating func advance(to now: Instant, effects: inout [MembershipEffect]) {
@@ -466,7 +479,6 @@ package struct Membership: Sendable {
         } else if stage == .seeking {
             advanceSeeking(to: now, effects: &effects)
         }
-        advanceTwin(to: now, effects: &effects)
         latenessNanoseconds = 0
         finish(now, effects: &effects)
         precondition(nextDeadline > now, "advance leaves no work behind")

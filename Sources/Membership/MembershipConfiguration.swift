@@ -1,3 +1,5 @@
+package import ClusterCore
+
 /// The settings of membership; all times in milliseconds.
 package struct MembershipConfiguration: Hashable, Sendable {
     /// The cluster's identity, at most 64 bytes. Nodes under another name are refused, never merged.
@@ -5,6 +7,15 @@ package struct MembershipConfiguration: Hashable, Sendable {
     /// The settings that must be equal on all nodes, as `key=value` separated by spaces, at most 200 bytes: a node that
     /// is refused for another `configurationHash` names the difference from it.
     package var settings = ""
+    /// The newest cluster version that this node supports, 1 to 32. With `.first`, its hellos are those of peer
+    /// protocol 14.
+    package var supportedVersion = ClusterVersion.newest
+    /// This node was a member of a cluster before this start.
+    package var wasMember = false
+    /// The stored cluster log names this node as the only voter.
+    package var hasQuorumAlone = false
+    /// How long a node that was never a member listens for an existing cluster before it forms one.
+    package var listenMilliseconds: UInt64 = 0
 
     /// Each node probes one other per interval. Longer: less traffic, later detection.
     package var probeIntervalMilliseconds: UInt64 = 500
@@ -108,6 +119,7 @@ package struct MembershipConfiguration: Hashable, Sendable {
 
     /// Rules that are switched off, for the simulator alone: no setting leads here.
     package var ablations: MembershipAblations = []
+    package var clusterAblations: ClusterAblations = []
 
     package init() {}
 
@@ -119,6 +131,10 @@ package struct MembershipConfiguration: Hashable, Sendable {
         try require(
             (1...64).contains(clusterName.utf8.count),
             "clusterName takes 1 to 64 bytes, not \(clusterName.utf8.count)"
+        )
+        try require(
+            (1...32).contains(supportedVersion.number),
+            "supportedVersion is 1 to 32, not \(supportedVersion)"
         )
         try require(settings.utf8.count <= 200, "settings take at most 200 bytes, not \(settings.utf8.count)")
         try require(

@@ -40,6 +40,8 @@ package enum MembershipEvent: Hashable, Sendable {
     case configurationDiffers(name: String, at: Endpoint, difference: String)
     /// A node was refused because a living member has its name.
     case rejectedName(String, at: Endpoint)
+    /// A node was refused because its program does not support the cluster's version.
+    case rejectedVersion(name: String, at: Endpoint, supported: ClusterVersion, required: ClusterVersion)
     /// Only TCP reaches a node, or a seed: UDP is blocked on the way. Gossip goes over TCP until it passes again.
     case datagramsBlocked(name: String?, at: Endpoint)
     case datagramsPass(name: String?, at: Endpoint)
@@ -76,6 +78,7 @@ extension MembershipEvent {
         case rejectedCluster = "rejected-cluster"
         case configurationDiffers = "configuration-differs"
         case rejectedName = "rejected-name"
+        case rejectedVersion = "rejected-version"
         case damped
         case undamped
         case braked
@@ -102,6 +105,7 @@ extension MembershipEvent {
         case .rejectedCluster: .rejectedCluster
         case .configurationDiffers: .configurationDiffers
         case .rejectedName: .rejectedName
+        case .rejectedVersion: .rejectedVersion
         case .damped: .damped
         case .undamped: .undamped
         case .braked: .braked
@@ -120,15 +124,16 @@ extension MembershipEvent {
 
 /// Why a node must end.
 package enum MembershipStopReason: Hashable, Sendable {
-    /// A younger holder of this node's id answered: the data directory was copied, or started twice.
-    case olderTwin(at: Endpoint)
-    /// The cluster knows this node under a higher generation and nobody answers there: the stored generation is lost.
-    /// Store `seen`, and start again above it.
-    case generationBehind(seen: UInt64)
+    /// The node at this address has the same id and keeps it: this data directory is a copy of that node's.
+    case clone(of: Endpoint)
+    /// The cluster knows this id in a higher generation, or its counters are exhausted. The node needs a new id.
+    case superseded
     /// A living member has this node's name.
     case nameTaken(String, by: NodeID, at: Endpoint)
     /// The settings that must be equal are not.
     case configurationDiffers(difference: String, at: Endpoint)
+    /// The cluster runs a version that this program does not support.
+    case versionUnsupported(required: ClusterVersion, supported: ClusterVersion, at: Endpoint)
     /// The cluster has forgotten this node in this generation; a restart comes back as a new one.
     case forgotten
 }
@@ -137,14 +142,10 @@ extension MembershipStopReason: CustomStringConvertible {
     /// One line for the log: what is wrong and what to do.
     package var description: String {
         switch self {
-        case .olderTwin(let endpoint):
-            "another process with this node's id and a higher generation is running at \(endpoint): "
-                + "the data directory was copied or is in use twice; give each node its own"
-        case .generationBehind(let seen):
-            """
-            the cluster has recorded generation \(seen) for this node, but no running process has it: the stored \
-            generation was lost; restart with a higher generation
-            """
+        case .clone(let endpoint):
+            "a node with this node's id is running at \(endpoint): the data directory is a copy, so this node needs a new id"
+        case .superseded:
+            "the cluster knows a later generation of this node: the data directory is outdated, so this node needs a new id"
         case .nameTaken(let name, let id, let endpoint):
             """
             the name \(name) is in use by the running member \(id) at \(endpoint): choose another name, or remove \
@@ -152,6 +153,11 @@ extension MembershipStopReason: CustomStringConvertible {
             """
         case .configurationDiffers(let difference, let endpoint):
             "settings that must match on all nodes differ from those at \(endpoint): \(difference)"
+        case .versionUnsupported(let required, let supported, let endpoint):
+            """
+            the cluster at \(endpoint) runs cluster version \(required), and this henge program supports only up to \
+            version \(supported): upgrade this node
+            """
         case .forgotten:
             "this node was removed from the cluster (forgotten or drained): restart it to rejoin"
         }
@@ -194,11 +200,34 @@ package struct MembershipSeeking: Hashable, Sendable {
         }
     }
 
+    /// Why a node does not form a cluster yet, even with a majority of the seeds.
+    package enum Delay: Hashable, Sendable {
+        /// It has just started, and listens for calls from an existing cluster.
+        case listening
+        /// A member, or a former member, has called; nil if its address is unknown.
+        case clusterExists(at: Endpoint?)
+        /// The cluster reports that this node's id is running at another address.
+        case idInUse(at: Endpoint)
+    }
+
     package var contacts: [Contact]
     /// How many seeds must see each other, this node included if it is one; 0 where this node can only join.
     package var majority: Int
     /// How many do, by what this node knows.
     package var agreeing: Int
+    package var delay: Delay?
+}
+
+extension MembershipSeeking.Delay: CustomStringConvertible {
+    package var description: String {
+        switch self {
+        case .listening: "listening for an existing cluster before bootstrapping a new one"
+        case .clusterExists(let endpoint):
+            "a member of an existing cluster has called\(endpoint.map { " from \($0)" } ?? ""); waiting to join it"
+        case .idInUse(let endpoint):
+            "this node's id was last seen running at \(endpoint); waiting until that node answers or is declared down"
+        }
+    }
 }
 
 /// Counts since the start.

@@ -118,9 +118,9 @@ extension GossipCampaign {
         log("node \(index) stops: \(reason)")
         let isCollision: Bool
         switch reason {
-        case .olderTwin, .generationBehind: isCollision = true
+        case .clone, .superseded: isCollision = true
         case .forgotten: isCollision = false
-        case .nameTaken, .configurationDiffers: isCollision = false
+        case .nameTaken, .configurationDiffers, .versionUnsupported: isCollision = false
         }
         if restored.contains(index), isCollision || reason == .forgotten {
             // Whoever looks after it starts it above what was seen.
