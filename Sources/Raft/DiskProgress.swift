@@ -18,6 +18,8 @@ struct DiskProgress: Sendable {
     private var sentIndex: UInt64
     private var isSnapshotNew = false
     private(set) var hasFailed = false
+    /// How long the last completed write took; 0 before the first.
+    private(set) var lastSyncMilliseconds: UInt64 = 0
 
     init(ballot: Ballot, storedIndex: UInt64) {
         self.ballot = ballot
@@ -27,6 +29,11 @@ struct DiskProgress: Sendable {
 
     /// When the write under way began; nil where there is none.
     var writingSince: Instant? { write?.started }
+
+    /// How long the last write took, or the age of the write in flight if that is longer.
+    func syncMilliseconds(now: Instant) -> UInt64 {
+        max(lastSyncMilliseconds, write.map { now.milliseconds(since: $0.started) } ?? 0)
+    }
 
     /// Entries after an index are cut off; others may come in their place.
     mutating func noteTruncation(after index: UInt64) {
@@ -55,8 +62,9 @@ struct DiskProgress: Sendable {
         return next
     }
 
-    mutating func finishWrite() {
+    mutating func finishWrite(now: Instant) {
         guard let write else { return }
+        lastSyncMilliseconds = now.milliseconds(since: write.started)
         ballot = write.ballot
         storedIndex = max(storedIndex, write.lastIndex)
         self.write = nil

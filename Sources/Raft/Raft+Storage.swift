@@ -5,7 +5,7 @@ extension Raft {
     package mutating func stored(now: Instant, effects: inout [RaftEffect]) {
         guard disk.writingSince != nil else { return }
         let oldBallot = disk.ballot
-        disk.finishWrite()
+        disk.finishWrite(now: now)
         if disk.ballot != oldBallot, disk.ballot == ballot { ballotStored(now, effects: &effects) }
         switch role {
         case .leader: commitStored(now, effects: &effects)

@@ -192,12 +192,18 @@ package struct Raft: Sendable {
     /// Whether it may stand for election by its own log. Who is left out of the newest list may, until that list is
     /// known to be committed: the new voters may lack the entry that makes them so, and cannot win without it (section
     /// 4.2.2).
-    var mayLead: Bool { mayVote && log.voters(since: commitIndex, contain: id) }
+    package var mayLead: Bool { mayVote && log.voters(since: commitIndex, contain: id) }
 
     /// Whether its vote counts, if it has one: its disk works, and holds all that it ever said.
     package var mayVote: Bool { !disk.hasFailed && forgottenIndex == nil }
 
-    /// This node's disk was cleared, and it may have been a voter.
+    /// Whether this node started with an empty log and no leader has caught it up yet.
+    package var isCatchingUp: Bool { forgottenIndex != nil }
+
+    /// How long the last write to the log took, or the age of the write in flight if that is longer. 0 before the first.
+    package func syncMilliseconds(now: Instant) -> UInt64 { disk.syncMilliseconds(now: now) }
+
+    /// This node starts with an empty log. It may have been a voter whose disk was cleared.
     package mutating func forget() { forgottenIndex = .max }
 
     // MARK: What comes in

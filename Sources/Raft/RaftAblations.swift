@@ -21,4 +21,7 @@ package struct RaftAblations: OptionSet, Hashable, Sendable {
     package static let bothLists = RaftAblations(rawValue: 1 << 6)
     /// The voters change in one step, without a time in which both lists count.
     package static let jointStep = RaftAblations(rawValue: 1 << 7)
+    /// Elections ignore sync times: a candidate syncs its vote before it asks for others, the election timeout is fixed,
+    /// and a leader with a slow disk resigns even if no voter is faster.
+    package static let slowDiskElections = RaftAblations(rawValue: 1 << 8)
 }
