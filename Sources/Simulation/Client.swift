@@ -134,7 +134,7 @@ extension World {
             }
             if client.process == nil || client.process?.isAlive == false { connect(client) }
             if let process = client.process {
-                if process.drainFinished {
+                if process.drainFinished || !process.node.takesClients {
                     client.disconnect()
                 } else {
                     send(client, process)
@@ -147,7 +147,7 @@ extension World {
 
     private func connect(_ client: Client) {
         client.life += 1
-        let open = nodes.compactMap(\.process).filter { $0.isAlive && $0.isOpen }
+        let open = runningMembers.filter { $0.isOpen && $0.node.takesClients }
         guard let process = open.randomElement(using: &client.random) else { return }
         client.process = process
         client.thread = Int.random(in: 1...process.workers.count, using: &client.random)
@@ -245,7 +245,7 @@ extension World {
     /// Clients of another tenant write keys of the same names at some node, and flush all that their tenant has. Nobody else
     /// may notice.
     package func flushOther() {
-        let open = nodes.compactMap(\.process).filter { $0.isAlive && $0.isOpen && !$0.drainFinished }
+        let open = runningMembers.filter { $0.isOpen && !$0.drainFinished }
         guard options.load.hasTenants, let process = open.randomElement(using: &random) else { return }
         log("another tenant flushes what it has at \(process.node.name)")
         let thread = process.threads[1]

@@ -21,6 +21,8 @@ struct Event {
         case synced(Process, Int, number: Int?)
         /// The disk has the generation in which the process goes on.
         case began(Process, generation: UInt64)
+        /// A process that has become a new node starts again.
+        case restart(node: Int)
         case clientInput(Client, life: Int)
         case clientTurn(Client)
         case check

@@ -29,6 +29,16 @@ struct Monitor {
     var excusedUntil: UInt64 = 0
     /// More nodes are hurt than there are copies beside the holder.
     var isLossAllowed = false
+    /// The fewest replicas that the cluster may have been using since it last settled.
+    var replicas = 0
+    /// Some machine has been configured so that a side without a quorum may serve.
+    var hasHadUnsafePolicy = false
+    /// Machines whose directories were wiped or restored since the cluster last settled.
+    var replacedDirectories: Set<Int> = []
+    /// Committed entries may be gone: the log was forked by a restore, or founded anew.
+    var isLogLost = false
+    /// While a second cluster is allowed, the id of the first.
+    var olderClusterID: UInt64?
     /// Nodes that were forgotten in their present life, whose processes end when they hear of it.
     var forgotten: Set<Int> = []
     /// The highest epoch in which each slice was ever served.
@@ -47,8 +57,11 @@ struct Monitor {
 }
 
 extension World {
-    var isSafe: Bool {
-        switch options.partition {
+    /// Whether only one side of a split may serve.
+    var isSafe: Bool { isSafe(options.partition) && !monitor.hasHadUnsafePolicy && monitor.olderClusterID == nil }
+
+    func isSafe(_ policy: PartitionPolicy) -> Bool {
+        switch policy {
         case .safe: true
         case .available: false
         // From the third member on; the load begins when all are there.
@@ -63,11 +76,11 @@ extension World {
     private var areCopiesExhausted: Bool {
         let hurt = monitor.impaired.subtracting(monitor.stopped).subtracting(monitor.doubted)
         if hurt.isEmpty, monitor.stopped.isEmpty || monitor.doubted.isEmpty {
-            return monitor.stopped.count >= nodes.count
+            return monitor.stopped.count >= members.count
         }
         let late = monitor.lateUntil.filter { $0.value > time }.keys
         // Of few nodes, not all copies find a place.
-        return monitor.impaired.union(monitor.stopped).union(late).count > min(options.replicas, nodes.count - 1)
+        return monitor.impaired.union(monitor.stopped).union(late).count > min(monitor.replicas, members.count - 1)
     }
 
     /// Looks at all nodes at once.
@@ -75,9 +88,12 @@ extension World {
         if areCopiesExhausted { monitor.isLossAllowed = true }
         if monitor.isLossAllowed { monitor.excusedUntil = time }
         monitor.looks += 1
-        guard isSafe, monitor.looks.isMultiple(of: 2) else { return }
-        let problem = doubleHolder() ?? unequalRing()
-        if let problem { fail(problem) }
+        guard monitor.looks.isMultiple(of: 2) else { return }
+        let serving = runningMembers.filter(isServing)
+        if let problem = intruder(among: serving) { fail(problem) }
+        guard isSafe else { return }
+        if let problem = secondCluster(among: serving) ?? outdatedProgram(among: serving) { fail(problem) }
+        if let problem = doubleHolder() ?? unequalRing() { fail(problem) }
     }
 
     /// Slices that two nodes serve, epochs that fell, and streams that did not say the same at both ends.
@@ -87,9 +103,7 @@ extension World {
         swap(&served, &monitor.served)
         var problem: String?
         for (index, node) in nodes.enumerated() {
-            guard let process = node.process, process.isAlive, !process.isPaused,
-                process.control.leaseUntil > now(process).instant
-            else { continue }
+            guard node.isMember, let process = node.process, isServing(process) else { continue }
             process.shards.withEach { shard in
                 if shard.counters.sumMismatches > 0, problem == nil {
                     problem = "STREAM SUM: \(node.name) applied other writes than it was sent"
@@ -101,7 +115,7 @@ extension World {
                             + " and \(node.name) (epoch \(epoch))"
                     }
                     holders[slice] = Int32(index)
-                    if epoch < served[slice], problem == nil {
+                    if epoch < served[slice], !monitor.isLogLost, problem == nil {
                         problem =
                             "EPOCH FELL: \(node.name) serves slice \(slice) in epoch \(epoch) after \(served[slice])"
                     }
@@ -150,7 +164,7 @@ extension World {
 
     /// Two nodes whose rings have one hash and other owners.
     private func unequalRing() -> String? {
-        for process in nodes.compactMap(\.process) where process.isAlive {
+        for process in runningMembers where process.isAlive {
             let topology = process.control.topology
             guard monitor.topologies[process.number] != topology.version else { continue }
             let names = Dictionary(uniqueKeysWithValues: topology.peers.map { ($0.number, $0.life.node) })
@@ -183,7 +197,12 @@ extension World {
     }
 
     func observe(_ event: ControlEvent, _ process: Process) {
+        guard process.node.isMember else { return }
         switch event {
+        case .leaseGained: process.hasHadLease = true
+        // Without a wipe or a restore, neither has a cause, and neither excuses anything.
+        case .recovered, .forkDetected:
+            if !monitor.replacedDirectories.isEmpty { excuseLostLog() }
         case .drained:
             process.drainFinished = true
             checkDrain(process)
@@ -193,7 +212,9 @@ extension World {
                 monitor.lateUntil[index] = time + 1_500_000_000
             }
         // A side that went on alone comes to the other with nothing, and what was written there is nowhere.
-        case .rejoins where !isSafe: monitor.isLossAllowed = true
+        case .rejoins:
+            process.hasRejoined = true
+            if !isSafe { monitor.isLossAllowed = true }
         default: break
         }
     }
@@ -202,8 +223,8 @@ extension World {
     /// nobody serves is on its way between two of them, and has arrived when the node ends.
     private func checkDrain(_ process: Process) {
         var lacking = 0
-        let others = nodes.compactMap(\.process).filter { $0.isAlive && $0 !== process }
-        let wanted = min(options.replicas, others.count - 1)
+        let others = runningMembers.filter { $0.isAlive && $0 !== process }
+        let wanted = min(monitor.replicas, others.count - 1)
         process.shards.withEach { shard in shard.holdings { _, _ in lacking += 1 } }
         process.awaitedSlices = Set(0..<Slice.count)
         for other in others {
@@ -221,7 +242,7 @@ extension World {
 
     /// The node has ended: what nobody served when its drain was done has a holder.
     func checkArrivals(_ process: Process) {
-        for other in nodes.compactMap(\.process) where other.isAlive && other !== process {
+        for other in runningMembers where other.isAlive && other !== process {
             other.shards.withEach { shard in shard.holdings { slice, _ in process.awaitedSlices.remove(slice) } }
         }
         if !process.awaitedSlices.isEmpty, monitor.impaired.isEmpty {
@@ -233,7 +254,7 @@ extension World {
 
     /// Nil where the cluster is as the ring wants it; else what is not.
     package func unrest() -> String? {
-        let alive = nodes.compactMap(\.process).filter(\.isAlive)
+        let alive = runningMembers
         guard !alive.isEmpty else { return "nobody is there" }
         // What a loss holds up can still cost a node its life.
         let isLate = connections.contains { connection in
@@ -324,7 +345,7 @@ extension World {
 
     /// Logs what every node is for the first slices that nobody serves.
     private func describeBare() {
-        let alive = nodes.compactMap(\.process)
+        let alive = runningMembers
         var held: [Bool] = Array(repeating: false, count: Slice.count)
         for process in alive { process.shards.withEach { shard in shard.holdings { slice, _ in held[slice] = true } } }
         for process in alive {
@@ -373,5 +394,7 @@ extension World {
         monitor.calmSince = time
         if monitor.isLossAllowed { monitor.excusedUntil = time }
         monitor.isLossAllowed = false
+        monitor.replicas = (members.map(\.replicas) + runningMembers.map { $0.control.replicas }).min() ?? 0
+        endRecovery()
     }
 }

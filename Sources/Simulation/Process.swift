@@ -79,9 +79,13 @@ final class SimulatedThread {
     var wakeAt: UInt64?
     var lastPost: UInt64 = 0
 
-    init(index: Int, ablations: ReplicationAblations) {
+    init(index: Int, rulesOff: RulesOff) {
         self.index = index
-        rules = LinkRules(clusterName: World.clusterName, ablations: ablations)
+        rules = LinkRules(
+            clusterName: World.clusterName,
+            ablations: rulesOff.replication,
+            clusterAblations: rulesOff.cluster
+        )
     }
 
     var turn: Turn {
@@ -103,6 +107,8 @@ final class WorkerBox {
 final class Process {
     let node: SimulatedNode
     let number: Int
+    /// The newest cluster version that its program supports.
+    let program: ClusterVersion
     /// Rises where the others gave the process up and it went on.
     var generation: UInt64
     let shards: ShardTable
@@ -113,6 +119,11 @@ final class Process {
     var workersTurn: Range<UInt64> = 0..<0
     var isAlive = true
     var isPaused = false
+    var hasHadLease = false
+    /// Whether it has discarded its side of a split.
+    var hasRejoined = false
+    /// When its disk has finished all syncs that were asked for.
+    var lastSyncEnd: UInt64 = 0
     /// When it went on after a pause.
     var resumedAt: UInt64 = 0
     /// What came while the process was paused.
@@ -130,6 +141,7 @@ final class Process {
     init(node: SimulatedNode, number: Int, generation: UInt64, shards: ShardTable, control: consuming ControlPlane) {
         self.node = node
         self.number = number
+        program = node.program
         self.generation = generation
         self.shards = shards
         self.control = control
@@ -183,52 +195,63 @@ struct SimulatedLogDisk {
 
 /// A machine with its clock, its address and its disk.
 final class SimulatedNode {
+    enum Role {
+        case member
+        /// A clone that is seeded only with these other clones.
+        case outsider(seeds: [Int])
+        /// Never starts again.
+        case removed
+    }
+
     let index: Int
-    let id: NodeID
-    let name: String
+    /// What resolves to its address, and what schedules call it.
+    let host: String
+    /// The node's name in the cluster.
+    var name: String
     let endpoint: Endpoint
-    /// The monotonic clock's start, its drift in millionths, and the wall clock's error in milliseconds.
-    let clockBase: UInt64
-    let driftMillionths: Int64
-    let skewMilliseconds: Int64
+    var role = Role.member
+    var clock: MachineClock
     var process: Process?
     /// The machine itself is off: nobody even refuses a call.
     var isPoweredOff = false
+    var takesClients = true
 
-    // The disk.
-    var generation: UInt64 = 0
-    var logDisk = SimulatedLogDisk()
-    var sawThree = false
-    var remembered: [Endpoint] = []
+    var directory: DataDirectory
+    var backup: DataDirectory?
+    /// How long a sync takes at least.
+    var syncMilliseconds: UInt64 = 0
 
-    init(index: Int, random: inout Xoshiro256, maximumSkew: Int64) {
+    /// The newest cluster version that the installed program supports.
+    var program: ClusterVersion
+    var replicas: Int
+    var partition: PartitionPolicy
+
+    init(index: Int, options: WorldOptions, random: inout Xoshiro256) {
         self.index = index
-        id = NodeID(using: &random)
-        name = "n\(index + 1)"
+        directory = DataDirectory(id: NodeID(using: &random))
+        host = "n\(index + 1)"
+        name = host
         endpoint = Endpoint(.v4(0x0a00_0001 + UInt32(index)), port: 11_311)
-        clockBase = UInt64.random(in: 1_000_000_000...1_000_000_000_000, using: &random)
-        driftMillionths = Int64.random(in: -5000...5000, using: &random)
-        skewMilliseconds = Int64.random(in: -maximumSkew...maximumSkew, using: &random)
+        clock = MachineClock(skewMillisecondsMax: options.skewMilliseconds, using: &random)
+        program = options.program
+        replicas = options.replicas
+        partition = options.partition
     }
 
-    func instant(at time: UInt64) -> Instant {
-        let elapsed = Int64(time)
-        return Instant(nanoseconds: clockBase + UInt64(elapsed + elapsed * driftMillionths / 1_000_000))
-    }
+    var id: NodeID { directory.id }
+    var isMember: Bool { if case .member = role { true } else { false } }
+
+    func instant(at time: UInt64) -> Instant { clock.instant(at: time) }
 
     func now(at time: UInt64) -> Now {
-        Now(
-            instant: instant(at: time),
-            unixMilliseconds: UInt64(1_800_000_000_000 + skewMilliseconds + Int64(time / 1_000_000))
-        )
+        Now(instant: instant(at: time), unixMilliseconds: clock.unixMilliseconds(at: time))
     }
 
-    /// The virtual time of a moment of this machine's clock, or a little later.
-    func time(of instant: Instant) -> UInt64 {
-        guard instant.nanoseconds > clockBase else { return 0 }
-        let elapsed = instant.nanoseconds - clockBase
-        // Beyond an hour or so the product would overflow; no run is so long.
-        guard elapsed < 1 << 42 else { return .max }
-        return UInt64(Int64(elapsed) * 1_000_000 / (1_000_000 + driftMillionths)) + 2
+    func time(of instant: Instant) -> UInt64 { clock.time(of: instant) }
+
+    /// Draws the next generation and stores it.
+    func raiseGeneration(at time: UInt64) -> UInt64 {
+        directory.raiseGeneration(unixMilliseconds: clock.unixMilliseconds(at: time))
+        return directory.generation
     }
 }

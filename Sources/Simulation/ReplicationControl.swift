@@ -1,3 +1,5 @@
+package import ClusterCore
+package import Raft
 package import Replication
 package import SliceTable
 
@@ -13,6 +15,15 @@ package enum Invariant: String, Sendable {
     case silentChanges = "errors during a planned change"
     case fullDrain = "A9"
     case equalRings = "A6"
+    case oneCluster = "TWO CLUSTERS"
+    /// All slices are served soon after a fault.
+    case service = "NO SERVICE"
+    case noLease = "UNEXPECTED LEASE"
+    /// A running node keeps its id.
+    case stableIdentity = "DISPLACED"
+    case olderClusterContinues = "YOUNGER CLUSTER"
+    case writingSideContinues = "DISCARDED"
+    case supportedVersion = "VERSION"
 
     /// Whether that failure is of this invariant.
     package func isBroken(by failure: String) -> Bool { failure.contains(rawValue) }
@@ -22,10 +33,19 @@ package enum Invariant: String, Sendable {
 package struct RulesOff: Hashable, Sendable {
     package var replication: ReplicationAblations
     package var slices: SliceAblations
+    package var cluster: ClusterAblations
+    package var raft: RaftAblations
 
-    package init(_ replication: ReplicationAblations = [], slices: SliceAblations = []) {
+    package init(
+        _ replication: ReplicationAblations = [],
+        slices: SliceAblations = [],
+        cluster: ClusterAblations = [],
+        raft: RaftAblations = []
+    ) {
         self.replication = replication
         self.slices = slices
+        self.cluster = cluster
+        self.raft = raft
     }
 }
 
@@ -43,14 +63,16 @@ package struct ReplicationControl: Sendable {
     /// Where nodes answer reads from in the story.
     package var reads: ReadPlace { (try? Schedule(story))?.scenario.reads ?? .primary }
 
-    private init(_ name: String, _ rules: RulesOff, breaks invariant: Invariant, in story: String) {
+    init(_ name: String, _ rules: RulesOff, breaks invariant: Invariant, in story: String) {
         self.name = name
         self.rules = rules
         self.invariant = invariant
         self.story = story
     }
 
-    package static let all: [ReplicationControl] = [
+    package static let all = replication + cluster
+
+    private static let replication: [ReplicationControl] = [
         ReplicationControl(
             "answersAwaitCopies",
             RulesOff(.answersAwaitCopies),

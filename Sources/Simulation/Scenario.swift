@@ -1,6 +1,6 @@
 import CacheNode
 import ClusterControl
-import ClusterCore
+package import ClusterCore
 import PeerProtocol
 package import Replication
 
@@ -51,6 +51,54 @@ package struct Scenario: Sendable {
         case beginTimes
         /// Since then no write took longer, and no slice had no holder for longer, than so many milliseconds.
         case endTimes(UInt64)
+
+        /// Starts every member that is not running.
+        case startAll
+        /// Kills the node and empties its directory.
+        case wipe(Int)
+        case backUp(Int)
+        /// Kills the node and restores its last backup.
+        case restore(Int)
+        /// Starts one more machine, with a copy of this one's directory and the cluster's seeds.
+        case clone(Int)
+        /// Starts a clone of each of these, seeded only with each other.
+        case cloneApart([Int])
+        case removeClones
+        /// Kills the node; a machine with another name and an empty directory has its address and number from now on.
+        case replaceMachine(Int)
+        /// The seeds of every later start.
+        case setSeeds([Int])
+        /// Syncs take so many milliseconds on these machines; 0: the usual time.
+        case slowDisk(UInt64, [Int])
+        /// The wall clock jumps to so many milliseconds ahead; 0 corrects it.
+        case setClock(Int, Int64)
+        /// Both clocks run faster by so many thousandths.
+        case slewClock(Int, Int64)
+        /// A pause during which the monotonic clock stands still; `resume` ends it.
+        case freeze(Int)
+        /// The next start runs the program that supports this cluster version.
+        case install(Int, ClusterVersion)
+        /// `henge upgrade finalize`. A refusal is no failure: `awaitVersion` checks the result.
+        case finalize(at: Int)
+        case holdUpgrade(at: Int)
+        case resumeUpgrade(at: Int)
+        /// These machines reload the setting.
+        case setReplicas(Int, [Int])
+        case setPartition(PartitionPolicy, [Int])
+        /// Clients reconnect, to these machines only; to any if there are none.
+        case moveClients([Int])
+        /// Until the cluster has settled, a second cluster is no failure; then the older must have continued.
+        case allowSecondCluster
+        /// Within so many milliseconds every running member has a lease and every slice is served.
+        case awaitService(UInt64)
+        /// For so many milliseconds no member loses its lease.
+        case keepLeases(UInt64)
+        case expectNoLease(Int)
+        /// The node has not discarded its side of a split.
+        case expectContinued(Int)
+        /// All running members have this value within so many milliseconds.
+        case awaitVersion(ClusterVersion, UInt64)
+        case awaitReplicas(Int, UInt64)
     }
 
     package var name: String
@@ -59,6 +107,11 @@ package struct Scenario: Sendable {
     /// Whether the last of the nodes only votes.
     package var hasWitness = false
     package var workers = 1
+    /// These four are as in `WorldOptions`.
+    package var seedCount = 3
+    package var hasOrderedIDs = false
+    package var program = ClusterVersion.newest
+    package var finalizeDelayMilliseconds: UInt64?
     package var partition = PartitionPolicy.safe
     package var reads = ReadPlace.primary
     package var clients = 8
@@ -120,6 +173,10 @@ extension Scenario {
         options.replicas = replicas
         options.hasWitness = hasWitness
         options.workers = workers
+        options.seedCount = seedCount
+        options.hasOrderedIDs = hasOrderedIDs
+        options.program = program
+        options.finalizeDelayMilliseconds = finalizeDelayMilliseconds
         options.partition = partition
         options.reads = reads
         options.clients = clients
@@ -142,9 +199,14 @@ extension Scenario {
         }
         // Whatever was broken is mended; then all must be well, and every request answered.
         world.heal()
-        for index in world.nodes.indices { world.resume(index) }
+        world.removeClones()
+        for node in world.members {
+            world.resume(node.index)
+            node.syncMilliseconds = 0
+            node.clock.slew(thousandths: 0, at: world.time)
+        }
         if world.failures.isEmpty {
-            for index in world.nodes.indices where !world.isAlive(index) { world.start(index) }
+            world.startAll()
             world.settle(within: 90_000)
             world.run(milliseconds: 1000)
             world.stopWorkload()
@@ -223,6 +285,34 @@ extension Scenario {
             strictErrors = nil
         case .beginTimes: world.beginTimes()
         case .endTimes(let limit): world.checkTimes(limit)
+        case .startAll: world.startAll()
+        case .wipe(let index): world.wipe(index)
+        case .backUp(let index): world.backUp(index)
+        case .restore(let index): world.restore(index)
+        case .clone(let index): world.clone(index)
+        case .cloneApart(let indices): world.cloneApart(indices)
+        case .removeClones: world.removeClones()
+        case .replaceMachine(let index): world.replaceMachine(index)
+        case .setSeeds(let indices): world.seeds = indices
+        case .slowDisk(let milliseconds, let indices):
+            for index in indices { world.slowDisk(index, milliseconds: milliseconds) }
+        case .setClock(let index, let error): world.setClock(index, errorMilliseconds: error)
+        case .slewClock(let index, let thousandths): world.slewClock(index, thousandths: thousandths)
+        case .freeze(let index): world.freeze(index)
+        case .install(let index, let program): world.install(program, on: index)
+        case .finalize(let index): world.upgrade(.finalize, at: index)
+        case .holdUpgrade(let index): world.upgrade(.hold, at: index)
+        case .resumeUpgrade(let index): world.upgrade(.resume, at: index)
+        case .setReplicas(let replicas, let indices): for index in indices { world.setReplicas(replicas, on: index) }
+        case .setPartition(let policy, let indices): for index in indices { world.setPartition(policy, on: index) }
+        case .moveClients(let indices): world.moveClients(to: indices)
+        case .allowSecondCluster: world.allowSecondCluster()
+        case .awaitService(let limit): world.awaitService(within: limit)
+        case .keepLeases(let milliseconds): world.keepLeases(milliseconds: milliseconds)
+        case .expectNoLease(let index): world.expectNoLease(index)
+        case .expectContinued(let index): world.expectContinued(index)
+        case .awaitVersion(let version, let limit): world.awaitVersion(version, within: limit)
+        case .awaitReplicas(let replicas, let limit): world.awaitReplicas(replicas, within: limit)
         }
     }
 
@@ -231,7 +321,9 @@ extension Scenario {
     private static let takeoverMillisecondsMax: UInt64 = 2000
 
     /// The stories that are told by name.
-    package static let all: [Scenario] = [
+    package static let all = basics + recoveries
+
+    private static let basics: [Scenario] = [
         Scenario("formation of three", nodes: 3, []),
         Scenario("formation of five", []),
         Scenario("one node", nodes: 1, replicas: 0, [.run(3000)]),
@@ -404,6 +496,7 @@ extension Scenario {
         let replicas = [0, 1, 1, 1, 2].randomElement(using: &random) ?? 1
         let workers = Int.random(in: 1...2, using: &random)
         var steps: [Step] = []
+        var machineFaults = MachineFaults(seed: seed, nodes: nodes, isPlain: isPlain)
         func node() -> Int { Int.random(in: 0..<nodes, using: &random) }
         func pair() -> (Int, Int) {
             let left = node()
@@ -417,9 +510,10 @@ extension Scenario {
         /// are all there are, or nobody has a copy, nobody takes over.
         let isTimed = isSequential && nodes >= 3 && replicas > 0 && shape?.isSafe != false
         func timed(_ steps: [Step]) -> [Step] {
-            isTimed ? [.beginTimes] + steps + [.endTimes(takeoverMillisecondsMax)] : steps
+            isTimed && machineFaults.keepsTakeoverBound
+                ? [.beginTimes] + steps + [.endTimes(takeoverMillisecondsMax)] : steps
         }
-        for _ in 0..<Int.random(in: 2...6, using: &random) {
+        func addProcessOrNetworkFault() {
             switch Int.random(in: 0..<(links ? 19 : 13), using: &random) {
             case 0:
                 let victim = node()
@@ -451,11 +545,16 @@ extension Scenario {
                 steps += [.stop(victim), .run(time(300...3000)), .start(victim)]
             case 9: steps += [.loss(time(50...300)), .run(time(1000...10_000)), .heal]
             case 10: steps += [.slow, .run(time(1000...5000)), .heal]
-            case 11: steps += [.addNode]
+            case 11:
+                steps += [.addNode]
+                machineFaults.noteAddedNode()
             case 13, 14, 15, 16: steps += [.lossOfAll(time(20...300)), .run(time(500...10_000))] + mended()
             case 17, 18: steps += [.late(time(2...60)), .run(time(500...8000))] + mended()
             default: steps += [Bool.random(using: &random) ? .flushAll : .flushLater(time(1...3))]
             }
+        }
+        for _ in 0..<Int.random(in: 2...6, using: &random) {
+            if let fault = machineFaults.next() { steps += fault } else { addProcessOrNetworkFault() }
             if isSequential {
                 for index in 0..<nodes { steps += [.start(index)] }
                 steps += [.settle(90_000), .run(1000)]
@@ -471,6 +570,7 @@ extension Scenario {
             steps
         )
         shape?.apply(to: &scenario)
+        machineFaults.apply(to: &scenario)
         // By the seed alone, so that what is drawn for the others stays as it is.
         if !isPlain, KeyHash.mix(seed).isMultiple(of: 6) {
             scenario.load.hasTenants = true

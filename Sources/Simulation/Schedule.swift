@@ -1,3 +1,4 @@
+import ClusterCore
 import Replication
 
 /// A story with the seed of its load, as one line of text that can be kept, read and told again.
@@ -36,6 +37,10 @@ package struct Schedule: Sendable {
         var options = ["nodes=\(scenario.nodes)", "replicas=\(scenario.replicas)"]
         if scenario.hasWitness { options.append("witness=true") }
         if scenario.workers != 1 { options.append("workers=\(scenario.workers)") }
+        if scenario.seedCount != 3 { options.append("seeds=\(scenario.seedCount)") }
+        if scenario.hasOrderedIDs { options.append("orderedIDs=true") }
+        if scenario.program != .newest { options.append("program=\(scenario.program)") }
+        if let delay = scenario.finalizeDelayMilliseconds { options.append("finalizeDelay=\(delay)") }
         if scenario.partition != .safe { options.append("partition=\(scenario.partition)") }
         if scenario.reads != .primary { options.append("reads=\(scenario.reads)") }
         if scenario.clients != 8 { options.append("clients=\(scenario.clients)") }
@@ -86,6 +91,10 @@ package struct Schedule: Sendable {
         case "replicas": scenario.replicas = try count(0...7)
         case "witness": scenario.hasWitness = try flag()
         case "workers": scenario.workers = try count(1...16)
+        case "seeds": scenario.seedCount = try count(1...64)
+        case "orderedIDs": scenario.hasOrderedIDs = try flag()
+        case "program": scenario.program = ClusterVersion(UInt16(try count(1...Int(ClusterVersion.newest.number))))
+        case "finalizeDelay": scenario.finalizeDelayMilliseconds = UInt64(try count(0...1_000_000))
         case "clients": scenario.clients = try count(0...1000)
         case "keys": scenario.load.registerKeys = try count(1...1_000_000)
         case "varied": scenario.load.isVaried = try flag()
@@ -121,10 +130,10 @@ package struct Schedule: Sendable {
     private func checkNodes() throws(ScheduleError) {
         var count = scenario.nodes
         for step in scenario.steps {
-            if case .addNode = step { count += 1 }
             if let missing = step.nodes.first(where: { $0 >= count }) {
                 throw ScheduleError("'\(step.text)': there is no n\(missing + 1) by then")
             }
+            count += step.addedNodeCount
         }
     }
 }
@@ -159,6 +168,30 @@ struct Words {
         let word = try next(meaning)
         guard let number = UInt64(word) else { throw ScheduleError("'\(text)': '\(word)' is not \(meaning)") }
         return number
+    }
+
+    mutating func number(_ meaning: String, in range: ClosedRange<Int64>) throws(ScheduleError) -> Int64 {
+        let word = try next(meaning)
+        guard let number = Int64(word), range.contains(number) else {
+            throw ScheduleError(
+                "'\(text)': '\(word)' is not \(meaning) from \(range.lowerBound) to \(range.upperBound)"
+            )
+        }
+        return number
+    }
+
+    mutating func version() throws(ScheduleError) -> ClusterVersion {
+        ClusterVersion(UInt16(try number("a cluster version", in: 1...Int64(ClusterVersion.newest.number))))
+    }
+
+    mutating func replicas() throws(ScheduleError) -> Int { Int(try number("a number of replicas", in: 0...7)) }
+
+    mutating func policy() throws(ScheduleError) -> PartitionPolicy {
+        let word = try next("a partition policy")
+        guard let policy = PartitionPolicy(rawValue: String(word)) else {
+            throw ScheduleError("'\(text)': '\(word)' is not auto, safe or available")
+        }
+        return policy
     }
 
     /// A node by its name: `n1` is the first.

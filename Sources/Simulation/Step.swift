@@ -1,3 +1,6 @@
+import ClusterCore
+import Replication
+
 // A step of a story as text, and back.
 
 extension Scenario.Step {
@@ -36,6 +39,33 @@ extension Scenario.Step {
         case .flushLater(let seconds): "flushLater \(seconds)"
         case .beginTimes: "beginTimes"
         case .endTimes(let limit): "endTimes \(limit)"
+        case .startAll: "startAll"
+        case .removeClones: "removeClones"
+        case .allowSecondCluster: "allowSecondCluster"
+        case .wipe(let node): "wipe \(name(node))"
+        case .backUp(let node): "backUp \(name(node))"
+        case .restore(let node): "restore \(name(node))"
+        case .clone(let node): "clone \(name(node))"
+        case .replaceMachine(let node): "replaceMachine \(name(node))"
+        case .freeze(let node): "freeze \(name(node))"
+        case .expectNoLease(let node): "expectNoLease \(name(node))"
+        case .expectContinued(let node): "expectContinued \(name(node))"
+        case .finalize(let node): "finalize \(name(node))"
+        case .holdUpgrade(let node): "holdUpgrade \(name(node))"
+        case .resumeUpgrade(let node): "resumeUpgrade \(name(node))"
+        case .cloneApart(let nodes): (["cloneApart"] + nodes.map(name)).joined(separator: " ")
+        case .setSeeds(let nodes): (["setSeeds"] + nodes.map(name)).joined(separator: " ")
+        case .moveClients(let nodes): (["moveClients"] + nodes.map(name)).joined(separator: " ")
+        case .awaitService(let milliseconds): "awaitService \(milliseconds)"
+        case .keepLeases(let milliseconds): "keepLeases \(milliseconds)"
+        case .slowDisk(let milliseconds, let nodes): "slowDisk \(milliseconds) \(names(nodes))"
+        case .setClock(let node, let error): "setClock \(name(node)) \(error)"
+        case .slewClock(let node, let thousandths): "slewClock \(name(node)) \(thousandths)"
+        case .install(let node, let program): "install \(name(node)) \(program)"
+        case .setReplicas(let replicas, let nodes): "setReplicas \(replicas) \(names(nodes))"
+        case .setPartition(let policy, let nodes): "setPartition \(policy.rawValue) \(names(nodes))"
+        case .awaitVersion(let version, let limit): "awaitVersion \(version) \(limit)"
+        case .awaitReplicas(let replicas, let limit): "awaitReplicas \(replicas) \(limit)"
         }
     }
 
@@ -72,6 +102,37 @@ extension Scenario.Step {
         case "flushLater": self = .flushLater(try words.number("a number of seconds"))
         case "beginTimes": self = .beginTimes
         case "endTimes": self = .endTimes(try words.number("a time"))
+        case "startAll": self = .startAll
+        case "removeClones": self = .removeClones
+        case "allowSecondCluster": self = .allowSecondCluster
+        case "wipe": self = .wipe(try words.node())
+        case "backUp": self = .backUp(try words.node())
+        case "restore": self = .restore(try words.node())
+        case "clone": self = .clone(try words.node())
+        case "replaceMachine": self = .replaceMachine(try words.node())
+        case "freeze": self = .freeze(try words.node())
+        case "expectNoLease": self = .expectNoLease(try words.node())
+        case "expectContinued": self = .expectContinued(try words.node())
+        case "finalize": self = .finalize(at: try words.node())
+        case "holdUpgrade": self = .holdUpgrade(at: try words.node())
+        case "resumeUpgrade": self = .resumeUpgrade(at: try words.node())
+        case "cloneApart": self = .cloneApart(try words.nodes())
+        case "setSeeds": self = .setSeeds(try words.nodes())
+        case "moveClients": self = .moveClients(try words.nodes())
+        case "awaitService": self = .awaitService(try words.number("a time"))
+        case "keepLeases": self = .keepLeases(try words.number("a time"))
+        case "slowDisk": self = .slowDisk(try words.number("a time"), try words.nodes())
+        case "setClock":
+            let limit = MachineClock.errorMillisecondsMax
+            self = .setClock(try words.node(), try words.number("a time", in: -limit...limit))
+        case "slewClock":
+            let limit = MachineClock.slewThousandthsMax
+            self = .slewClock(try words.node(), try words.number("a number of thousandths", in: -limit...limit))
+        case "install": self = .install(try words.node(), try words.version())
+        case "setReplicas": self = .setReplicas(try words.replicas(), try words.nodes())
+        case "setPartition": self = .setPartition(try words.policy(), try words.nodes())
+        case "awaitVersion": self = .awaitVersion(try words.version(), try words.number("a time"))
+        case "awaitReplicas": self = .awaitReplicas(try words.replicas(), try words.number("a time"))
         default: throw ScheduleError("there is no step '\(verb)'")
         }
     }
@@ -81,14 +142,30 @@ extension Scenario.Step {
         switch self {
         case .start(let node), .crash(let node), .powerLoss(let node), .pause(let node), .resume(let node),
             .drain(let node), .undrain(let node), .form(let node), .releaseBrake(let node), .stop(let node),
-            .awaitEnd(let node, _):
+            .awaitEnd(let node, _), .wipe(let node), .backUp(let node), .restore(let node), .clone(let node),
+            .replaceMachine(let node), .freeze(let node), .expectNoLease(let node), .expectContinued(let node),
+            .finalize(let node), .holdUpgrade(let node), .resumeUpgrade(let node), .setClock(let node, _),
+            .slewClock(let node, _), .install(let node, _):
             [node]
         case .partition(let left, let right): left + right
+        case .cloneApart(let nodes), .setSeeds(let nodes), .moveClients(let nodes), .slowDisk(_, let nodes),
+            .setReplicas(_, let nodes), .setPartition(_, let nodes):
+            nodes
         case .cut(let left, let right), .reset(let left, let right), .forget(let left, let right): [left, right]
         case .run, .settle, .addNode, .heal, .flushAll, .flushOther, .flushLater, .loss, .lossOfAll, .slow, .late,
             .beginStrict,
-            .endStrict, .beginTimes, .endTimes:
+            .endStrict, .beginTimes, .endTimes, .startAll, .removeClones, .allowSecondCluster, .awaitService,
+            .keepLeases, .awaitVersion, .awaitReplicas:
             []
+        }
+    }
+
+    /// How many machines the step adds.
+    var addedNodeCount: Int {
+        switch self {
+        case .addNode, .clone: 1
+        case .cloneApart(let originals): originals.count
+        default: 0
         }
     }
 }

@@ -10,13 +10,15 @@ extension World {
     static let clusterName = "simulated"
 
     func hello(_ process: Process, _ thread: SimulatedThread) -> Hello {
-        Hello(
+        var hello = Hello(
             clusterName: Self.clusterName,
             node: process.node.id,
             generation: process.generation,
             lane: thread.index == 0 ? .control : .data,
             worker: UInt8(max(0, thread.index - 1))
         )
+        hello.versions = Frame.oldestVersion...process.program.peerProtocol
+        return hello
     }
 
     func adopt(_ topology: Topology, _ process: Process, _ thread: SimulatedThread) {
@@ -214,6 +216,7 @@ extension World {
         guard toOpener ? connection.atOpener.isOpen : connection.atAcceptor.isOpen else { return }
         note(connection, bytes)
         var thread = process.threads[toOpener ? connection.openerThread : connection.acceptorThread]
+        var isAdmitting = false
         bytes.withUnsafeBytes { raw in
             if thread.index > 0 { process.workers[thread.index - 1].plane.expect(raw) }
             var offset = 0
@@ -232,6 +235,7 @@ extension World {
                             greet(connection, hello, process, thread)
                         } else {
                             accept(connection, hello, process)
+                            isAdmitting = true
                             thread = process.threads[connection.acceptorThread]
                         }
                     } else {
@@ -246,6 +250,8 @@ extension World {
             }
         }
         if process.isAlive { finishTurn(process, thread) }
+        // The control plane has seen the hello of a worker's connection too.
+        if process.isAlive, isAdmitting, thread.index > 0 { finishTurn(process, process.threads[0]) }
     }
 
     private func note(_ connection: Connection, _ bytes: [UInt8]) {
@@ -261,14 +267,16 @@ extension World {
     }
 
     private func accept(_ connection: Connection, _ hello: Hello, _ process: Process) {
-        let peer = process.control.number(of: hello)
+        let peer = tell(process) { $0.admit(hello, &$1) }
         let thread: SimulatedThread
         switch hello.lane {
         case .control, .exchange, .gossip: thread = process.threads[0]
         case .data: thread = process.threads[1 + Int(hello.worker) % process.workers.count]
         }
         let own = self.hello(process, thread)
-        guard peer != .none, let earlier = thread.rules.displaced(by: hello, from: peer, own: own) else {
+        guard peer != .none, protocolVersions(process).overlaps(hello.versions),
+            let earlier = thread.rules.displaced(by: hello, from: peer, own: own)
+        else {
             connection.atAcceptor.isOpen = false
             schedule(.closed(connection, toOpener: true), after: network.delay(using: &random))
             return

@@ -5,6 +5,7 @@ import ClusterCore
 import ClusterLog
 import Membership
 package import PeerProtocol
+import Raft
 import Replication
 
 // What befalls machines: start, crash, pause, orderly ends, and what befalls the network between them.
@@ -16,23 +17,35 @@ extension World {
     package func start(_ index: Int) {
         let node = nodes[index]
         if node.process?.isAlive == true { return }
-        if !nodes.indices.contains(where: isAlive) {
+        if case .removed = node.role { return }
+        guard node.directory.version <= node.program else {
+            log("\(node.name) cannot start: its directory is of cluster version \(node.directory.version)")
+            return
+        }
+        if runningMembers.isEmpty {
             // Nobody remembers any epoch.
             monitor.served = Array(repeating: 0, count: Slice.count)
         }
         node.isPoweredOff = false
-        node.generation += 1
+        node.clock.setFrozen(false, at: time)
+        let generation = node.raiseGeneration(at: time)
+        // The old program erases the fields of node.json that it does not know.
+        if node.program == .first { node.directory.memory = ClusterMemory() }
         monitor.forgotten.remove(index)
         var replication = ReplicationConfiguration()
-        replication.replicas = options.replicas
-        replication.partition = options.partition
+        replication.replicas = node.replicas
+        replication.partition = node.partition
         replication.reads = options.reads
         replication.ablations = options.rulesOff.replication
+        replication.clusterAblations = options.rulesOff.cluster
         if let bytes = options.load.snapshotBytesMax { replication.snapshotBytesMax = bytes }
         var configuration = ControlConfiguration()
         configuration.replication = replication
         configuration.workers = options.workers
-        configuration.changeable.fillDelayMilliseconds = options.fillDelayMilliseconds
+        configuration.changeable = changeableSettings(of: node)
+        configuration.newestVersion = node.program
+        configuration.ablations = options.rulesOff.cluster
+        configuration.log.raftAblations = options.rulesOff.raft
         configuration.log.ablations = options.rulesOff.slices
         var membership = MembershipConfiguration()
         membership.clusterName = Self.clusterName
@@ -50,7 +63,7 @@ extension World {
         )
         let own = MemberRecord(
             id: node.id,
-            generation: node.generation,
+            generation: generation,
             name: node.name,
             weight: options.hasWitness && index == options.nodes - 1 ? 0 : 1000,
             client: Endpoint(node.endpoint.address, port: 11_211),
@@ -58,18 +71,17 @@ extension World {
             admin: Endpoint(node.endpoint.address, port: 11_411),
             protocolVersion: Frame.version,
             memoryBytes: 16 * 1024 * 1024,
-            sawThree: node.sawThree
+            sawThree: node.directory.sawThree
         )
-        let seeds = nodes.prefix(min(3, options.nodes)).map {
-            HostAndPort(host: $0.index == 1 ? $0.name : $0.endpoint.address.description, port: 11_311)
-        }
         let control = ControlPlane(
             configuration: configuration,
             membership: membership,
             own: own,
-            seeds: Array(seeds),
-            remembered: node.remembered,
-            stored: node.logDisk.log,
+            seeds: seedList(of: node),
+            remembered: node.directory.peers,
+            stored: node.directory.logDisk.log,
+            memory: node.directory.memory,
+            version: node.directory.version,
             shards: shards,
             now: node.instant(at: time),
             randomSeed: random.next()
@@ -77,7 +89,7 @@ extension World {
         let process = Process(
             node: node,
             number: processes.count,
-            generation: node.generation,
+            generation: generation,
             shards: shards,
             control: control
         )
@@ -94,13 +106,27 @@ extension World {
             )
         }
         for thread in 0...options.workers {
-            process.threads.append(SimulatedThread(index: thread, ablations: dataPlane.ablations))
+            process.threads.append(SimulatedThread(index: thread, rulesOff: options.rulesOff))
         }
         processes.append(process)
         node.process = process
-        log("\(node.name) starts in generation \(node.generation)")
+        log("\(node.name) starts in generation \(generation)")
         for thread in process.threads { finishTurn(process, thread) }
         release()
+    }
+
+    /// Starts every member that is not running.
+    package func startAll() {
+        for node in members { start(node.index) }
+    }
+
+    /// The second machine is named by its host name, the others by address. A cluster's only seed has no seeds itself.
+    private func seedList(of node: SimulatedNode) -> [HostAndPort] {
+        let indices = if case .outsider(let clones) = node.role { clones } else { seeds }
+        if indices == [node.index] { return [] }
+        return indices.map {
+            HostAndPort(host: $0 == 1 ? nodes[$0].host : nodes[$0].endpoint.address.description, port: 11_311)
+        }
     }
 
     /// The process is gone at once. With the power off, nobody tells its peers.
@@ -114,7 +140,7 @@ extension World {
         monitor.crashed.insert(index)
         if isPowerLoss {
             process.lostPowerAt = time
-            nodes[index].logDisk.losePower()
+            nodes[index].directory.logDisk.losePower()
         }
         end(process, isOrderly: !isPowerLoss)
     }
@@ -166,6 +192,7 @@ extension World {
     package func resume(_ index: Int) {
         guard let process = nodes[index].process, process.isPaused else { return }
         log("\(nodes[index].name) goes on")
+        nodes[index].clock.setFrozen(false, at: time)
         process.isPaused = false
         process.resumedAt = time
         let backlog = process.backlog
@@ -199,7 +226,7 @@ extension World {
         log("nothing goes from \(nodes[from].name) to \(nodes[to].name)")
         network.block(from, to)
         // Where nobody else is there, none can tell that both live: a split.
-        let isSplit = !nodes.indices.contains { $0 != from && $0 != to && isAlive($0) }
+        let isSplit = !runningMembers.contains { $0.node.index != from && $0.node.index != to }
         for index in [from, to] { if isSplit { hurt(index) } else { doubt(index) } }
     }
 
@@ -209,7 +236,7 @@ extension World {
         network.lossThousandths = thousandths
         network.linkLossThousandths = thousandths
         // Copies are late and left out everywhere, one after the other.
-        for index in nodes.indices { hurt(index) }
+        for node in members { hurt(node.index) }
     }
 
     /// Whatever is sent comes up to so many milliseconds late; datagrams out of order, and one in ten twice.

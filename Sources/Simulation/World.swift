@@ -10,7 +10,7 @@
 import CacheNode
 import CacheStore
 import ClusterControl
-import ClusterCore
+package import ClusterCore
 import Membership
 import PeerProtocol
 import Raft
@@ -25,6 +25,14 @@ package struct WorldOptions: Sendable {
     /// Whether the last node is a witness.
     package var hasWitness = false
     package var workers = 1
+    /// So many of the first machines are seeds.
+    package var seedCount = 3
+    /// Whether the ids of the first machines rise with their numbers.
+    package var hasOrderedIDs = false
+    /// The newest cluster version that the first machines' program supports.
+    package var program = ClusterVersion.newest
+    /// Nil: the default, which no run outlasts.
+    package var finalizeDelayMilliseconds: UInt64?
     package var partition = PartitionPolicy.safe
     package var reads = ReadPlace.primary
     package var load = Load()
@@ -55,6 +63,8 @@ package final class World {
     var races: [Int: Race] = [:]
     var network = Network()
     var nodes: [SimulatedNode] = []
+    /// The machines that members name as seeds at their next start.
+    var seeds: [Int]
     var processes: [Process] = []
     var connections: [Connection] = []
     private var connectionCounter: UInt32 = 0
@@ -77,7 +87,12 @@ package final class World {
     package init(_ options: WorldOptions) {
         self.options = options
         random = Xoshiro256(seed: options.seed)
+        seeds = Array(0..<min(options.seedCount, options.nodes))
+        monitor.replicas = options.replicas
         for _ in 0..<options.nodes { addNode() }
+        if options.hasOrderedIDs {
+            for (node, id) in zip(nodes, nodes.map(\.id).sorted()) { node.directory.id = id }
+        }
         for index in 0..<options.clients { clients.append(Client(index: index, seed: random.next())) }
         for index in 0..<options.racers {
             clients.append(Client(index: options.clients + index, isRacer: true, seed: random.next()))
@@ -95,10 +110,16 @@ package final class World {
         }
     }
 
-    /// Another machine; its number.
+    /// Adds a machine with the oldest program of the members and the settings of the first, and returns its number.
     @discardableResult
     package func addNode() -> Int {
-        nodes.append(SimulatedNode(index: nodes.count, random: &random, maximumSkew: options.skewMilliseconds))
+        let node = SimulatedNode(index: nodes.count, options: options, random: &random)
+        if let first = nodes.first {
+            node.program = members.map(\.program).min() ?? first.program
+            node.replicas = first.replicas
+            node.partition = first.partition
+        }
+        nodes.append(node)
         return nodes.count - 1
     }
 
@@ -187,7 +208,7 @@ package final class World {
             }
         case .synced(let process, let count, let number):
             guard process.isAlive else { return }
-            process.node.logDisk.sync(count)
+            process.node.directory.logDisk.sync(count)
             guard isRunning(process, kind) else { return }
             tell(process) { if let number { $0.logStored(number: number, &$1) } else { $0.logReplaced(&$1) } }
             finishTurn(process, process.threads[0])
@@ -200,6 +221,7 @@ package final class World {
                 for number in thread.rules.outgoingLinks { close(number, by: process, thread) }
                 finishTurn(process, thread)
             }
+        case .restart(let index): start(index)
         case .clientInput(let client, let life):
             guard client.life == life, let process = client.process, isRunning(process, kind) else { return }
             note(5, UInt64(client.index), UInt64(life))
@@ -350,7 +372,7 @@ package final class World {
         while process.isAlive, !thread.turn.isEmpty || !thread.call.effects.isEmpty {
             let list = thread.call.effects
             thread.call.effects.removeAll(keepingCapacity: true)
-            for effect in list { carryOut(effect, process, thread) }
+            for effect in list where process.isAlive { carryOut(effect, process, thread) }
             guard process.isAlive else { return }
             let (completions, signals) = send(process, thread)
             post(completions, from: 0, process)
@@ -417,7 +439,8 @@ package final class World {
         case .datagram(let bytes, let endpoint): sendDatagram(bytes, to: endpoint, from: process)
         case .stream(let bytes, let endpoint):
             guard let target = nodes.firstIndex(where: { $0.endpoint == endpoint }),
-                nodes[target].process?.isAlive == true, !network.isBlocked(process.node.index, target),
+                let callee = nodes[target].process, haveCommonProtocol(process, callee),
+                !network.isBlocked(process.node.index, target),
                 !network.isBlocked(target, process.node.index)
             else { return }
             schedule(
@@ -425,10 +448,11 @@ package final class World {
                 after: 2 * network.delay(using: &random)
             )
         case .resolve(let seed):
-            let addresses = nodes.filter { $0.name == seed.host }.map(\.endpoint)
+            let addresses = nodes.filter { $0.host == seed.host }.map(\.endpoint)
             tell(process) { $0.resolved(seed, to: addresses, &$1) }
         case .pull(let endpoint):
             guard let target = nodes.first(where: { $0.endpoint == endpoint })?.process, target.isAlive,
+                haveCommonProtocol(process, target),
                 !network.isBlocked(process.node.index, target.node.index)
             else { return }
             let request = process.control.exchangeRequest(now: now(process).instant)
@@ -449,20 +473,26 @@ package final class World {
             tell(process) { $0.answer(id, answer, to: peer, &$1) }
         case .storeKeys, .useKeys: preconditionFailure("simulated nodes have no cluster keys")
         case .storeLog(let write, let number):
-            let count = process.node.logDisk.apply(write)
-            schedule(.synced(process, count, number: number), after: syncDelay())
+            let count = process.node.directory.logDisk.apply(write)
+            scheduleSync(.synced(process, count, number: number), of: process)
         case .replaceLog(let stored):
-            let count = process.node.logDisk.replace(by: stored)
-            schedule(.synced(process, count, number: Int?.none), after: syncDelay())
+            let count = process.node.directory.logDisk.replace(by: stored)
+            scheduleSync(.synced(process, count, number: Int?.none), of: process)
         case .beginLife:
-            process.node.generation += 1
-            schedule(.began(process, generation: process.node.generation), after: syncDelay())
+            scheduleSync(.began(process, generation: process.node.raiseGeneration(at: time)), of: process)
         case .remember(let sawThree, let peers):
-            process.node.sawThree = process.node.sawThree || sawThree
-            process.node.remembered = peers
+            if sawThree { process.node.directory.sawThree = true }
+            process.node.directory.peers = peers
+        case .keep(let memory):
+            if process.program > .first { process.node.directory.memory = memory }
+        case .storeVersion(let version): process.node.directory.version = version
+        case .restartAsNewNode(let identity): restartAsNewNode(process, identity)
         case .fail(let reason):
             log("\(process.node.name) cannot go on: \(reason)")
-            if !monitor.forgotten.contains(process.node.index) { fail("\(process.node.name) ended: \(reason)") }
+            let isOutdated = runningMembers.contains { $0.control.clusterVersion > process.program }
+            if !isOutdated, !monitor.forgotten.contains(process.node.index) {
+                fail("\(process.node.name) ended: \(reason)")
+            }
             end(process, isOrderly: true)
         case .closeClients:
             process.isClosing = true
@@ -473,13 +503,6 @@ package final class World {
             checkArrivals(process)
             end(process, isOrderly: true)
         }
-    }
-
-    /// How long a disk takes to keep something.
-    private func syncDelay() -> UInt64 {
-        UInt64.random(in: 0..<50, using: &random) == 0
-            ? UInt64.random(in: 5_000_000...40_000_000, using: &random)
-            : UInt64.random(in: 100_000...2_000_000, using: &random)
     }
 
     private func sendDatagram(_ bytes: [UInt8], to endpoint: Endpoint, from process: Process) {

@@ -161,8 +161,9 @@ private struct FrameFuzzer {
         case .offer, .learn, .refusal, .end: _ = try SliceMessage(kind, body)
         case .exchange, .exchangeReply: break
         default:
-            guard case .log(let message) = try ControlMessage(kind, body) else { return }
+            guard case .log(let message, let stamp) = try ControlMessage(kind, body) else { return }
             _ = try? message.withUnsafeBytes { try ClusterLogMessage(decoding: $0) }
+            _ = try? stamp.withUnsafeBytes { try LogStamp(decoding: $0) }
         }
     }
 }

@@ -51,7 +51,7 @@ import Testing
         world.settle(within: 30_000)
         let result = try examine(world, 0)
         for (member, index) in zip(result.members, 1...) {
-            let wanted = world.nodes[index].skewMilliseconds - world.nodes[0].skewMilliseconds
+            let wanted = world.nodes[index].clock.skewMilliseconds - world.nodes[0].clock.skewMilliseconds
             let found = try #require(member.clockMilliseconds)
             #expect(abs(found - wanted) < 50, "\(member.record.name): \(found), not \(wanted)")
             #expect(result.findings.contains { $0.member == member.record.name } == (abs(wanted) > 1000))

@@ -50,11 +50,12 @@ import Testing
         #expect(world.forget(2, at: 0) == .unknownNode)
         world.settle(within: 30_000)
         for index in 0..<2 { #expect(try snapshot(world, index).members.map(\.record.name) == ["n1", "n2"]) }
-        let old = world.nodes[2].generation
+        let old = world.nodes[2].directory.generation
         world.start(2)
+        let next = world.nodes[2].directory.generation
         world.settle(within: 60_000)
         let back = try snapshot(world, 0).members.first { $0.record.name == "n3" }
-        #expect(back?.record.generation == old + 1)
+        #expect(back?.record.generation == next && next > old)
         let entries = try snapshot(world, 0).journal.entries.filter { "\($0.event)".contains("\"n3\"") }
         #expect(entries.map(\.event.kind).suffix(4) == [.suspected, .down, .forgotten, .joined])
         #expect(entries.map(\.unixMilliseconds) == entries.map(\.unixMilliseconds).sorted())

@@ -1,3 +1,4 @@
+import ClusterCore
 import Replication
 import Testing
 
@@ -34,6 +35,9 @@ import Testing
         ("nodes=3; crash 2", "'crash 2': '2' is not a node; the first is n1"),
         ("nodes=3; crash n1 n2", "'crash n1 n2': 'n2' is too much"),
         ("run", "'run' lacks a time"),
+        ("nodes=3; clone n4", "'clone n4': there is no n4 by then"),
+        ("slewClock n1 -84", "'slewClock n1 -84': '-84' is not a number of thousandths from -83 to 83"),
+        ("setPartition open n1", "'setPartition open n1': 'open' is not auto, safe or available"),
         ("sleep 3", "there is no step 'sleep'"),
         ("nodes=0; run 3", "'nodes=0': nodes takes 1 to 64"),
         ("colour=3; run 3", "there is no option 'colour'"),
@@ -52,6 +56,26 @@ import Testing
         let schedule = try Schedule("nodes=3; addNode; run 5; crash n4")
         #expect(schedule.keeping([0, 2]) != nil)
         #expect(schedule.keeping([1, 2]) == nil)
+    }
+
+    @Test func `random schedules draw every fault of machines`() {
+        let steps = (1...500).flatMap { Scenario.random(seed: $0).steps }
+        let verbs = Set(steps.map { String($0.text.prefix { $0 != " " }) })
+        let wanted: Set = [
+            "wipe", "restore", "clone", "cloneApart", "replaceMachine", "slowDisk", "setClock", "slewClock", "freeze",
+            "install", "finalize", "holdUpgrade", "setReplicas", "setPartition",
+        ]
+        #expect(wanted.subtracting(verbs) == [])
+    }
+
+    @Test func `the seeds can be changed by a step`() throws {
+        let text = "nodes=3 replicas=1 seeds=1 seed=1; setSeeds n2 n3"
+        #expect(try Schedule(text).text == text)
+    }
+
+    @Test func `every rule of cluster identity has a control`() {
+        let covered = ReplicationControl.all.reduce(into: ClusterAblations()) { $0.formUnion($1.rules.cluster) }
+        #expect(covered.rawValue == ClusterAblations.unknownWritesFail.rawValue * 2 - 1)
     }
 
     @Test func `every rule that can be switched off has a story, and its story can be told`() throws {

@@ -1,0 +1,134 @@
+import ClusterCore
+import Raft
+
+// The controls of the rules for cluster identity, recovery, clocks and upgrades.
+
+extension ReplicationControl {
+    static let cluster: [ReplicationControl] = [
+        // The partition ends while the seed should still be listening.
+        ReplicationControl(
+            "listenBeforeBootstrap",
+            RulesOff(cluster: .listenBeforeBootstrap),
+            breaks: .oneCluster,
+            in: "nodes=3 seeds=1; partition n1 | n2 n3; wipe n1; run 1500; start n1; run 400; heal; run 1000"
+        ),
+        ReplicationControl(
+            "membersNeverBootstrap",
+            RulesOff(cluster: .membersNeverBootstrap),
+            breaks: .oneCluster,
+            in:
+                "nodes=6 seeds=1 orderedIDs=true clients=2; drain n1; awaitEnd n1 60000; settle 60000; wipe n1; start n1;"
+                + " settle 60000; partition n1 | n2 n3 n4 n5 n6; crash n1; start n1; run 3000"
+        ),
+        ReplicationControl(
+            "restartWithoutSeeds",
+            RulesOff(cluster: .restartWithoutSeeds),
+            breaks: .service,
+            like: "restart after two of three seeds were drained"
+        ),
+        ReplicationControl(
+            "olderClusterWins",
+            RulesOff(cluster: .olderClusterWins),
+            breaks: .olderClusterContinues,
+            in: "nodes=3 seeds=1 clients=2; run 8000; allowSecondCluster; partition n1 | n2 n3; wipe n1; start n1;"
+                + " run 2500; moveClients; run 500; heal; settle 20000"
+        ),
+        ReplicationControl(
+            "forkDetection",
+            RulesOff(cluster: .forkDetection),
+            breaks: .oneHolder,
+            like: "a restore forks the log"
+        ),
+        ReplicationControl(
+            "runningNodeWins",
+            RulesOff(cluster: .runningNodeWins),
+            breaks: .stableIdentity,
+            like: "a clone joins as a new node"
+        ),
+        ReplicationControl(
+            "substituteOwners",
+            RulesOff(cluster: .substituteOwners),
+            breaks: .service,
+            like: "two of five are killed"
+        ),
+        ReplicationControl(
+            "askAllMembers",
+            RulesOff(cluster: .askAllMembers),
+            breaks: .service,
+            like: "restarts after the founder was drained"
+        ),
+        ReplicationControl(
+            "automaticRecovery",
+            RulesOff(cluster: .automaticRecovery),
+            breaks: .service,
+            like: "two of three are wiped"
+        ),
+        ReplicationControl(
+            "recoveryAwaitsMembers",
+            RulesOff(cluster: .recoveryAwaitsMembers),
+            breaks: .noLease,
+            like: "a recovery waits for a silent member"
+        ),
+        ReplicationControl(
+            "addressReuse",
+            RulesOff(cluster: .addressReuse),
+            breaks: .service,
+            like: "a new node at a dead member's address"
+        ),
+        // Ids are random here, so that with some loads the other side wins the tie.
+        ReplicationControl(
+            "writingSideWins",
+            RulesOff(cluster: .writingSideWins),
+            breaks: .writingSideContinues,
+            in: "nodes=2 partition=auto; moveClients n2; run 200; partition n1 | n2; run 6000; heal; settle 20000;"
+                + " expectContinued n2"
+        ),
+        // The old program restarts last, so that a new one leads.
+        ReplicationControl(
+            "finalizeAwaitsMembers",
+            RulesOff(cluster: .finalizeAwaitsMembers),
+            breaks: .supportedVersion,
+            in: "nodes=3 program=1 finalizeDelay=1000; crash n1; install n1 2; start n1; settle 60000; crash n2;"
+                + " install n2 2; start n2; settle 60000; crash n3; run 1000; start n3; run 4000; awaitVersion 1 0"
+        ),
+        ReplicationControl(
+            "steadyClock",
+            RulesOff(cluster: .steadyClock),
+            breaks: .survival,
+            in: "nodes=3 clients=40 varied=true; setClock n1 31536000000; run 1000; setClock n1 0; run 500"
+        ),
+        // The partition keeps the news of its fencing from the node.
+        ReplicationControl(
+            "pauseDetection",
+            RulesOff(cluster: .pauseDetection),
+            breaks: .oneHolder,
+            in: "nodes=3; freeze n1; partition n1 | n2 n3; run 3000; resume n1; run 1000"
+        ),
+        ReplicationControl(
+            "slewAllowance",
+            RulesOff(cluster: .slewAllowance),
+            breaks: .oneHolder,
+            in: "nodes=3; slewClock n1 -83; run 1000; partition n1 | n2 n3; run 2000"
+        ),
+        ReplicationControl(
+            "unknownWritesFail",
+            RulesOff(cluster: .unknownWritesFail),
+            breaks: .nothingStale,
+            like: "a write whose only copy is lost is not repeated"
+        ),
+        ReplicationControl(
+            "slowDiskElections",
+            RulesOff(raft: .slowDiskElections),
+            breaks: .service,
+            like: "elections with syncs of 200 ms"
+        ),
+    ]
+
+    /// A control whose schedule is a named scenario.
+    private init(_ name: String, _ rules: RulesOff, breaks invariant: Invariant, like scenarioName: String) {
+        guard let scenario = Scenario.recoveries.first(where: { $0.name == scenarioName }) else {
+            preconditionFailure("the control \(name) names the unknown scenario '\(scenarioName)'")
+        }
+        self.init(name, rules, breaks: invariant, in: Schedule(scenario, seed: 1).text)
+    }
+}

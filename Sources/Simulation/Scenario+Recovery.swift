@@ -1,0 +1,233 @@
+import ClusterCore
+import Replication
+
+// Scenarios of cluster identity, recovery, clocks and upgrades.
+
+extension Scenario {
+    /// Service returns within 5 s of a fault's end, or within 15 s if a sync takes 2 s.
+    private static let served = Step.awaitService(5000)
+    private static let servedWithSlowDisks = Step.awaitService(15_000)
+    private static let settled = Step.settle(60_000)
+    private static let yearMilliseconds: Int64 = 365 * 86_400_000
+
+    /// Joins groups of steps, and gives n1 the lowest id, so that it founds the log and leads first.
+    private init(
+        _ name: String,
+        nodes: Int,
+        with change: (inout Scenario) -> Void = { _ in },
+        steps groups: [Step]...
+    ) {
+        self.init(name, nodes: nodes, groups.flatMap { $0 })
+        hasOrderedIDs = true
+        change(&self)
+    }
+
+    private static func drained(_ index: Int) -> [Step] { [.drain(index), .awaitEnd(index, 60_000), settled] }
+
+    private static func restarted(_ indices: [Int]) -> [Step] {
+        indices.map(Step.crash) + [.run(100)] + indices.map(Step.start)
+    }
+
+    /// Restarts these nodes one after the other with that program.
+    private static func rolled(_ indices: [Int], to program: ClusterVersion) -> [Step] {
+        indices.flatMap { index -> [Step] in
+            [.stop(index), .awaitEnd(index, 20_000), .install(index, program), .start(index), settled]
+        }
+    }
+
+    static let recoveries: [Scenario] = identities + lostQuorums + disksAndClocks + upgrades
+
+    private static let identities: [Scenario] = [
+        Scenario(
+            "the only seed is wiped",
+            nodes: 3,
+            with: { $0.seedCount = 1 },
+            steps: [.wipe(0), .run(1000), .start(0), served, .moveClients([]), .run(1000)]
+        ),
+        Scenario(
+            "two seeds without a vote restart while cut off",
+            nodes: 7,
+            steps: drained(0) + [.wipe(0), .start(0), settled],
+            drained(1) + [.wipe(1), .start(1), settled],
+            [.partition([0, 1], [2, 3, 4, 5, 6])] + restarted([0, 1]),
+            [.run(4000), .expectNoLease(0), .expectNoLease(1), .heal, served]
+        ),
+        Scenario(
+            "restart after two of three seeds were drained",
+            nodes: 5,
+            steps: drained(0) + drained(1),
+            restarted([2, 3, 4]) + [served]
+        ),
+        // The first wait makes the cluster older by more than the skew of the wall clocks.
+        Scenario(
+            "a wiped seed that is cut off founds a second cluster and rejoins",
+            nodes: 3,
+            with: { $0.seedCount = 1 },
+            steps: [.run(8000), .allowSecondCluster, .partition([0], [1, 2]), .wipe(0), .start(0), .run(2500)],
+            [.moveClients([]), .run(1000), .heal, .settle(20_000), .run(1000)]
+        ),
+        Scenario(
+            "a restore forks the log",
+            nodes: 3,
+            steps: [.backUp(1), .backUp(2)] + rolled([0, 1, 2], to: .newest),
+            [.moveClients([]), .run(500), .pause(0), .restore(1), .restore(2), .start(1), .start(2), .run(4000)],
+            [.resume(0), served, .run(2000)]
+        ),
+        Scenario(
+            "all directories are restored",
+            nodes: 3,
+            steps: [.backUp(0), .backUp(1), .backUp(2)] + restarted([1]),
+            [settled, .restore(0), .restore(1), .restore(2), .startAll, served]
+        ),
+        Scenario("all directories are wiped", nodes: 3, steps: [.wipe(0), .wipe(1), .wipe(2), .startAll, served]),
+        Scenario(
+            "a clone joins as a new node",
+            nodes: 3,
+            steps: [.beginStrict, .clone(1), .run(1000), served, settled, .endStrict]
+        ),
+        Scenario(
+            "clones of all nodes stay apart",
+            nodes: 3,
+            steps: [.beginStrict, .cloneApart([0, 1, 2]), .run(5000), served, .removeClones, .endStrict]
+        ),
+        Scenario(
+            "a directory from before a start a year ahead",
+            nodes: 3,
+            steps: [.backUp(2), .setClock(2, yearMilliseconds)] + restarted([2]),
+            [served, settled, .restore(2), .setClock(2, 0), .start(2), .run(100), served]
+        ),
+        Scenario(
+            "a new node at a dead member's address",
+            nodes: 4,
+            steps: [.crash(3), .run(1000), .replaceMachine(3), .start(3), served, .keepLeases(4000)]
+        ),
+        splitPair(writingAt: 0),
+        splitPair(writingAt: 1),
+    ]
+
+    private static func splitPair(writingAt index: Int) -> Scenario {
+        Scenario(
+            "a split pair in which only n\(index + 1) takes writes",
+            nodes: 2,
+            with: { $0.partition = .auto },
+            steps: [.moveClients([index]), .run(200), .partition([0], [1]), .run(6000), .heal, .settle(20_000)],
+            [.expectContinued(index), .moveClients([])]
+        )
+    }
+
+    private static let lostQuorums: [Scenario] = [
+        Scenario(
+            "four of seven stop at once",
+            nodes: 7,
+            steps: (0..<4).map(Step.stop),
+            (0..<4).map { Step.awaitEnd($0, 5000) } + [served]
+        ),
+        Scenario("two of five are killed", nodes: 5, steps: [.crash(1), .crash(3), served]),
+        Scenario(
+            "restarts after the founder was drained",
+            nodes: 5,
+            steps: drained(0),
+            (1..<5).flatMap { restarted([$0]) + [served, settled] }
+        ),
+        Scenario("two of three are wiped", nodes: 3, steps: [.wipe(1), .wipe(2), .run(1000), .startAll, served]),
+        Scenario(
+            "two of three are wiped while the third is paused",
+            nodes: 3,
+            steps: [.pause(0), .wipe(1), .wipe(2), .run(1000), .startAll, .run(3000), .resume(0), served, .run(2000)]
+        ),
+        Scenario(
+            "a recovery waits for a silent member",
+            nodes: 5,
+            steps: [.pause(0), .wipe(2), .wipe(3), .wipe(4), .startAll, .run(5000), .expectNoLease(1)],
+            [.resume(0), served]
+        ),
+        Scenario(
+            "a write whose only copy is lost is not repeated",
+            nodes: 3,
+            with: {
+                $0.replicas = 0
+                $0.clients = 40
+                $0.load.registerKeys = 12
+            },
+            steps: [.cut(from: 0, to: 1), .run(200)] + restarted([0]),
+            [.run(1000), .heal, served, .run(1000)]
+        ),
+    ]
+
+    private static let disksAndClocks: [Scenario] = [
+        Scenario(
+            "elections with syncs of 200 ms",
+            nodes: 3,
+            steps: [.slowDisk(200, [0, 1, 2]), .crash(0), served, .start(0), settled],
+            restarted([0, 1, 2]) + [served]
+        ),
+        Scenario(
+            "the leader is killed with syncs of 2 s",
+            nodes: 3,
+            steps: [.slowDisk(2000, [0, 1, 2]), .crash(0), servedWithSlowDisks]
+        ),
+        Scenario(
+            "all restart with syncs of 2 s",
+            nodes: 3,
+            steps: [.slowDisk(2000, [0, 1, 2])] + restarted([0, 1, 2]) + [servedWithSlowDisks]
+        ),
+        // The last wait outlasts the tolerance for skewed clocks, after which the flush must have happened.
+        Scenario(
+            "wall clocks jump before a delayed flush",
+            nodes: 3,
+            with: {
+                $0.load.isVaried = true
+                $0.load.registerKeys = 2000
+            },
+            steps: [.setClock(0, 3_600_000), .run(1000), .setClock(0, 0), .setClock(1, yearMilliseconds), .run(1000)],
+            [.setClock(1, 0), served, .flushLater(2), .run(15_000)]
+        ),
+        Scenario(
+            "a paused virtual machine",
+            nodes: 3,
+            steps: [.freeze(1), .run(3000), .resume(1), .run(100), served, .run(1000)]
+        ),
+        Scenario(
+            "a slewed clock in a partition",
+            nodes: 3,
+            steps: [.slewClock(1, -MachineClock.slewThousandthsMax), .run(1000), .partition([1], [0, 2]), .run(2000)],
+            [.heal, served]
+        ),
+    ]
+
+    private static let upgrades: [Scenario] = [
+        Scenario(
+            "upgrade, rollback, upgrade and finalization",
+            nodes: 3,
+            with: { $0.program = .first },
+            steps: [.beginStrict] + rolled([0, 1, 2], to: .newest),
+            [.awaitVersion(.first, 0)] + rolled([0, 1, 2], to: .first),
+            rolled([0, 1, 2], to: .newest),
+            [.run(500), .finalize(at: 1), .awaitVersion(.newest, 5000), .run(1000), .endStrict]
+        ),
+        Scenario(
+            "a held upgrade finalizes when it is resumed",
+            nodes: 3,
+            with: {
+                $0.program = .first
+                $0.finalizeDelayMilliseconds = 1000
+            },
+            steps: [.beginStrict] + rolled([0], to: .newest),
+            [.holdUpgrade(at: 0)] + rolled([1, 2], to: .newest),
+            [.run(3000), .awaitVersion(.first, 0), .resumeUpgrade(at: 2), .awaitVersion(.newest, 5000), .endStrict]
+        ),
+        Scenario(
+            "the old program is refused after finalization",
+            nodes: 3,
+            steps: [.crash(2), .install(2, .first), .start(2), .awaitEnd(2, 0), .wipe(2), .start(2), .run(3000)],
+            [.expectNoLease(2), .crash(2), .install(2, .newest), .start(2), served]
+        ),
+        Scenario(
+            "replicas change from one to two and back",
+            nodes: 4,
+            steps: [.beginStrict, .setReplicas(2, [0]), .run(1000), .awaitReplicas(1, 0), .setReplicas(2, [1, 2, 3])],
+            [.awaitReplicas(2, 5000), .run(200), settled, .setReplicas(1, [0, 1, 2, 3]), .awaitReplicas(1, 5000)],
+            [.run(200), settled, .endStrict]
+        ),
+    ]
+}
