@@ -3,9 +3,28 @@ package import ClusterCore
 extension Raft {
     // MARK: Standing for election
 
+    /// False only in the simulator's controls.
+    var allowsForSlowDisks: Bool { !ablations.contains(.slowDiskElections) }
+
     mutating func resetElectionDeadline(_ now: Instant) {
+        setElectionDeadline(now.advanced(byMilliseconds: drawElectionTimeout()), now: now)
+    }
+
+    /// Stands within one heartbeat interval. The random delay keeps voters from standing at the same moment.
+    private mutating func standSoon(_ now: Instant) {
+        let wait = UInt64.random(in: 0...configuration.heartbeatMilliseconds * 1_000_000, using: &random)
+        setElectionDeadline(now.advanced(byNanoseconds: wait + 1), now: now)
+    }
+
+    /// A node with a slow disk waits one more election timeout, so that a faster node wins if there is one.
+    private mutating func setElectionDeadline(_ deadline: Instant, now: Instant) {
+        let isSlow = allowsForSlowDisks && syncMilliseconds(now: now) >= configuration.electionTimeoutLeastMilliseconds
+        electionDeadline = deadline.advanced(byMilliseconds: isSlow ? drawElectionTimeout() : 0)
+    }
+
+    private mutating func drawElectionTimeout() -> UInt64 {
         let range = configuration.electionTimeoutLeastMilliseconds...configuration.electionTimeoutMostMilliseconds
-        electionDeadline = now.advanced(byMilliseconds: UInt64.random(in: range, using: &random))
+        return UInt64.random(in: range, using: &random)
     }
 
     /// Whether there is a leader as far as this node can tell, so that others who ask for votes are wrong.
@@ -19,54 +38,75 @@ extension Raft {
     package mutating func noteRefusal(of node: NodeID, now: Instant) {
         guard case .follower(let follower) = role, follower.leader == node else { return }
         follow(nil, now: now)
-        // All voters see it at about the same time; a little chance keeps them from asking all at once.
-        let wait = UInt64.random(in: 0...configuration.heartbeatMilliseconds * 1_000_000, using: &random)
-        electionDeadline = now.advanced(byNanoseconds: wait + 1)
+        standSoon(now)
     }
 
-    /// No leader was heard for too long: asks whether it could win.
+    /// The election timeout has passed: asks for pre-votes. Votes of the current term still count if they arrive.
     mutating func standForElection(_ now: Instant, effects: inout [RaftEffect]) {
+        // The log must be on disk before `startTerm`, and a node whose disk hangs must not disturb the others.
+        if allowsForSlowDisks, disk.writingSince != nil {
+            standSoon(now)
+            return
+        }
         resetElectionDeadline(now)
-        // Who raises the term and cannot bring its vote to disk unseats a leader for nothing.
         if isDiskLate(now) { return }
-        askForVotes(isPreVote: true, isHandOver: false, now: now, effects: &effects)
+        leaderHeard = nil
+        var candidate = Candidate(preVotes: [])
+        if allowsForSlowDisks, case .candidate(let earlier) = role { candidate.votes = earlier.votes }
+        role = .candidate(candidate)
+        sendVoteRequests(isPreVote: true, isHandOver: false, effects: &effects)
+        receiveVote(isPreVote: true, from: id, now: now, effects: &effects)
     }
 
-    /// Begins a candidacy. In a real one, the term rises, and the requests wait until the own vote is on disk, for with
-    /// them others may elect this node.
-    mutating func askForVotes(isPreVote: Bool, isHandOver: Bool, now: Instant, effects: inout [RaftEffect]) {
+    /// The leader asks this node to take over.
+    mutating func receiveHandOver(_ now: Instant, effects: inout [RaftEffect]) {
+        guard mayLead, !isLeader else { return }
+        if disk.storedIndex >= log.lastIndex || !allowsForSlowDisks {
+            startTerm(isHandOver: true, now: now, effects: &effects)
+        } else if case .follower(var follower) = role {
+            follower.takeOverIndex = log.lastIndex
+            role = .follower(follower)
+        }
+    }
+
+    /// Raises the term and asks for votes while the own vote is being synced.
+    ///
+    /// If this node crashes before that sync ends, it can stand for the same term again and receive the votes that it
+    /// asked for here. That is safe only because the log that the requests name is already on disk.
+    private mutating func startTerm(isHandOver: Bool, now: Instant, effects: inout [RaftEffect]) {
         leaderHeard = nil
         resetElectionDeadline(now)
-        if !isPreVote { ballot = Ballot(term: term + 1, vote: id) }
-        role = .candidate(
-            Candidate(isPreVote: isPreVote, isHandOver: isHandOver, supporters: [], hasAsked: false)
+        ballot = Ballot(term: term + 1, vote: id)
+        role = .candidate(Candidate(votes: [], isHandOver: isHandOver))
+        guard allowsForSlowDisks else { return }
+        precondition(
+            disk.storedIndex >= log.lastIndex,
+            "a candidate has stored \(disk.storedIndex) of \(log.lastIndex)"
         )
-        if isPreVote || ablations.contains(.storedVote) { sendVoteRequests(now, effects: &effects) }
+        sendVoteRequests(isPreVote: false, isHandOver: isHandOver, effects: &effects)
+        if ablations.contains(.storedVote) { receiveVote(isPreVote: false, from: id, now: now, effects: &effects) }
     }
 
-    /// Counts the own vote and asks for the others'.
-    private mutating func sendVoteRequests(_ now: Instant, effects: inout [RaftEffect]) {
-        guard case .candidate(var candidate) = role, !candidate.hasAsked else { return }
-        candidate.hasAsked = true
-        role = .candidate(candidate)
+    private func sendVoteRequests(isPreVote: Bool, isHandOver: Bool, effects: inout [RaftEffect]) {
         let request = VoteRequest(
-            isPreVote: candidate.isPreVote,
-            isHandOver: candidate.isHandOver,
+            isPreVote: isPreVote,
+            isHandOver: isHandOver,
             lastIndex: log.lastIndex,
             lastTerm: log.lastTerm
         )
         for voter in newestVoters.all where voter != id { send(.voteRequest(request), to: voter, effects: &effects) }
-        receiveVote(isPreVote: candidate.isPreVote, from: id, now: now, effects: &effects)
     }
 
     mutating func receiveVote(isPreVote: Bool, from voter: NodeID, now: Instant, effects: inout [RaftEffect]) {
-        guard case .candidate(var candidate) = role, candidate.hasAsked, candidate.isPreVote == isPreVote
+        guard case .candidate(var candidate) = role, var supporters = isPreVote ? candidate.preVotes : candidate.votes
         else { return }
-        if !candidate.supporters.contains(voter) { candidate.supporters.append(voter) }
+        if !supporters.contains(voter) { supporters.append(voter) }
+        if isPreVote { candidate.preVotes = supporters } else { candidate.votes = supporters }
         role = .candidate(candidate)
-        guard isQuorum(candidate.supporters.contains) else { return }
+        // Even with a quorum of other votes the own one must be on disk, or a restart could win this term again.
+        guard supporters.contains(id), isQuorum(supporters.contains) else { return }
         if isPreVote {
-            askForVotes(isPreVote: false, isHandOver: false, now: now, effects: &effects)
+            startTerm(isHandOver: false, now: now, effects: &effects)
         } else {
             lead(now, effects: &effects)
         }
@@ -97,6 +137,7 @@ extension Raft {
             return
         }
         if request.isPreVote {
+            if allowsForSlowDisks, isVoteInFlight(now) { return }
             send(.voteReply(isPreVote: true, isGranted: true), to: candidate, effects: &effects)
             return
         }
@@ -107,6 +148,13 @@ extension Raft {
         if disk.ballot == ballot || ablations.contains(.storedVote) { confirmVote(effects: &effects) }
     }
 
+    /// Whether this node's vote is being synced, or was sent so recently that the winner cannot have been heard yet.
+    private func isVoteInFlight(_ now: Instant) -> Bool {
+        guard ballot.vote != nil else { return false }
+        if disk.ballot != ballot { return true }
+        return voteStored.map { now.milliseconds(since: $0) < configuration.heartbeatMilliseconds } ?? false
+    }
+
     /// Tells the candidate that it has this node's vote.
     private func confirmVote(effects: inout [RaftEffect]) {
         guard let vote = ballot.vote, vote != id else { return }
@@ -115,10 +163,17 @@ extension Raft {
 
     /// The ballot is on disk: what waited for it may go out.
     mutating func ballotStored(_ now: Instant, effects: inout [RaftEffect]) {
-        if ballot.vote == id {
-            if case .candidate(let candidate) = role, !candidate.isPreVote { sendVoteRequests(now, effects: &effects) }
-        } else {
+        guard let vote = ballot.vote else { return }
+        voteStored = now
+        // The time that the sync took does not count against the election.
+        if allowsForSlowDisks, leader == nil { resetElectionDeadline(now) }
+        if vote != id {
             confirmVote(effects: &effects)
+        } else if case .candidate(let candidate) = role, candidate.votes != nil {
+            if !allowsForSlowDisks {
+                sendVoteRequests(isPreVote: false, isHandOver: candidate.isHandOver, effects: &effects)
+            }
+            receiveVote(isPreVote: false, from: id, now: now, effects: &effects)
         }
     }
 }

@@ -72,7 +72,10 @@ extension Raft {
 
     func acknowledge(_ follower: Follower, to leader: NodeID, effects: inout [RaftEffect]) {
         let received = follower.matchedIndex
-        let stored = ablations.contains(.storedEntries) ? received : min(received, disk.storedIndex)
+        var stored = ablations.contains(.storedEntries) ? received : min(received, disk.storedIndex)
+        // A leader promotes a learner that has stored all committed entries. A node that cannot vote yet must not be
+        // promoted: if the leader then failed, no election could be won.
+        if let forgottenIndex, stored < forgottenIndex { stored = 0 }
         send(.appended(received: received, stored: stored), to: leader, effects: &effects)
     }
 

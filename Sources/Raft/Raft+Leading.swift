@@ -15,6 +15,7 @@ struct FollowerProgress: Sendable {
     var heard: Instant
     /// Which snapshot the follower gets, and how much of its state it has.
     var snapshot: (index: UInt64, bytes: UInt64)?
+    var latency = StoreLatency()
 }
 
 struct Leader: Sendable {
@@ -87,7 +88,8 @@ extension Raft {
             leader.successor = nil
             role = .leader(leader)
             // Who cannot stay makes room, though nobody took over.
-            if disk.hasFailed || isDiskLate(now) || isRemoved {
+            let isTooSlow = isDiskLate(now) && (!allowsForSlowDisks || fasterVoter(leader, now: now) != nil)
+            if disk.hasFailed || isTooSlow || isRemoved {
                 follow(nil, now: now)
                 return
             }
@@ -95,9 +97,25 @@ extension Raft {
         if leader.successor == nil, leader.nextDiskCheck <= now, isDiskLate(now) {
             leader.nextDiskCheck = now.advanced(byMilliseconds: configuration.diskTimeoutMilliseconds)
             role = .leader(leader)
-            handOver(to: nil, now: now, effects: &effects)
+            if !allowsForSlowDisks {
+                handOver(to: nil, now: now, effects: &effects)
+            } else if let faster = fasterVoter(leader, now: now) {
+                handOver(to: faster, now: now, effects: &effects)
+            }
         }
         sendHeartbeats(now, effects: &effects)
+    }
+
+    /// A voter that is ahead of this leader's disk and stores entries at least twice as fast. Nil unless such voters are
+    /// a quorum: otherwise the election and every later commit would wait for a slow disk anyway.
+    private func fasterVoter(_ leader: Leader, now: Instant) -> NodeID? {
+        let own = syncMilliseconds(now: now)
+        let faster = leader.followers.filter { follower in
+            guard let latency = follower.latency.milliseconds(now: now) else { return false }
+            return latency <= own / 2 && follower.storedIndex > disk.storedIndex && newestVoters.contains(follower.id)
+        }
+        guard isQuorum({ voter in faster.contains { $0.id == voter } }) else { return nil }
+        return faster.max { $0.storedIndex < $1.storedIndex }?.id
     }
 
     /// Names the last entry to all. Who lacks it says so, and gets what it lacks.
@@ -121,6 +139,12 @@ extension Raft {
     mutating func appendOwn(_ content: LogEntry.Content, now: Instant, effects: inout [RaftEffect]) {
         log.append(LogEntry(term: term, content: content))
         if case .voters = content { updateFollowers(now) }
+        if case .leader(var leader) = role {
+            for index in leader.followers.indices {
+                leader.followers[index].latency.noteAppended(log.lastIndex, now: now)
+            }
+            role = .leader(leader)
+        }
         sendNews(effects: &effects)
     }
 
@@ -188,6 +212,7 @@ extension Raft {
         let last = log.lastIndex
         note(answerOf: sender, now: now, effects: &effects) { follower in
             follower.storedIndex = max(follower.storedIndex, min(stored, last))
+            follower.latency.noteStored(through: follower.storedIndex, now: now)
             follower.nextIndex = max(follower.nextIndex, min(received, last) + 1)
             // The disk's acknowledgement of earlier entries says nothing of those that are under way.
             if let sent = follower.sentIndex, received >= sent { follower.sentIndex = nil }

@@ -13,6 +13,7 @@ extension Raft {
             if let leader = follower.leader, follower.matchedIndex > 0 {
                 acknowledge(follower, to: leader, effects: &effects)
             }
+            if follower.takeOverIndex == log.lastIndex { receiveHandOver(now, effects: &effects) }
         case .candidate: break
         }
         finish(now, effects: &effects)

@@ -17,6 +17,11 @@
 // for the write with the ballot. An acknowledgement says up to where the log is stored, and is said again when that
 // rises; only this counts for a commit.
 //
+// Elections work with any sync time, and no timeout has to be tuned for it. The candidate and its voters sync their votes
+// at the same time. A node that is syncing a vote grants no pre-vote, so no new term can start unless a quorum is done
+// with the last one, and a candidate counts late votes until its term ends. The first entry of a term is thus committed
+// after two sequential syncs.
+//
 // To each follower one message with entries is under way. Signs of life name the leader's last entry: a follower that
 // lacks it says so, and that is how anything lost is sent again.
 //
@@ -41,16 +46,18 @@ package struct Raft: Sendable {
         /// Up to here the log is the leader's.
         var matchedIndex: UInt64 = 0
         var incoming: IncomingSnapshot?
+        /// The last log index when the leader asked this node to take over. It stands once that entry is on disk, unless
+        /// the leader has sent more entries by then.
+        var takeOverIndex: UInt64?
     }
 
     struct Candidate: Sendable {
-        /// Whether it only asks if it could win, which raises no term.
-        var isPreVote: Bool
-        var isHandOver: Bool
-        /// Who votes for it, itself included.
-        var supporters: [NodeID]
-        /// Whether the requests went out: not before the own vote is on disk.
-        var hasAsked: Bool
+        /// Who would vote for this node in the next term, itself included; nil unless it has asked for pre-votes.
+        var preVotes: [NodeID]?
+        /// Who voted for this node in this term; itself only once that vote is on disk. Nil unless it has been a candidate
+        /// ever since it started the term: a node must not win the same term twice.
+        var votes: [NodeID]?
+        var isHandOver = false
     }
 
     package let id: NodeID
@@ -69,14 +76,16 @@ package struct Raft: Sendable {
     package internal(set) var learners: [NodeID] = []
 
     /// Set where this node may once have had entries of the log that it lacks now, though others count on it. Until it has all
-    /// that was committed before it came back, it neither votes nor stands for election. That is up to the last entry of
-    /// the first leader that it hears; `max` before that.
+    /// that was committed before it came back, it neither votes nor stands for election. That is up to the lowest last
+    /// index that a leader's heartbeat has named; `max` before the first.
     private(set) var forgottenIndex: UInt64?
 
     /// When a leader was heard last; nil where none was in this term.
     var leaderHeard: Instant?
     /// When to stand for election; drawn anew when a leader is heard.
     var electionDeadline: Instant
+    /// When this node's last vote reached its disk.
+    var voteStored: Instant?
 
     /// Starts from what is on disk. The owner's state is that of `stored.snapshot`; committed entries after it come as
     /// effects once a leader says that they are.
@@ -270,8 +279,8 @@ package struct Raft: Sendable {
             if isGranted { receiveVote(isPreVote: isPreVote, from: sender, now: now, effects: &effects) }
         case .append(let segment, let commitIndex):
             guard hear(sender, now: now) else { return }
-            // Signs of life name the leader's last entry.
-            if forgottenIndex == .max, segment.entries.isEmpty { forgottenIndex = segment.lastIndex }
+            // Heartbeats name the leader's last entry. A later leader's log can be shorter.
+            if let index = forgottenIndex, segment.entries.isEmpty { forgottenIndex = min(index, segment.lastIndex) }
             receive(segment, commitIndex: commitIndex, from: sender, effects: &effects)
         case .snapshot(let part):
             guard hear(sender, now: now) else { return }
@@ -283,7 +292,7 @@ package struct Raft: Sendable {
         case .snapshotReceived(let index, let bytes):
             receiveSnapshotReceived(index: index, bytes: bytes, from: sender, now: now, effects: &effects)
         case .standForElection:
-            if mayLead, !isLeader { askForVotes(isPreVote: false, isHandOver: true, now: now, effects: &effects) }
+            receiveHandOver(now, effects: &effects)
         case .proposal(let command, let isPassedOn):
             receiveProposal(command, isPassedOn: isPassedOn, now: now, effects: &effects)
         }

@@ -16,6 +16,9 @@ package struct RaftSimulation {
         package var run = 0
         var appliedIndex: UInt64 = 0
         var deadline = Instant.distantFuture
+        /// Added to each write, also after the other faults have ended.
+        var syncDelayMilliseconds: UInt64 = 0
+        var ablations: RaftAblations
     }
 
     enum Event {
@@ -25,7 +28,6 @@ package struct RaftSimulation {
         case fault
     }
 
-    let ablations: RaftAblations
     var random: Xoshiro256
     var configuration = RaftConfiguration()
     package private(set) var nodes: [Node] = []
@@ -57,7 +59,6 @@ package struct RaftSimulation {
     /// - Parameter messageBytesMax: bytes of a command, and of what a message carries. The least that a command needs makes
     ///   logs differ in most places, and snapshots come in parts.
     package init(seed: UInt64, ablations: RaftAblations = [], messageBytesMax: Int = 24) {
-        self.ablations = ablations
         random = Xoshiro256(seed: seed)
         lossPercent = [0, 3, 20].randomElement(using: &random) ?? 0
         latePercent = [0, 5, 30].randomElement(using: &random) ?? 0
@@ -72,7 +73,9 @@ package struct RaftSimulation {
         let founders = Array(ids.prefix([1, 3, 3, count].randomElement(using: &random) ?? 1))
         let founding = LogSnapshot.founding(voters: founders, state: [])
         checks = RaftChecks(founding: founding)
-        for id in ids { nodes.append(Node(id: id, disk: StoredLog(founders.contains(id) ? founding : .none))) }
+        for id in ids {
+            nodes.append(Node(id: id, disk: StoredLog(founders.contains(id) ? founding : .none), ablations: ablations))
+        }
         for index in nodes.indices { start(index) }
         schedule(.fault, inMicroseconds: 300_000)
     }
@@ -160,7 +163,8 @@ package struct RaftSimulation {
                 let most = isHealed ? 5000 : chance(5) ? diskMicroseconds * 20 : diskMicroseconds
                 schedule(
                     .diskDone(index, run: nodes[index].run),
-                    inMicroseconds: UInt64.random(in: 50...most, using: &random)
+                    inMicroseconds: UInt64.random(in: 50...most, using: &random) + nodes[index].syncDelayMilliseconds
+                        * 1000
                 )
             case .apply(let entry, let place):
                 checks.expect(place == nodes[index].appliedIndex + 1, "a node skips to entry", place)
@@ -204,11 +208,20 @@ package struct RaftSimulation {
             now: now,
             randomSeed: random.next()
         )
-        raft.ablations = ablations
+        raft.ablations = nodes[index].ablations
         raft.updateLearners(nodes.map(\.id), now: now)
         nodes[index].appliedIndex = nodes[index].disk.snapshot.index
         nodes[index].deadline = raft.nextDeadline
         nodes[index].raft = raft
+    }
+
+    /// Makes each later write of a node take that much longer.
+    mutating func delaySyncs(at index: Int, byMilliseconds delay: UInt64) { nodes[index].syncDelayMilliseconds = delay }
+
+    /// Switches rules off at one node only, so that it behaves like an older program.
+    package mutating func setAblations(_ ablations: RaftAblations, at index: Int) {
+        nodes[index].ablations = ablations
+        nodes[index].raft?.ablations = ablations
     }
 
     private mutating func bringToDisk(_ write: LogWrite, at index: Int) {
@@ -272,9 +285,9 @@ package struct RaftSimulation {
     }
 
     /// One of the nodes that lead.
-    private var leader: Int? { nodes.firstIndex { $0.raft?.isLeader == true } }
+    var leader: Int? { nodes.firstIndex { $0.raft?.isLeader == true } }
 
-    private mutating func handOver(_ leader: Int) {
+    mutating func handOver(_ leader: Int) {
         act(leader) { raft, now, effects in raft.handOver(to: nil, now: now, effects: &effects) }
     }
 
@@ -318,7 +331,7 @@ package struct RaftSimulation {
         act(index) { raft, now, effects in _ = raft.finishVoterChange(now: now, effects: &effects) }
     }
 
-    private mutating func heal() {
+    mutating func heal() {
         isHealed = true
         side = 0
         for index in nodes.indices {
@@ -329,7 +342,7 @@ package struct RaftSimulation {
     }
 
     /// Whether somebody leads and all nodes have applied what it has committed in its term.
-    private var hasConverged: Bool {
+    var hasConverged: Bool {
         guard let leader, let raft = nodes[leader].raft, raft.commitIndex == raft.last.index else { return false }
         return raft.commitIndex == checks.committedCount && nodes.allSatisfy { $0.appliedIndex == raft.commitIndex }
     }

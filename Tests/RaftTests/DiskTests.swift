@@ -9,13 +9,13 @@ import Testing
         _ = course.propose([1])
         for _ in 0..<9 {
             _ = course.wait(50)
-            _ = course.receive(.appended(received: 3, stored: 3), from: 2)
+            for voter in [2, 3] as [UInt64] { _ = course.receive(.appended(received: 3, stored: 3), from: voter) }
         }
         #expect(course.raft.nextDeadline <= course.now.advanced(byMilliseconds: 50))
         #expect(course.wait(50).messages(to: 2).contains(.standForElection))
         for _ in 0..<5 {
             _ = course.wait(50)
-            _ = course.receive(.appended(received: 3, stored: 3), from: 2)
+            for voter in [2, 3] as [UInt64] { _ = course.receive(.appended(received: 3, stored: 3), from: voter) }
         }
         #expect(course.raft.isLeader)
         _ = course.wait(50)

@@ -20,15 +20,15 @@ import Testing
         #expect(course.raft.term == 1 && asked.writes.isEmpty)
     }
 
-    @Test func `votes are asked for when the own one is on disk`() {
+    @Test func `votes are requested while the own one is synced, and count once it is on disk`() {
         var course = RaftCourse()
         _ = course.waitForElection()
         let won = course.receive(.voteReply(isPreVote: true, isGranted: true), from: 3)
         #expect(won.writes == [LogWrite(ballot: Ballot(term: 2, vote: RaftCourse.id(1)))])
-        #expect(won.messages(to: 2).isEmpty)
+        #expect(won.messages(to: 2) == [request()])
         #expect(course.receive(granted, from: 3).isEmpty && !course.raft.isLeader)
-        #expect(course.stored().messages(to: 2) == [request()])
-        let first = course.receive(granted, from: 3)
+        #expect(course.receive(granted, from: 2).isEmpty && !course.raft.isLeader)
+        let first = course.stored()
         #expect(course.raft.isLeader)
         let entry = LogSegment(previousIndex: 1, previousTerm: 1, entries: [LogEntry(term: 2, content: .leaderStart)])
         #expect(first.messages(to: 2) == [.append(entry, commitIndex: 1)] && first.writes == [LogWrite(segment: entry)])
@@ -115,7 +115,7 @@ import Testing
     @Test func `who is asked to take over needs no pre-vote`() {
         var course = RaftCourse()
         _ = course.receive(sign, from: 3)
-        _ = course.receive(.standForElection, from: 3)
-        #expect(course.stored().messages(to: 2) == [request(isHandOver: true)] && course.raft.term == 2)
+        let asked = course.receive(.standForElection, from: 3)
+        #expect(asked.messages(to: 2) == [request(isHandOver: true)] && course.raft.term == 2)
     }
 }

@@ -29,6 +29,44 @@ import Testing
         Issue.record("the lack of \(name) is not noticed")
     }
 
+    @Test func `elections finish and leaders stay with syncs of up to 2 s`() {
+        for seed in 1...60 as ClosedRange<UInt64> {
+            var scenario = SlowDiskScenario(seed: seed)
+            let failure = scenario.run()
+            #expect(failure == nil, "seed \(seed)")
+        }
+    }
+
+    @Test func `a failover takes two sequential syncs unless the vote splits`() {
+        let times = (1...10 as ClosedRange<UInt64>).map { seed in
+            var scenario = SlowDiskScenario(seed: seed, syncMilliseconds: 2000)
+            return scenario.run() == nil ? scenario.failoverMilliseconds ?? .max : .max
+        }
+        #expect(times.count { $0 < 5000 } >= 8 && !times.contains(.max), "\(times)")
+    }
+
+    @Test(arguments: [200, 2000] as [UInt64])
+    func `without the rules for slow disks no leader is elected`(syncMilliseconds: UInt64) {
+        let isNoticed = (1...10 as ClosedRange<UInt64>).contains { seed in
+            var scenario = SlowDiskScenario(
+                seed: seed,
+                ablations: .slowDiskElections,
+                syncMilliseconds: syncMilliseconds
+            )
+            return scenario.run() == "no leader after the faults"
+        }
+        #expect(isNoticed)
+    }
+
+    @Test func `voters with and without the rules for slow disks work together`() {
+        for seed in 1...50 as ClosedRange<UInt64> {
+            var simulation = RaftSimulation(seed: seed)
+            for index in 0...Int(seed % 2) { simulation.setAblations(.slowDiskElections, at: index) }
+            let breach = simulation.run()
+            #expect(breach == nil, "seed \(seed)")
+        }
+    }
+
     /// Seeds seldom come to this, so it is played (figure 3.7 of the dissertation).
     @Test(arguments: [RaftAblations(), .ownTerm])
     func `an entry of an earlier term that a majority has can still be lost`(rule: RaftAblations) {

@@ -40,6 +40,38 @@ import Testing
         #expect(course.raft.commitIndex == 4 && course.raft.jointCommitted == nil && course.raft.isLeader)
     }
 
+    @Test func `a learner that started empty is promoted only when it can vote`() {
+        var leader = RaftCourse.leading(1...1)
+        leader.raft.updateLearners(ids(2), now: leader.now)
+        var learner = RaftCourse(StoredLog())
+        learner.raft.forget()
+        func promote(after answers: [RaftEffect]) -> VoterChangeRefusal? {
+            for answer in answers.messages(to: 2) { _ = leader.receive(answer, from: 2) }
+            return leader.act { $0.changeVoters(to: ids(1, 2), now: $1, effects: &$2) }.0
+        }
+        // It stores the whole log before it receives a heartbeat.
+        _ = learner.receive(.snapshot(leader.raft.snapshotPart(from: 0)), term: 2, from: 2)
+        let entry = LogSegment(previousIndex: 1, previousTerm: 1, entries: [LogEntry(term: 2, content: .leaderStart)])
+        _ = learner.receive(.append(entry, commitIndex: 2), from: 2)
+        #expect(promote(after: learner.stored() + learner.stored()) == .notFollowing(RaftCourse.id(2)))
+        #expect(learner.raft.isCatchingUp && learner.raft.acknowledgedIndex == 2)
+        let answers = learner.receive(.append(LogSegment(previousIndex: 2, previousTerm: 2), commitIndex: 2), from: 2)
+        #expect(promote(after: answers) == nil && learner.raft.mayVote)
+    }
+
+    @Test func `a node catches up with a later leader whose log is shorter`() {
+        var course = RaftCourse()
+        course.raft.forget()
+        _ = course.receive(.append(LogSegment(previousIndex: 9, previousTerm: 2), commitIndex: 1), term: 2, from: 2)
+        #expect(course.raft.isCatchingUp)
+        let entry = LogSegment(previousIndex: 1, previousTerm: 1, entries: [LogEntry(term: 3, content: .leaderStart)])
+        _ = course.receive(.append(entry, commitIndex: 1), term: 3, from: 3)
+        _ = course.receive(.append(LogSegment(previousIndex: 2, previousTerm: 3), commitIndex: 1), from: 3)
+        #expect(course.raft.isCatchingUp)
+        _ = course.stored() + course.stored()
+        #expect(!course.raft.isCatchingUp)
+    }
+
     @Test func `no voters change before an entry of the own term is committed`() {
         var course = RaftCourse(RaftCourse.founding(1...1))
         _ = course.waitForElection()
