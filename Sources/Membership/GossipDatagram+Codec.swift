@@ -128,7 +128,7 @@ extension GossipMessage {
             buffer.appendInteger(hash)
         case .hello(let hello), .helloReply(let hello):
             buffer.appendInteger(hello.nonce)
-            buffer.append((hello.joined ? 1 : 0) | (hello.seesReceiver ? 2 : 0))
+            buffer.append(hello.flags)
             buffer.appendInteger(hello.hash)
             buffer.appendInteger(hello.seedListHash)
             buffer.appendShortText(hello.clusterName)
@@ -190,11 +190,19 @@ extension GossipProbe {
 }
 
 extension GossipHello {
+    /// Peer protocol 14 reads bits 0 and 1, and sends the others as 0.
+    fileprivate var flags: UInt8 {
+        let version = UInt8(truncatingIfNeeded: supportedVersion.number &- 1) << 3
+        return (joined ? 1 : 0) | (seesReceiver ? 2 : 0) | (wasMember ? 4 : 0) | version
+    }
+
     fileprivate init(reader: inout ByteReader) throws(MalformedBytes) {
         nonce = try reader.integer()
         let flags: UInt8 = try reader.integer()
         joined = flags & 1 != 0
         seesReceiver = flags & 2 != 0
+        wasMember = flags & 4 != 0
+        supportedVersion = ClusterVersion(UInt16(flags >> 3) + 1)
         hash = try reader.integer()
         seedListHash = try reader.integer()
         clusterName = try reader.shortText()

@@ -99,6 +99,10 @@ package struct GossipHello: Hashable, Sendable {
     package var joined: Bool
     /// The sender has had an answer from the receiver.
     package var seesReceiver: Bool
+    /// The sender was a member of a cluster before its present start.
+    package var wasMember = false
+    /// The newest cluster version that the sender supports, 1 to 32.
+    package var supportedVersion = ClusterVersion.first
     /// The sender's membership hash; 0 while it seeks.
     package var hash: UInt64
     /// Hash of the sender's list of seeds, resolved and de-duplicated; 0 where it has none.

@@ -8,13 +8,26 @@ package import ClusterCore
 // majorities of one list share a node, so groups that formed apart find each other through it and merge like two sides
 // of a split. A node that is not in the list only joins; a node that lacks a majority waits, for ever if need be: two
 // clusters under one name are worse than none.
+//
+// A blank node also listens for an existing cluster before it forms one (`BootstrapGuard`). A former member does not
+// need the seeds: it resumes as soon as another node answers, because the cluster log decides whether it may serve.
 
 extension Membership {
     /// When silent seeds no longer hold a majority up.
     var formationDeadline: Instant {
         // Who remembers peers is more probably a late part of a living cluster than of a fresh one.
-        let patience = configuration.formationPatienceMilliseconds * (contacts.hasRemembered ? 3 : 1)
-        return started.advanced(byMilliseconds: patience)
+        let factor: UInt64 = contacts.hasRemembered && !mayResume ? 3 : 1
+        return started.advanced(byMilliseconds: configuration.formationPatienceMilliseconds * factor)
+    }
+
+    /// Whether this node may form its cluster again without a majority of the seeds.
+    private var mayResume: Bool { configuration.wasMember && configuration.follows(.restartWithoutSeeds) }
+
+    /// Whether the settings of two nodes allow one cluster. From cluster version 2 on, the log holds the settings.
+    private func isCompatible(_ record: MemberRecord) -> Bool {
+        if record.configurationHash == own.configurationHash { return true }
+        let version = max(clusterVersion, ClusterVersion(peerProtocol: record.protocolVersion))
+        return min(version, configuration.supportedVersion) >= .second
     }
 
     /// Takes the addresses of a seed, none where the look-up failed.
@@ -43,14 +56,15 @@ extension Membership {
     /// What `formWithoutMajority` would answer.
     package func mayFormWithoutMajority(now: Instant) -> Bool {
         // A member that answered once and is silent now holds nobody up: it may be among those that are gone for good.
-        stage == .seeking && joinPull == nil
+        stage == .seeking && joinPull == nil && !bootstrap.isIDInUse(at: now)
             && !contacts.contacts.contains { $0.answer?.joined == true && isFresh($0.answer, now: now) }
     }
 
     /// Takes a call over TCP from a member of a cluster that this node does not know; nil if it gave no address.
     package mutating func noteMemberCall(from endpoint: Endpoint?, now: Instant, effects: inout [MembershipEffect]) {
-        guard stage == .seeking else { return }
+        guard stage == .seeking, configuration.follows(.listenBeforeBootstrap) else { return }
         bootstrap.noteMember(at: endpoint, now: now)
+        if let endpoint, joinPull == nil { call(endpoint, now: now, effects: &effects) }
     }
 
     // MARK: Seeking
@@ -120,11 +134,13 @@ extension Membership {
         return now.milliseconds(since: answer.at) < configuration.seedRetryMostMilliseconds
     }
 
-    private func makeHello(nonce: UInt32, seesReceiver: Bool) -> GossipHello {
+    func makeHello(nonce: UInt32, seesReceiver: Bool) -> GossipHello {
         GossipHello(
             nonce: nonce,
             joined: stage == .joined,
             seesReceiver: seesReceiver,
+            wasMember: configuration.wasMember && configuration.supportedVersion > .first,
+            supportedVersion: configuration.supportedVersion,
             hash: gossipedHash,
             seedListHash: contacts.listHash,
             clusterName: configuration.clusterName,
@@ -147,6 +163,17 @@ extension Membership {
         )
     }
 
+    /// Sends a rate-limited hello to an address that need not be a contact.
+    mutating func call(_ endpoint: Endpoint, now: Instant, effects: inout [MembershipEffect]) {
+        guard callThrottle.take(endpoint, now: now) else { return }
+        sendHello(to: endpoint, nonce: contacts.invitationNonce, seesReceiver: false, effects: &effects)
+        // What prompted this call came over TCP from another node, so UDP may be blocked.
+        if let answering, answering.isStreamed, answering.endpoint != endpoint {
+            let hello = makeHello(nonce: contacts.invitationNonce, seesReceiver: false)
+            stream(.hello(hello), to: endpoint, target: nil, effects: &effects)
+        }
+    }
+
     // MARK: Hellos
 
     mutating func receiveHello(
@@ -163,6 +190,7 @@ extension Membership {
             statistics.malformed &+= 1
             return
         }
+        if !hello.wasMember { bootstrap.noteBlankNode(at: hello.record.cluster) }
         if stage == .joined {
             receiveHelloAsMember(hello, at: endpoint, isReply: isReply, now: now, effects: &effects)
             return
@@ -172,6 +200,10 @@ extension Membership {
             // Of two that seek under one name the lower id keeps it. A cluster decides by itself whom it refuses.
             stop(.nameTaken(own.name, by: sender, at: endpoint), effects: &effects)
             return
+        }
+        if isCompatible(hello.record) {
+            if hello.wasMember { bootstrap.noteFormerMember(at: hello.record.cluster, now: now) }
+            if hello.joined { bootstrap.noteMember(at: hello.record.cluster, now: now) }
         }
         if isReply {
             note(answer: hello, at: endpoint, now: now, effects: &effects)
@@ -187,7 +219,7 @@ extension Membership {
                 )
             }
         }
-        if hello.joined, hello.record.configurationHash == own.configurationHash {
+        if hello.joined, isCompatible(hello.record) {
             // Not itself, if the member there has yet to admit it: a reply is an admission, a call only an invitation.
             if isReply {
                 beginJoining(sender, at: endpoint, effects: &effects, now: now)
@@ -217,6 +249,7 @@ extension Membership {
             joined: hello.joined,
             seesMe: hello.seesReceiver,
             seedListHash: hello.seedListHash,
+            supportedVersion: hello.supportedVersion,
             isStreamed: answering?.isStreamed == true
         )
         guard isNews else { return }
@@ -227,7 +260,7 @@ extension Membership {
                 now.advanced(byMilliseconds: 10)
             )
         }
-        if hello.record.configurationHash != own.configurationHash {
+        if !isCompatible(hello.record) {
             let difference = MembershipConfiguration.difference(own: configuration.settings, other: hello.settings)
             effects.append(
                 .event(.configurationDiffers(name: hello.record.name, at: endpoint, difference: difference))
@@ -267,7 +300,7 @@ extension Membership {
         var result: [SeedAnswer] = []
         for contact in contacts.contacts where byMemory || contact.isSeed {
             guard !contact.isSelf, let answer = contact.answer, isFresh(answer, now: now), answer.seesMe,
-                !answer.joined, answer.record.configurationHash == own.configurationHash,
+                !answer.joined, isCompatible(answer.record), answer.supportedVersion >= clusterVersion,
                 byMemory || answer.seedListHash == listHash,
                 !result.contains(where: { $0.record.id == answer.record.id })
             else { continue }
@@ -288,24 +321,45 @@ extension Membership {
     mutating func evaluateFormation(_ now: Instant, effects: inout [MembershipEffect]) {
         guard stage == .seeking else { return }
         contacts.evaluated = now
-        guard joinPull == nil else { return }
-        let size = listSize
-        guard size.hasSelf,
+        guard joinPull == nil, bootstrap.delay(at: now) == nil,
             !contacts.contacts.contains(where: { $0.answer?.joined == true && isFresh($0.answer, now: now) })
         else { return }
+        let size = listSize
         let others = agreeing(now)
-        guard others.count + 1 >= size.total / 2 + 1 || configuration.ablations.contains(.majorityToForm) else {
-            return
+        if size.hasSelf, others.count + 1 >= size.total / 2 + 1 || configuration.ablations.contains(.majorityToForm),
+            isWaitOver(now, for: { $0.seesMe })
+        {
+            found(with: others.map(\.record), now: now, effects: &effects)
+        } else if isReadyToResume(now) {
+            found(with: [], now: now, effects: &effects)
         }
-        let isComplete =
-            contacts.unresolvedCount == 0
-            && contacts.contacts.allSatisfy { $0.isSelf || ($0.answer?.seesMe == true && isFresh($0.answer, now: now)) }
-        guard isComplete || now >= formationDeadline else { return }
-        found(with: others.map(\.record), now: now, effects: &effects)
+    }
+
+    /// Whether every contact has given such an answer, or silent contacts have had their time.
+    private func isWaitOver(_ now: Instant, for condition: (SeedAnswer) -> Bool) -> Bool {
+        if now >= formationDeadline { return true }
+        return contacts.unresolvedCount == 0
+            && contacts.contacts.allSatisfy {
+                $0.isSelf || (isFresh($0.answer, now: now) && $0.answer.map(condition) == true)
+            }
+    }
+
+    /// Whether this former member enters the joined stage alone, and invites the nodes that answered.
+    private func isReadyToResume(_ now: Instant) -> Bool {
+        guard mayResume else { return false }
+        // A node with the same seeds is about to see this one, and then the majority of the seeds forms together.
+        let listHash = contacts.listHash
+        guard isWaitOver(now, for: { $0.seesMe || $0.seedListHash != listHash }) else { return false }
+        return configuration.hasQuorumAlone
+            || contacts.contacts.contains { contact in
+                guard !contact.isSelf, let answer = contact.answer, isFresh(answer, now: now) else { return false }
+                return answer.supportedVersion > .first && isCompatible(answer.record)
+            }
     }
 
     private mutating func found(with others: [MemberRecord], now: Instant, effects: inout [MembershipEffect]) {
         stage = .joined
+        hasResumed = mayResume
         own.lifecycle = .up
         own.sequence += 1
         startTimers(now)
@@ -332,9 +386,9 @@ extension Membership {
         now: Instant,
         effects: inout [MembershipEffect]
     ) {
-        guard stage == .seeking, generation == own.generation, joinPull == nil,
+        guard stage == .seeking, generation == own.generation, joinPull == nil, !bootstrap.isIDInUse(at: now),
             let founder = contacts.contacts.first(where: { $0.answer?.record.id == sender })?.answer?.record,
-            founder.configurationHash == own.configurationHash
+            isCompatible(founder)
         else { return }
         var others = agreeing(now).map(\.record)
         if !others.contains(where: { $0.id == sender }) { others.append(founder) }
@@ -360,7 +414,8 @@ extension Membership {
         )
         nextDownProbe = now.advanced(byMilliseconds: jittered(configuration.downProbeIntervalMilliseconds))
         nextFullExchange = now.advanced(byMilliseconds: jittered(configuration.fullExchangeIntervalMilliseconds))
-        contacts.nextLostRetry = now.advanced(byMilliseconds: jittered(configuration.lostSeedRetryMilliseconds))
+        contacts.nextLostRetry = now.advanced(byMilliseconds: jittered(lostSeedIntervalMilliseconds))
+        contacts.nextLostResolve = now.advanced(byMilliseconds: configuration.lostSeedRetryMilliseconds / 2)
         latenessNanoseconds = 0
     }
 
@@ -456,7 +511,11 @@ extension Membership {
             sendHello(to: endpoint, nonce: 0, seesReceiver: true, effects: &effects)
             return
         }
-        if record.configurationHash != own.configurationHash {
+        if isJoiner, hello.supportedVersion < clusterVersion {
+            refuseVersion(of: hello, at: endpoint, now: now, effects: &effects)
+            return
+        }
+        if !isCompatible(record) {
             let difference = MembershipConfiguration.difference(own: configuration.settings, other: hello.settings)
             effects.append(.event(.configurationDiffers(name: record.name, at: endpoint, difference: difference)))
             if isJoiner {
@@ -475,6 +534,7 @@ extension Membership {
             refuse(.forgotten, detail: "", holder: own.id, hello: hello, at: endpoint, effects: &effects)
             return
         }
+        if holdsBack(record, at: endpoint, now: now, effects: &effects) { return }
         if isJoiner, let holder = admitName(of: record, at: endpoint, now: now, effects: &effects) {
             effects.append(.event(.rejectedName(record.name, at: endpoint)))
             refuse(
@@ -487,6 +547,7 @@ extension Membership {
             )
             return
         }
+        retireMembers(replacedBy: record, at: endpoint, now: now, effects: &effects)
         merge(record, from: record.id, now: now, effects: &effects)
         guard stage == .joined else { return }
         if !isReply && hello.nonce != 0 {
@@ -498,6 +559,25 @@ extension Membership {
             )
         }
         compare(hello.hash, with: record.id, at: endpoint, now: now, effects: &effects)
+    }
+
+    private mutating func refuseVersion(
+        of hello: GossipHello,
+        at endpoint: Endpoint,
+        now: Instant,
+        effects: inout [MembershipEffect]
+    ) {
+        if versionLogThrottle.take(endpoint, now: now) {
+            let event = MembershipEvent.rejectedVersion(
+                name: hello.record.name,
+                at: endpoint,
+                supported: hello.supportedVersion,
+                required: clusterVersion
+            )
+            effects.append(.event(event))
+        }
+        let detail = VersionRefusal.detail(required: clusterVersion, joinerSettings: hello.settings)
+        refuse(.configuration, detail: detail, holder: own.id, hello: hello, at: endpoint, effects: &effects)
     }
 
     private mutating func refuse(
@@ -518,11 +598,14 @@ extension Membership {
         effects: inout [MembershipEffect]
     ) {
         // An answer to a hello of this node, and only while it seeks: nobody is talked out of a cluster.
-        let isAnswer =
-            refusal.nonce == contacts.invitationNonce || contacts.contacts.contains { $0.nonce == refusal.nonce }
-        guard stage == .seeking, isAnswer else { return }
+        guard stage == .seeking, contacts.isOwn(nonce: refusal.nonce) else { return }
         switch refusal.reason {
         case .configuration:
+            let supported = configuration.supportedVersion
+            if supported > .first, let required = VersionRefusal.requiredVersion(in: refusal.detail) {
+                stop(.versionUnsupported(required: required, supported: supported, at: endpoint), effects: &effects)
+                return
+            }
             let difference = MembershipConfiguration.difference(own: configuration.settings, other: refusal.detail)
             stop(.configurationDiffers(difference: difference, at: endpoint), effects: &effects)
         case .nameTaken:
@@ -568,23 +651,27 @@ extension Membership {
         effects.append(.event(.rejectedCluster(name: name, at: endpoint)))
     }
 
-    /// A member calls the seeds that it does not count among the living: over them, the sides of a split meet again.
+    private var lostSeedIntervalMilliseconds: UInt64 {
+        configuration.follows(.listenBeforeBootstrap)
+            ? configuration.lostSeedCallMilliseconds : configuration.lostSeedRetryMilliseconds
+    }
+
+    /// A member calls the seeds that are not among the living. The sides of a split meet again through them, and a
+    /// reinstalled seed learns that its cluster exists.
     mutating func advanceLostSeeds(to now: Instant, effects: inout [MembershipEffect]) {
         guard contacts.nextLostRetry <= now else { return }
-        contacts.nextLostRetry = now.advanced(
-            byMilliseconds: max(1, jittered(configuration.lostSeedRetryMilliseconds))
-        )
+        contacts.nextLostRetry = now.advanced(byMilliseconds: max(1, jittered(lostSeedIntervalMilliseconds)))
+        let most = configuration.lostSeedTriesMax
+        guard Int.random(in: 0..<aliveCount, using: &random) < most else { return }
         let living = livingOthers
-        if living.isEmpty {
+        if living.isEmpty, contacts.nextLostResolve <= now {
+            contacts.nextLostResolve = now.advanced(byMilliseconds: jittered(configuration.lostSeedRetryMilliseconds))
             for index in contacts.seeds.indices where contacts.seeds[index].nextResolve != .distantFuture {
                 resolveSeed(index, now: now, effects: &effects)
             }
         }
-        let alive = aliveCount
-        let most = configuration.lostSeedTriesMax
-        guard Int.random(in: 0..<max(alive, 1), using: &random) < most else { return }
         let lost = contacts.contacts.filter { contact in
-            !contact.isSelf && (contact.isSeed || living.isEmpty)
+            !contact.isSelf && (contact.isSeed || living.isEmpty || isMissingSinceResuming(contact))
                 && !living.contains {
                     let record = table.peers[$0].record
                     return record.cluster == contact.endpoint || record.id == contact.answer?.record.id
@@ -593,6 +680,11 @@ extension Membership {
         for contact in lost.shuffled(using: &random).prefix(most) {
             sendHello(to: contact.endpoint, nonce: contact.nonce, seesReceiver: true, effects: &effects)
         }
+    }
+
+    /// Whether a remembered peer is still unknown here. It may have resumed in another group, with no seed in either.
+    private func isMissingSinceResuming(_ contact: SeedContact) -> Bool {
+        hasResumed && contact.memberName == nil && !table.peers.contains { $0.record.cluster == contact.endpoint }
     }
 
     // MARK: What the seeking node can say
@@ -634,7 +726,8 @@ extension Membership {
         return MembershipSeeking(
             contacts: result,
             majority: size.hasSelf ? size.total / 2 + 1 : 0,
-            agreeing: agreed.count + (size.hasSelf ? 1 : 0)
+            agreeing: agreed.count + (size.hasSelf ? 1 : 0),
+            delay: bootstrap.delay(at: now)
         )
     }
 }

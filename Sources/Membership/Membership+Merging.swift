@@ -237,7 +237,11 @@ extension Membership {
             stop(.superseded, effects: &effects)
             return
         }
-        guard record.generation == own.generation, stage == .joined || record.isTombstone else { return }
+        if record.generation < own.generation {
+            hearOfEarlierGeneration(record, now: now, effects: &effects)
+            return
+        }
+        guard stage == .joined || record.isTombstone else { return }
         if record.liveness == .forgotten || record.lifecycle == .left {
             stop(.forgotten, effects: &effects)
             return
@@ -273,29 +277,6 @@ extension Membership {
         }
         // Who gave this node up has perhaps been given up itself, by this side of a split.
         tell(own.id, includingDown: word.liveness == .down, now: now)
-    }
-
-    /// Datagrams under the own id: an echo, a younger twin, or an older one.
-    mutating func receiveFromOwnID(
-        _ datagram: GossipDatagram,
-        from endpoint: Endpoint,
-        now: Instant,
-        effects: inout [MembershipEffect]
-    ) {
-        if datagram.senderGeneration > own.generation {
-            stop(.clone(of: endpoint), effects: &effects)
-        } else if datagram.senderGeneration < own.generation {
-            send(
-                .update(sequence: 0),
-                to: endpoint,
-                target: own.id,
-                entries: [.record(own, ageSeconds: 0)],
-                effects: &effects
-            )
-        } else if case .hello(let hello) = datagram.message {
-            contacts.markSelf(nonce: hello.nonce)
-            if stage == .seeking { evaluateFormation(now, effects: &effects) }
-        }
     }
 
     // MARK: Names

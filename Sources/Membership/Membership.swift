@@ -58,8 +58,12 @@ package struct Membership: Sendable {
     var joinPull: StatePull?
     var joinSettle: JoinSettle?
     var bootstrap: BootstrapGuard
-    /// The version that this node's cluster log records.
-    private(set) var clusterVersion = ClusterVersion.first
+    /// Limits the hellos to addresses that are not contacts.
+    var callThrottle: EndpointThrottle
+    /// Limits the events about refused versions.
+    var versionLogThrottle: EndpointThrottle
+    /// This former member formed its cluster again, and other former members may have done so separately.
+    var hasResumed = false
 
     // Probing.
     /// Doubt in oneself: 0 is well; stretches probes.
@@ -133,6 +137,11 @@ package struct Membership: Sendable {
         self.random = Xoshiro256(seed: randomSeed)
         self.started = now
         self.bootstrap = BootstrapGuard(configuration, now: now)
+        self.callThrottle = EndpointThrottle(
+            intervalMilliseconds: configuration.seedRetryMilliseconds / 2,
+            capacity: configuration.lostSeedTriesMax
+        )
+        self.versionLogThrottle = EndpointThrottle(intervalMilliseconds: 60_000, capacity: configuration.contactsMax)
         self.hashChanged = now
         self.arrived = now
         self.slownessCountsFrom = now
@@ -209,6 +218,9 @@ package struct Membership: Sendable {
         return result
     }
 
+    /// The version that this node's cluster log records.
+    var clusterVersion: ClusterVersion { ClusterVersion(peerProtocol: own.protocolVersion) }
+
     /// Whether this node may create a new cluster log: not if it was a member, or has heard from a former member.
     package var mayFound: Bool { bootstrap.mayFound }
 
@@ -235,9 +247,9 @@ package struct Membership: Sendable {
         case .seeking:
             fold(contacts.nextDeadline)
             if let joinPull { fold(joinPull.deadline) }
-            let patience = formationDeadline
             if let evaluated = contacts.evaluated {
-                if patience > evaluated { fold(patience) }
+                if formationDeadline > evaluated { fold(formationDeadline) }
+                if let delayed = bootstrap.deadline, delayed > evaluated { fold(delayed) }
             } else {
                 fold(started)
             }
@@ -305,6 +317,10 @@ package struct Membership: Sendable {
         }
         if let target = datagram.target, target != own.id {
             statistics.wrongTarget &+= 1
+            // A member probes the node that had this address before.
+            if bootstrap.listens, case .ping = datagram.message, datagram.message.isOfMember {
+                noteMemberCall(from: endpoint, now: now, effects: &effects)
+            }
             return
         }
         noteInboxAge(ageNanoseconds, now: now)
@@ -367,7 +383,7 @@ package struct Membership: Sendable {
                     tellOfItsEnd(index, at: endpoint, now: now, effects: &effects)
                 }
             } else if record.generation > datagram.senderGeneration {
-                // An older twin, or one whose generation is lost; it decides which when it hears of the newer record.
+                // The sender has been superseded, and stops when it hears of the newer record.
                 tellOfItsEnd(index, at: endpoint, now: now, effects: &effects)
             }
         }
@@ -452,10 +468,9 @@ package struct Membership: Sendable {
     }
 
     /// Takes the version of the cluster log, and advertises its peer protocol. Also while seeking.
-    package mutating func setClusterVersion(_ version: ClusterVersion, now: Instant, effects: inout [MembershipEffect]) {
-        guard stage == .seeking || stage == .joined else { return }
-        clusterVersion = version
-        guard own.protocolVersion != version.peerProtocol else { return }
+    package mutating func setClusterVersion(_ version: ClusterVersion, now: Instant, effects: inout [MembershipEffect])
+    {
+        guard stage == .seeking || stage == .joined, own.protocolVersion != version.peerProtocol else { return }
         own.protocolVersion = version.peerProtocol
         restate(now, effects: &effects)
     }

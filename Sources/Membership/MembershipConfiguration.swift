@@ -7,8 +7,8 @@ package struct MembershipConfiguration: Hashable, Sendable {
     /// The settings that must be equal on all nodes, as `key=value` separated by spaces, at most 200 bytes: a node that
     /// is refused for another `configurationHash` names the difference from it.
     package var settings = ""
-    /// The newest cluster version that this node supports, 1 to 32. With `.first`, its hellos are those of peer
-    /// protocol 14.
+    /// The newest cluster version that this node supports, 1 to 32. With `.first`, the node sends the hellos of peer
+    /// protocol 14 and follows none of the rules in `ClusterAblations`.
     package var supportedVersion = ClusterVersion.newest
     /// This node was a member of a cluster before this start.
     package var wasMember = false
@@ -76,12 +76,16 @@ package struct MembershipConfiguration: Hashable, Sendable {
     package var seedRetryMilliseconds: UInt64 = 250
     /// Where doubling ends; names are resolved again at this interval while the node is alone.
     package var seedRetryMostMilliseconds: UInt64 = 5000
-    /// A member tries seeds that it does not count among the living.
+    /// A member calls the seeds that are not among the living at this interval, jittered. It is shorter than the time
+    /// for which a reinstalled seed listens.
+    package var lostSeedCallMilliseconds: UInt64 = 800
+    /// A member that is alone resolves the seeds' names at this interval; also the interval of the calls for a node that
+    /// does not follow `listenBeforeBootstrap`.
     package var lostSeedRetryMilliseconds: UInt64 = 5000
-    /// So many at a time at most, and with chance min(1, this/alive).
+    /// So many lost seeds are called at a time at most, and with chance min(1, this/alive).
     package var lostSeedTriesMax = 8
     /// How long a fresh cluster waits for silent seeds once a majority sees each other; three times that for a node
-    /// that remembers peers.
+    /// that remembers peers but does not know that it was a member.
     package var formationPatienceMilliseconds: UInt64 = 1000
     /// A joiner reports itself joined once its hash was equal to others' and held so long (two gossip intervals).
     package var joinSettleMilliseconds: UInt64 = 200
@@ -123,6 +127,9 @@ package struct MembershipConfiguration: Hashable, Sendable {
 
     package init() {}
 
+    /// Whether a rule is in force.
+    func follows(_ rule: ClusterAblations) -> Bool { supportedVersion > .first && !clusterAblations.contains(rule) }
+
     /// Throws what contradicts.
     package func validate() throws(InvalidMembershipConfiguration) {
         func require(_ condition: Bool, _ message: String) throws(InvalidMembershipConfiguration) {
@@ -149,7 +156,7 @@ package struct MembershipConfiguration: Hashable, Sendable {
             probeIntervalMilliseconds >= 4 && directTimeoutMilliseconds > 0 && updateRetryMilliseconds > 0
                 && gossipIntervalMilliseconds > 0 && seedRetryMilliseconds > 0 && lostSeedRetryMilliseconds > 0
                 && downProbeIntervalMilliseconds > 0 && fullExchangeIntervalMilliseconds > 0
-                && tombstoneMilliseconds > 0 && dampingCalmMilliseconds > 0,
+                && tombstoneMilliseconds > 0 && dampingCalmMilliseconds > 0 && lostSeedCallMilliseconds > 0,
             "intervals must be above 0 ms, probeInterval at least 4"
         )
         try require(nackPercent > 0 && nackPercent <= 100, "nackPercent is 1 to 100, not \(nackPercent)")

@@ -33,6 +33,7 @@ struct SeedAnswer: Sendable {
     var joined: Bool
     var seesMe: Bool
     var seedListHash: UInt64
+    var supportedVersion: ClusterVersion
     /// Whether it came over TCP.
     var isStreamed: Bool
 }
@@ -44,6 +45,8 @@ struct SeedContacts: Sendable {
     /// Endpoints of others that seek and are in no list here; told as soon as this node is part of a cluster.
     private(set) var waiting: [Endpoint] = []
     var nextLostRetry: Instant
+    /// When a member that is alone resolves the seeds' names again.
+    var nextLostResolve: Instant
     /// When the conditions for forming were last looked at; nil before the first time.
     var evaluated: Instant?
 
@@ -66,6 +69,7 @@ struct SeedContacts: Sendable {
         self.limit = limit
         self.seeds = []
         self.nextLostRetry = now
+        self.nextLostResolve = now
         self.invitationNonce = firstNonce
         self.nextNonce = firstNonce + 1
         for host in seeds where !self.seeds.contains(where: { $0.host == host }) && self.seeds.count < limit {
@@ -139,6 +143,17 @@ struct SeedContacts: Sendable {
             )
         )
         nextNonce += 1
+    }
+
+    /// Whether a hello of this run had this nonce.
+    func isOwn(nonce: UInt32) -> Bool { nonce == invitationNonce || contacts.contains { $0.nonce == nonce } }
+
+    /// Ends the backoff of all contacts, and calls each by this time.
+    mutating func retry(by deadline: Instant) {
+        for index in contacts.indices where !contacts[index].isSelf {
+            contacts[index].backoffMilliseconds = 0
+            contacts[index].nextTry = min(contacts[index].nextTry, deadline)
+        }
     }
 
     mutating func markSelf(nonce: UInt32) {

@@ -54,6 +54,8 @@ enum Samples {
             nonce: number,
             joined: Bool.random(using: &random),
             seesReceiver: Bool.random(using: &random),
+            wasMember: Bool.random(using: &random),
+            supportedVersion: ClusterVersion(UInt16.random(in: 1...32, using: &random)),
             hash: random.next(),
             seedListHash: random.next(),
             clusterName: "c" + text(63, &random),

@@ -631,32 +631,15 @@ private func shown(_ values: [Double]) -> String {
 }
 
 @Suite struct `Identity` {
-    @Test func `the older of two twins stops`() {
-        var simulator = GossipSimulator.cluster(3, seed: 31)
-        #expect(simulator.run(limitMilliseconds: 10_000) { $0.agrees(up: 3) } != nil)
-        let twin = simulator.add(seeds: [GossipSimulator.seed(0), GossipSimulator.seed(1)], name: "n2")
-        let (id, generation) = (simulator.nodes[2].record.id, simulator.nodes[2].record.generation)
-        simulator.edit(twin) {
-            $0.record.id = id
-            $0.record.generation = generation + 10
-        }
-        simulator.start(twin)
-        simulator.run(milliseconds: 10_000)
-        #expect(simulator.nodes[2].stopReason == .olderTwin(at: GossipSimulator.endpoint(twin)))
-        #expect(simulator.nodes[twin].stopReason == nil)
-        #expect(simulator.agrees(up: 3))
-    }
-
     @Test func `a node whose stored generation was lost says so`() {
         var simulator = GossipSimulator.cluster(3, seed: 32)
         #expect(simulator.run(limitMilliseconds: 10_000) { $0.agrees(up: 3) } != nil)
         simulator.crash(2)
         simulator.run(milliseconds: 1000)
-        let seen = simulator.nodes[2].record.generation
         simulator.edit(2) { $0.record.generation = 5 }
         simulator.start(2)
         simulator.run(milliseconds: 10_000)
-        #expect(simulator.nodes[2].stopReason == .generationBehind(seen: seen))
+        #expect(simulator.nodes[2].stopReason == .superseded)
     }
 
     /// Hellos were numbered from 1 in each life.

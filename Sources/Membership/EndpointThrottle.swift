@@ -1,0 +1,21 @@
+import ClusterCore
+
+/// Allows something once per interval and address, for a bounded number of addresses.
+struct EndpointThrottle: Sendable {
+    private let intervalMilliseconds: UInt64
+    private let capacity: Int
+    private var recent: [(endpoint: Endpoint, until: Instant)] = []
+
+    init(intervalMilliseconds: UInt64, capacity: Int) {
+        self.intervalMilliseconds = intervalMilliseconds
+        self.capacity = capacity
+    }
+
+    /// Whether it is allowed now; if so, the address's interval begins.
+    mutating func take(_ endpoint: Endpoint, now: Instant) -> Bool {
+        recent.removeAll { $0.until <= now }
+        guard recent.count < capacity, !recent.contains(where: { $0.endpoint == endpoint }) else { return false }
+        recent.append((endpoint, now.advanced(byMilliseconds: intervalMilliseconds)))
+        return true
+    }
+}

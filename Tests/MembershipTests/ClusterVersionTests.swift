@@ -1,0 +1,87 @@
+import ClusterCore
+import MembershipSimulation
+import Testing
+
+@testable import Membership
+
+@Suite struct `Cluster versions in gossip` {
+    /// One member at this version, and a node that has tried to join it with other settings.
+    private func join(at version: ClusterVersion, supporting supported: ClusterVersion) -> GossipSimulator {
+        var simulator = GossipSimulator(seed: 1)
+        var configuration = MembershipConfiguration()
+        configuration.settings = "replicas=1 partition=auto"
+        configuration.supportedVersion = max(version, .newest)
+        simulator.start(simulator.add(seeds: [], configuration: configuration))
+        simulator.call(0) { $0.setClusterVersion(version, now: $1, effects: &$2) }
+        configuration.settings = "replicas=2 partition=auto"
+        configuration.supportedVersion = supported
+        _ = simulator.add(seeds: [GossipSimulator.seed(0)], configuration: configuration)
+        simulator.edit(1) { $0.record.configurationHash = 7 }
+        simulator.start(1)
+        simulator.run(milliseconds: 1000)
+        return simulator
+    }
+
+    @Test(arguments: [(1, false, 0), (1, true, 0), (2, false, 8), (2, true, 12), (32, false, 248)])
+    func `hello flags carry the supported version and former membership`(version: Int, wasMember: Bool, flags: Int) {
+        var simulator = GossipSimulator(seed: 1)
+        var configuration = MembershipConfiguration.node(wasMember: wasMember)
+        configuration.supportedVersion = ClusterVersion(UInt16(version))
+        simulator.start(simulator.add(seeds: [GossipSimulator.seed(1)], configuration: configuration))
+        simulator.call(0) {
+            $0.advance(to: $1, effects: &$2)
+            #expect(Self.flags(in: $2) == [flags])
+        }
+    }
+
+    private static func flags(in effects: [MembershipEffect]) -> [Int] {
+        effects.compactMap {
+            if case .send(let bytes, _) = $0 { Int(bytes[GossipDatagram.headerBytes + 4]) } else { nil }
+        }
+    }
+
+    @Test func `a new version reaches the other members`() {
+        var simulator = GossipSimulator.running(3)
+        simulator.call(0) { $0.setClusterVersion(.second, now: $1, effects: &$2) }
+        simulator.run(milliseconds: 10)
+        #expect(simulator.allOthers(hold: 0) { $0.protocolVersion == 15 } && simulator.agrees(up: 3))
+    }
+
+    @Test func `other settings are refused at version 1 only`() {
+        #expect(join(at: .first, supporting: .second).nodes[1].stopReason != nil)
+        let simulator = join(at: .second, supporting: .second)
+        #expect(simulator.agrees(up: 2))
+        #expect((0..<2).allSatisfy { simulator.eventCount(.configurationDiffers, at: $0) == 0 })
+    }
+
+    @Test func `an old program is refused in words that name the version, and logged once`() {
+        var simulator = join(at: .second, supporting: .first)
+        simulator.start(1)
+        simulator.run(milliseconds: 1000)
+        let difference =
+            "here nothing, there cluster version 2, which this henge program does not support: upgrade this node"
+        let member = GossipSimulator.endpoint(0)
+        #expect(simulator.nodes[1].stopReason == .configurationDiffers(difference: difference, at: member))
+        #expect(
+            simulator.nodes[0].events.map(\.event) == [
+                .rejectedVersion(name: "n1", at: GossipSimulator.endpoint(1), supported: .first, required: .second)
+            ]
+        )
+    }
+
+    @Test func `a later version refuses this program`() {
+        let later = ClusterVersion(ClusterVersion.newest.number + 1)
+        #expect(
+            join(at: later, supporting: .newest).nodes[1].stopReason
+                == .versionUnsupported(required: later, supported: .newest, at: GossipSimulator.endpoint(0))
+        )
+    }
+
+    @Test func `a refusal fits its field with the longest settings`() {
+        let detail = VersionRefusal.detail(required: .second, joinerSettings: String(repeating: "x", count: 200))
+        #expect(detail.utf8.count <= 200 && VersionRefusal.requiredVersion(in: detail) == .second)
+        for other in ["", "replicas=1", "cluster", "cluster version", "cluster version x"] {
+            #expect(VersionRefusal.requiredVersion(in: other) == nil)
+        }
+    }
+}
