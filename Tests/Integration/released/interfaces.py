@@ -1,0 +1,171 @@
+"""Lists the names that scripts can depend on, one per line, so that two programs can be compared as sets."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import pathlib
+import re
+import socket
+import subprocess
+from collections.abc import Iterator
+
+from harness import nodes, ports
+
+HERE = pathlib.Path(__file__).resolve().parent
+KEY = "example"
+JSON_COMMANDS = (
+    *("status", "doctor", "ring", f"ring --key {KEY}", f"key {KEY}", "events", "tasks", "reload"),
+    *("keyring list", "config diff", "drain n3 --dry-run"),
+)
+STATS_GROUPS = ("", "cluster", "settings", "items", "slabs", "sizes", "conns")
+
+
+def recording(commit: str) -> pathlib.Path:
+    return HERE / commit / "interfaces.txt"
+
+
+def recorded(commit: str) -> set[str]:
+    return set(recording(commit).read_text().splitlines())
+
+
+def output(*command: str | pathlib.Path) -> str:
+    done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=60, check=True)
+    return done.stdout
+
+
+def of_program(program: str) -> set[str]:
+    """Commands, flags and their values, settings, and environment variables."""
+    found = set(_command(json.loads(output(program, "--experimental-dump-help"))["command"], ""))
+    section = ""
+    for line in output(program, "config", "print").splitlines():
+        if line.startswith("["):
+            section = line.strip("[]") + "."
+        elif " = " in line:
+            found.add(f"setting {section}{line.partition(' = ')[0]}")
+    for page in output(program, "manual").split():
+        found |= {f"variable {name}" for name in re.findall(r"HENGE_[A-Z_]+", output(program, "manual", page))}
+    return found
+
+
+def _command(command: dict, parent: str) -> Iterator[str]:
+    path = parent + command["commandName"]
+    for name in (command["commandName"], *command.get("aliases", ())):
+        yield f"command {parent}{name}"
+    for argument in command.get("arguments", ()):
+        for name in argument.get("names", ()):
+            flag = f"flag {path} {'--' if name['kind'] == 'long' else '-'}{name['name']}"
+            yield flag + (" VALUE" if argument["kind"] == "option" else "")
+            yield from (f"{flag} = {value}" for value in argument.get("allValues", ()))
+    for child in command.get("subcommands", ()):
+        yield from _command(child, path + " ")
+
+
+def of_api(description: str) -> set[str]:
+    """Routes, parameters, fields and enumerated values of an ops/api.json. test_api.py checks it against real nodes."""
+    api = json.loads(description)
+
+    def resolved(part: dict) -> dict:
+        if "$ref" not in part:
+            return part
+        _, _, kind, name = part["$ref"].split("/")
+        return resolved(api["components"][kind][name])
+
+    def fields(schema: dict, path: str) -> Iterator[str]:
+        schema = resolved(schema)
+        yield f"{path} {schema.get('type', 'any')}"
+        yield from (f"{path} = {value}" for value in schema.get("enum", ()))
+        for name, child in schema.get("properties", {}).items():
+            yield from fields(child, f"{path}.{name}")
+        for keyword, suffix in (("items", "[]"), ("additionalProperties", ".*")):
+            if isinstance(schema.get(keyword), dict):
+                yield from fields(schema[keyword], path + suffix)
+
+    found = set()
+    for path, operations in api["paths"].items():
+        for method, operation in operations.items():
+            route = f"route {method.upper()} {path}"
+            found.add(route)
+            for parameter in map(resolved, operation.get("parameters", ())):
+                found.update(fields(parameter["schema"], f"{route} ?{parameter['name']}"))
+            for label, body in {"request": operation.get("requestBody", {}), **operation["responses"]}.items():
+                for form in resolved(body).get("content", {}).values():
+                    found.update(fields(form.get("schema", {}), f"{route} {label} $"))
+                    for event, schema in form.get("x-events", {}).items():
+                        found.update(fields(schema, f"{route} event {event} $"))
+    return found
+
+
+@contextlib.contextmanager
+def running(program: str, *, all_features: bool) -> Iterator[nodes.Cluster]:
+    """Three encrypted nodes with one item. Some metrics need a tenant and TLS, which 11db6d2 does not have."""
+    with nodes.Cluster(program, 3, memory="16M") as cluster:
+        users, certificate, key = (str(cluster.directory / name) for name in ("users", "tls.pem", "tls.key"))
+        cluster_key = nodes.generate_key(program, cluster.directory / "cluster.key")
+        for node in cluster.nodes:
+            node.arguments = ("--cluster-key-file", str(cluster_key))
+        if all_features:
+            pathlib.Path(users).write_text("default - read,write -\n")
+            add = [program, "user", "add", "shop", "--tenant", "shop", "--users-file", users]
+            subprocess.run(add, input="a password for tests\n", capture_output=True, text=True, timeout=60, check=True)
+            output(
+                *("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=localhost"),
+                *("-keyout", key, "-out", certificate),
+            )
+            for node, port in zip(cluster.nodes, ports.free(3), strict=True):
+                node.arguments += ("--users-file", users, "--listen-tls", f"{nodes.HOST}:{port}")
+                node.arguments += ("--tls-certificate", certificate, "--tls-key", key)
+        cluster.start_all()
+        cluster.wait_settled()
+        # Enough items for every node to have some, because `stats items` is empty otherwise.
+        for name in (KEY, *(f"{KEY}{index}" for index in range(40))):
+            _ask(cluster.nodes[0], f"set {name} 0 3600 1\r\nx", "STORED")
+        yield cluster
+
+
+def _ask(node: nodes.Node, request: str, end: str) -> list[str]:
+    """The lines of the response before `end`."""
+    with socket.create_connection(node.client, timeout=10) as connection, connection.makefile() as lines:
+        connection.sendall(f"{request}\r\n".encode())
+        found = []
+        while (line := lines.readline().strip()) != end:
+            if not line.startswith("STAT "):
+                raise OSError(f"{node.name} answered {request!r} with {line!r}")
+            found.append(line)
+        return found
+
+
+def of_monitoring(cluster: nodes.Cluster, groups: tuple[str, ...] = STATS_GROUPS) -> set[str]:
+    """Probes, metrics with their types and label names, and stats names."""
+    node = cluster.nodes[0]
+    found = {f"probe {path}" for path in ("/livez", "/readyz") if nodes.http_get(node.admin, path)[0] == 200}
+    for line in nodes.http_get(node.admin, "/metrics", timeout=10)[1].splitlines():
+        if line.startswith("# TYPE "):
+            found.add(f"metric {line.removeprefix('# TYPE ')}")
+        elif labelled := re.match(r"(\w+)\{(.*)\}", line):
+            found |= {f"metric {labelled[1]} label {name}" for name in re.findall(r'(\w+)="[^"]*"', labelled[2])}
+    for group in groups:
+        request = f"stats {group}".strip()
+        # Connections and slab classes are numbered.
+        found |= {f"{request} {re.sub(r'[0-9]+:', 'N:', line.split()[1])}" for line in _ask(node, request, "END")}
+    return found
+
+
+def of_commands(cluster: nodes.Cluster) -> set[str]:
+    """The JSON fields that commands print for a healthy cluster, and the TSV columns with their positions."""
+    found = set()
+    for command in JSON_COMMANDS:
+        printed = output(cluster.henge, *command.split(), "-o", "json", "-n", cluster.socket("n1"))
+        found.update(_fields(json.loads(printed), f"json henge {command} $"))
+    header = output(cluster.henge, "status", "-o", "tsv", "-n", cluster.socket("n1")).splitlines()[0]
+    return found | {f"tsv henge status {index:02} {name}" for index, name in enumerate(header.split("\t"), 1)}
+
+
+def _fields(value: object, path: str) -> Iterator[str]:
+    if isinstance(value, dict):
+        for name, child in value.items():
+            yield f"{path}.{name}"
+            yield from _fields(child, f"{path}.{name}")
+    elif isinstance(value, list):
+        for child in value:
+            yield from _fields(child, path + "[]")

@@ -1,0 +1,94 @@
+"""`replicas` and `partition` change on a running cluster, without a miss, once all members have the same values."""
+
+from __future__ import annotations
+
+import time
+
+import support
+from released import directories
+from test_upgrade import NAMES, RELEASE, RollingTest
+
+ITEMS = 3_000
+
+
+class ClusterSettingsTest(RollingTest):
+    def is_running_with(self, replicas: int, partition: str) -> bool:
+        """Whether all nodes report these values, and every slice has exactly that many replicas."""
+        for name in NAMES:
+            status = self.nodes.status(name)
+            slices, stored = status["ring"]["slices"], sum(member["copies"] for member in status["members"])
+            found = status["replicas"], status["partition"], slices["settled"], slices["short"], stored
+            if found != (replicas, partition, slices["total"], 0, slices["total"] * (replicas + 1)):
+                return False
+        return True
+
+    def wait_adopted(self, replicas: int, partition: str) -> None:
+        self.until(f"replicas {replicas}, partition {partition}", lambda: self.is_running_with(replicas, partition), 60)
+
+    def assert_keeps(self, replicas: int, partition: str) -> None:
+        is_over = support.deadline(1.5)
+        while not is_over():
+            for status in map(self.nodes.status, NAMES):
+                self.assertEqual((status["replicas"], status["partition"]), (replicas, partition), status["node"])
+            time.sleep(0.1)
+
+    def wait_every_node_has_every_item(self) -> None:
+        def counts() -> list[int]:
+            return [member["items"] for member in self.nodes.status("n1")["members"]]
+
+        self.until("every item on every node", lambda: counts() == [ITEMS] * 3)
+
+    def wait_warned(self, name: str, setting: str) -> None:
+        def warned() -> bool:
+            lines = self.nodes.node(name).log.read_text().splitlines()
+            return any("warning" in line.lower() and setting in line for line in lines)
+
+        self.until(f"a warning about {setting} on {name}", warned)
+
+    def test_replicas_and_partition_change_by_reload_under_load(self) -> None:
+        self.cluster()
+        with self.verified_load(ITEMS):
+            for name in ("n1", "n2"):
+                self.reload(name, replicas=2, partition="available")
+            self.assert_keeps(1, "safe")
+            self.reload("n3", replicas=2, partition="available")
+            self.wait_adopted(2, "available")
+            self.wait_every_node_has_every_item()
+            for name in NAMES:
+                self.reload(name, replicas=1, partition="safe")
+            self.wait_adopted(1, "safe")
+
+    @support.long
+    def test_replicas_and_partition_change_by_rolling_restart_under_load(self) -> None:
+        self.cluster()
+        with self.verified_load(ITEMS):
+            for before, (replicas, partition) in (((1, "safe"), (2, "available")), ((2, "available"), (1, "safe"))):
+                for name in NAMES:
+                    self.assert_keeps(*before)
+                    self.nodes.configure(name, replicas=replicas, partition=partition)
+                    self.restart(name)
+                self.wait_adopted(replicas, partition)
+                if replicas == 2:
+                    self.wait_every_node_has_every_item()
+
+    def test_a_new_node_with_other_values_joins_follows_the_cluster_and_warns(self) -> None:
+        self.cluster(start=False)
+        self.start("n1", "n2")
+        self.nodes.configure("n3", replicas=0, partition="available")
+        self.start("n3")
+        self.wait_adopted(1, "safe")
+        self.wait_warned("n3", "replicas")
+        self.wait_warned("n3", "partition")
+        checker, keys = self.filled(self.nodes, ITEMS)
+        # With its own value, n3 would have had the only copy of its items.
+        self.nodes.kill("n3")
+        self.assert_all_there(self.nodes, checker, keys)
+
+    def test_at_cluster_version_1_a_reloaded_value_waits_for_finalization(self) -> None:
+        directories.restore(RELEASE, self.cluster(start=False))
+        self.start(*NAMES)
+        for name in NAMES:
+            self.reload(name, replicas=2)
+        self.assert_keeps(1, "safe")
+        self.henge("upgrade", "finalize")
+        self.wait_adopted(2, "safe")
