@@ -38,7 +38,8 @@ struct CopyReading: ~Copyable {
         var since: Instant?
     }
 
-    private static let clockMarginMilliseconds: UInt64 = 5
+    /// Covers a slewed clock during one permit, and a routine correction of the primary's cluster time.
+    private static let clockMarginMilliseconds: UInt64 = 100
 
     private let places: UnsafeMutablePointer<Place>
     /// For each slice the slot of the holder whose permit covers it, plus one; 0 where there is none. Looked at by every read.
@@ -50,6 +51,8 @@ struct CopyReading: ~Copyable {
     /// Slices that no permit covers yet, and whether there are some for which none was asked for.
     private var uncoveredCount = 0
     private var areAnyNew = false
+    /// Permits that were requested until then are void.
+    private var voidedAt: Instant?
 
     init(slices: Int, _ configuration: ReplicationConfiguration) {
         count = slices
@@ -114,6 +117,7 @@ struct CopyReading: ~Copyable {
     /// A holder lets this node's copies answer.
     mutating func take(_ permit: ReadPermit, from holder: NodeSlot) {
         guard Int(holder) < permits.count, permit.askedAt >= permits[Int(holder)].askedAt else { return }
+        if let voidedAt, permit.askedAt <= voidedAt { return }
         let until = permit.askedAt.advanced(byMilliseconds: permitMilliseconds)
         permits[Int(holder)] = Permit(
             askedAt: permit.askedAt,
@@ -132,6 +136,12 @@ struct CopyReading: ~Copyable {
             holders[local] = holder + 1
             uncoveredCount -= 1
         }
+    }
+
+    /// Ends all permits, including those that are still on their way here.
+    mutating func voidPermits(now: Instant) {
+        voidedAt = now
+        for slot in permits.indices { permits[slot].beginsBefore = Instant(nanoseconds: 0) }
     }
 
     /// What of a slice may be told; nil where its holder is to be asked.

@@ -37,7 +37,7 @@ extension ShardPlane {
         _ turn: inout Turn
     ) -> ItemView? {
         let now = turn.now
-        guard let permit = reading.permit(slice - slices.lowerBound, now: now.instant),
+        guard turn.context.mayUsePermits, let permit = reading.permit(slice - slices.lowerBound, now: now.instant),
             store.row(slice).pointee.flushAt == 0,
             let item = store.look(hash: hash, key: key, leavesNoTrace: leavesNoTrace, now: now),
             permit.pointee.covers(version: item.version, expiry: item.expiry, now: now.instant)

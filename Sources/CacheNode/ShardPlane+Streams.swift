@@ -168,6 +168,14 @@ extension ShardPlane {
         }
         precondition(next == nil, "a scan of slice \(slice) stopped without an item")
         let marks = marks(of: slice)
+        let deadline = store.row(slice).pointee.flushDeadline
+        if marks.flushAt != 0, deadline < marks.flushAt {
+            // The marks have no room for the deadline. Nodes of peer protocol 14 ignore the payload of an inquiry.
+            emit(slice, stream: index, kind: .inquiry, &turn) { buffer in
+                buffer.appendInteger(marks.flushAt)
+                buffer.appendInteger(deadline)
+            }
+        }
         let (known, now) = (requests.entries(of: slice), turn.now.instant)
         let knownSince = max(requests.knownSince, state.pointee.requestsKnownSince)
         emit(slice, stream: index, kind: .snapshotEnd, &turn) { buffer in
@@ -191,7 +199,8 @@ extension ShardPlane {
         row.pointee.newest = max(row.pointee.newest, marks.newest)
         row.pointee.floor = max(row.pointee.floor, marks.floor)
         if marks.flushVersion > row.pointee.flushVersion { store.flush(slice: slice, version: marks.flushVersion) }
-        store.scheduleFlush(slice: slice, atUnixMilliseconds: marks.flushAt)
+        // The same flush keeps the deadline that came with it.
+        if marks.flushAt != row.pointee.flushAt { store.scheduleFlush(slice: slice, atUnixMilliseconds: marks.flushAt) }
     }
 
     /// A stream is over; the keeper opens another where one is needed.
@@ -329,7 +338,14 @@ extension ShardPlane {
             written = (0, version)
         case .flushAt:
             let due = try reader.integer(UInt64.self)
-            store.scheduleFlush(slice: slice, atUnixMilliseconds: due)
+            var deadline = due
+            if reader.remaining > 0 {
+                deadline = try reader.integer()
+                // The flush that this one replaces may have been due at the primary, but not yet here.
+                let flushed = try reader.version()
+                if flushed > store.row(slice).pointee.flushVersion { store.flush(slice: slice, version: flushed) }
+            }
+            store.scheduleFlush(slice: slice, atUnixMilliseconds: due, deadline: deadline)
             written = (0, due)
         case .snapshot:
             while reader.remaining > 0 {
@@ -362,7 +378,10 @@ extension ShardPlane {
             state.pointee.keeper.grant(epoch: epoch)
         case .dismiss:
             state.pointee.keeper.noteDismissal(try reader.integer())
-        case .inquiry: break
+        case .inquiry:
+            guard !isComplete, reader.remaining > 0 else { break }
+            let due = try reader.integer(UInt64.self)
+            store.scheduleFlush(slice: slice, atUnixMilliseconds: due, deadline: try reader.integer())
         }
         state.pointee.source?.applied = entry.sequence
         if let request = entry.request {

@@ -412,21 +412,27 @@ package struct ShardPlane: ~Copyable {
         store.settle(slice: slice, now: turn.now)
         let version = stamp(slice, turn.now)
         let expiry = Exptime.absoluteSeconds(exptime, now: turn.now.unixSeconds)
-        // A moment that has passed, and no moment at all, flush at once. What a holder with a faster clock has stamped must go
-        // too, so the moment is after all that is there.
-        let newest = store.row(slice).pointee.newest >> 16
-        let due: UInt64? =
-            if tenant == nil, case .at(let seconds) = expiry { max(UInt64(seconds) * 1000, newest + 1) } else { nil }
+        // A time in the past, or none, flushes at once.
+        let deadline: UInt64? = if tenant == nil, case .at(let seconds) = expiry { UInt64(seconds) * 1000 } else { nil }
+        // If the slice's versions are ahead of the clock, the boundary between flushed and later versions is ahead by as
+        // much. Writes before the deadline stay below it, and the flush raises the slice's versions above it.
+        let lead = max(version >> 16, turn.now.unixMilliseconds) - turn.now.unixMilliseconds
+        let due = deadline.map { $0 + lead }
         if let tenant {
             store.flush(slice: slice, tenant: tenant, version: version)
-        } else if let due {
-            store.scheduleFlush(slice: slice, atUnixMilliseconds: due)
+        } else if let due, let deadline {
+            store.scheduleFlush(slice: slice, atUnixMilliseconds: due, deadline: deadline)
         } else {
             flushNow(slice, version)
         }
         guard level == Service.replicated.rawValue else { return .done }
-        let isWaited = emit(slice, hash: 0, version: due ?? version, &turn) { _, buffer in
+        let isWaited = emit(slice, hash: 0, version: due ?? version, &turn) { store, buffer in
             buffer.appendInteger(due ?? version)
+            if let deadline {
+                // Nodes of peer protocol 14 ignore these two fields.
+                buffer.appendInteger(deadline)
+                buffer.appendInteger(store.row(slice).pointee.flushVersion)
+            }
             if let tenant { buffer.appendInteger(tenant) }
             return tenant != nil ? .flushTenant : due == nil ? .flush : .flushAt
         }

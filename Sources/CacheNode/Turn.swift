@@ -7,6 +7,8 @@ package struct Context: Sendable {
     package var now: Now
     /// Until when this node may serve.
     package var leaseUntil: Instant
+    /// False between a pause and the moment when the control plane has voided the read permits.
+    package var mayUsePermits = true
 
     package init(now: Now, leaseUntil: Instant) {
         self.now = now

@@ -79,11 +79,30 @@ extension Shard {
     }
 
     /// At that time everything in the slice with a version of at most T << 16 dies; 0 cancels, a newer call replaces.
-    public mutating func scheduleFlush(slice: Int, atUnixMilliseconds time: UInt64) {
+    ///
+    /// - Parameter deadline: an earlier time at which those versions die instead.
+    public mutating func scheduleFlush(slice: Int, atUnixMilliseconds time: UInt64, deadline: UInt64 = .max) {
         // Versions end below 2^63, times before that are all that can be due.
         let time = min(time, 1 << 47 - 1)
         row(slice).pointee.flushAt = time
-        if time != 0 { earliestFlush = min(earliestFlush, time) }
+        row(slice).pointee.flushDeadline = min(time, deadline)
+        if time != 0 { earliestFlush = min(earliestFlush, time, deadline) }
+    }
+
+    /// Forgets the items of a slice whose expiry time is `seconds` or later. Items that never expire stay.
+    public mutating func discard(slice: Int, expiringFrom seconds: UInt32) {
+        precondition(seconds > 0, "an expiry time of 0 means that an item never expires")
+        releaseLimbo()
+        if row(slice).pointee.count == 0 { return }
+        let walk = walk(slice)
+        var next: UInt64? = 0
+        while let from = next {
+            next = walk.page(from: from) { entries in
+                for (hash, slot) in entries where !Slot.isTombstone(slot.pointee) {
+                    if segments.record(Slot.location(slot.pointee)).expiry >= seconds { unlink(slot, hash) }
+                }
+            }
+        }
     }
 
     /// Puts a delayed flush into effect if it is due; a holder does so before it stamps a version.
@@ -152,7 +171,7 @@ extension Shard {
         earliestFlush = .max
         for row in rows..<(rows + slices.count) {
             settle(row, now: now)
-            if row.pointee.flushAt != 0 { earliestFlush = min(earliestFlush, row.pointee.flushAt) }
+            if row.pointee.flushAt != 0 { earliestFlush = min(earliestFlush, row.pointee.flushDeadline) }
         }
     }
 

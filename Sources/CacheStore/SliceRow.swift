@@ -9,8 +9,10 @@ public struct SliceRow {
     public var floor: UInt64 = 0
     /// Items of this version or below are dead.
     public var flushVersion: UInt64 = 0
-    /// When a delayed flush is due, in Unix milliseconds; 0 is none.
+    /// A delayed flush takes the versions up to this time, in Unix milliseconds; 0 is none.
     public var flushAt: UInt64 = 0
+    /// When the delayed flush is due. It is earlier than `flushAt` if the slice's versions are ahead of the clock.
+    public internal(set) var flushDeadline: UInt64 = 0
     /// Bytes that live items take in the segments.
     public internal(set) var bytes: UInt64 = 0
     /// Live items; expired and flushed ones count until they are swept.
@@ -28,7 +30,7 @@ public struct SliceRow {
     /// an earlier holder, whose clock is ahead. What is written to an old item from then on would else outlive the flush.
     @inline(__always)
     func isFlushDue(now: Now) -> Bool {
-        flushAt != 0 && (now.unixMilliseconds >= flushAt || newest >> 16 >= flushAt)
+        flushAt != 0 && (now.unixMilliseconds >= flushDeadline || newest >> 16 >= flushAt)
     }
 
     /// `flushVersion`, with a delayed flush that is due counted in.

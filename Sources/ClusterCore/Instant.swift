@@ -48,7 +48,8 @@ public struct Instant: Hashable, Comparable, Sendable {
 public struct Now: Sendable {
     /// The monotonic clock: timers, leases, deadlines.
     public var instant: Instant
-    /// Milliseconds since 1970 by the wall clock: expiry and versions only; it may jump.
+    /// Milliseconds since 1970. A shell reads the wall clock, which may jump. The data plane and the store are given the
+    /// cluster time instead (`ClockSetting`), for expiry, versions and delayed flushes.
     public var unixMilliseconds: UInt64
 
     @inlinable
@@ -60,4 +61,8 @@ public struct Now: Sendable {
     /// Seconds since 1970, the resolution of item expiry.
     @inlinable
     public var unixSeconds: UInt32 { UInt32(truncatingIfNeeded: unixMilliseconds / 1000) }
+
+    /// `unixMilliseconds` at instant zero. It is constant while both clocks run at the same rate.
+    @inlinable
+    public var origin: Int64 { Int64(truncatingIfNeeded: unixMilliseconds &- instant.nanoseconds / 1_000_000) }
 }

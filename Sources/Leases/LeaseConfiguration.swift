@@ -2,14 +2,14 @@
 package struct LeaseConfiguration: Hashable, Sendable {
     /// A node serves for so long after it sent a ping that a majority of the voters answered. Longer: fewer pings, and
     /// a slower takeover.
-    package var leaseMilliseconds: UInt64 = 750
+    package var leaseMilliseconds: UInt64 = 700
     /// A node pings all voters so often.
     package var pingMilliseconds: UInt64 = 200
     /// A life that a majority of the voters has not heard for this time is ended.
     package var silenceMilliseconds: UInt64 = 600
-    /// How much faster one node's clock may run than another's, in thousandths. Crystals differ by 0.1 at most; a clock
-    /// that is being set right runs up to 0.5 off.
-    package var driftPermille: UInt64 = 2
+    /// How much faster one node's clock may run than another's, in thousandths. chrony slews a clock by up to a twelfth,
+    /// and two clocks may be slewed in opposite directions: 13/11.
+    package var driftPermille: UInt64 = 182
     /// What is added for the grain of clocks and timers.
     package var marginMilliseconds: UInt64 = 5
 

@@ -17,6 +17,7 @@ package final class SharedState: Sendable {
     let control: ControlPort
     /// Until when the node may serve, in nanoseconds of the monotonic clock.
     let leaseUntil = Atomic<UInt64>(0)
+    let clock = SharedClock(SystemClock.read())
     /// Client connections that are open.
     let connections = Atomic<Int>(0)
     /// How many there may be.
@@ -98,6 +99,9 @@ package final class SharedState: Sendable {
         self.startedAt = SystemClock.monotonic()
         sealing = Mutex(Sealing(ring: configuration.keyRing))
     }
+
+    /// The cluster time, by which items expire.
+    package var now: Now { clock.load().now(at: SystemClock.monotonic()) }
 
     // MARK: - Clients
 

@@ -31,6 +31,7 @@ final class Worker: LinkOwner, ValueSender {
     /// In memory of their own, as in `ClientSession.State`.
     private let plane: UnsafeMutablePointer<DataPlane>
     private let room: UnsafeMutablePointer<Turn>
+    private let clock: UnsafeMutablePointer<WorkerClock>
     /// What connections without a rest of earlier input read into, one behind the other as long as requests are
     /// gathered.
     let input: UnsafeMutablePointer<ByteBuffer>
@@ -88,6 +89,8 @@ final class Worker: LinkOwner, ValueSender {
         plane.pointee.statistics = RuntimeStatistics(shared: shared)
         room = .allocate(capacity: 1)
         room.initialize(to: Turn(Context(now: loop.now, leaseUntil: Instant(nanoseconds: 0))))
+        clock = .allocate(capacity: 1)
+        clock.initialize(to: WorkerClock(shared.clock.load()))
         input = .allocate(capacity: 1)
         input.initialize(to: ByteBuffer(capacity: Self.gatheredBytesMax + ClientConnection.readBytesMax))
         sealedInput = .allocate(capacity: 1)
@@ -100,6 +103,7 @@ final class Worker: LinkOwner, ValueSender {
         sealedInput.deallocate()
         input.deinitialize(count: 1)
         input.deallocate()
+        clock.deallocate()
         room.deinitialize(count: 1)
         room.deallocate()
         plane.deinitialize(count: 1)
@@ -117,8 +121,24 @@ final class Worker: LinkOwner, ValueSender {
     /// For a call of the data plane or the shards at this moment.
     private var turn: UnsafeMutablePointer<Turn> {
         let leaseUntil = Instant(nanoseconds: shared.leaseUntil.load(ordering: .acquiring))
-        room.pointee.context = Context(now: loop.now, leaseUntil: leaseUntil)
+        room.pointee.context = clock.pointee.context(at: loop.now.instant, leaseUntil: leaseUntil)
         return room
+    }
+
+    /// Looks for a pause. Called between reading a batch of requests and executing it, because a request that arrived after
+    /// a pause must not be answered under the lease from before.
+    private func checkClocks() {
+        let setting = shared.clock.load()
+        clock.pointee.check(Now(instant: loop.now.instant, unixMilliseconds: SystemClock.wallMilliseconds()), setting)
+        guard clock.pointee.suspectsPause else { return }
+        // A long iteration looks the same until the monotonic clock is read too.
+        clock.pointee.check(SystemClock.read(), setting)
+        if clock.pointee.suspectsPause { shared.control.waker.wake() }
+    }
+
+    private func executeGathered() {
+        checkClocks()
+        plane.pointee.executeGathered(&turn.pointee)
     }
 
     // MARK: - The turn
@@ -126,7 +146,7 @@ final class Worker: LinkOwner, ValueSender {
     /// After each batch of events: messages, timers, then everything that is to be sent, one call a socket.
     private func advance() -> Instant {
         let began = loop.now.instant
-        plane.pointee.executeGathered(&turn.pointee)
+        executeGathered()
         if !port.mailbox.isEmpty {
             port.mailbox.drain(into: &messages)
             for message in messages { take(message) }
@@ -138,7 +158,7 @@ final class Worker: LinkOwner, ValueSender {
             connection.goOn(self)
         }
         // What they have read is answered in this turn: nobody looks at them again before they say more.
-        plane.pointee.executeGathered(&turn.pointee)
+        executeGathered()
         if plane.pointee.nextDeadline <= began { plane.pointee.advance(&turn.pointee) }
         if plane.pointee.hasErrands { run(plane.pointee.takeErrands()) }
         if links.nextDeadline <= began { links.connect(began) }
@@ -213,7 +233,7 @@ final class Worker: LinkOwner, ValueSender {
         let areOutdated = LinkRules.areAnswersOutdated(
             turnBegan: began,
             now: now,
-            leaseUntil: until,
+            leaseUntil: WorkerClock.leaseOfAnswers(leaseUntil: until, shared.clock.load()),
             permittedUntil: permittedUntil
         )
         guard areOutdated else { return false }
@@ -273,7 +293,8 @@ final class Worker: LinkOwner, ValueSender {
     // MARK: - Links
 
     func expect(_ frames: UnsafeRawBufferPointer) -> Int {
-        plane.pointee.expect(frames)
+        checkClocks()
+        return plane.pointee.expect(frames)
     }
 
     func receive(
@@ -387,7 +408,7 @@ final class Worker: LinkOwner, ValueSender {
     /// Makes room for another read behind the requests that are gathered.
     func prepareInput() {
         if input.pointee.count > Self.gatheredBytesMax {
-            plane.pointee.executeGathered(&turn.pointee)
+            executeGathered()
         }
         if plane.pointee.gatheredCount == 0 { input.pointee.removeAll() }
     }
@@ -398,7 +419,8 @@ final class Worker: LinkOwner, ValueSender {
     }
 
     func receive(_ bytes: UnsafeRawBufferPointer, _ session: ClientSession) -> Int {
-        plane.pointee.receive(bytes, session: session, &turn.pointee)
+        checkClocks()
+        return plane.pointee.receive(bytes, session: session, &turn.pointee)
     }
 
     func send(

@@ -6,11 +6,17 @@ package enum SystemClock {
     /// Both clocks, about 30 ns. The wall clock as of the kernel's last tick, some milliseconds ago at most: expiry has
     /// a second's resolution, and versions rise by themselves.
     package static func read() -> Now {
+        // The wall clock is read last, so that a pause between the two readings shows.
+        let instant = monotonic()
+        return Now(instant: instant, unixMilliseconds: wallMilliseconds())
+    }
+
+    /// The wall clock as of the kernel's last tick, about 5 ns.
+    package static func wallMilliseconds() -> UInt64 {
         var time = timespec()
         clock_gettime(CLOCK_REALTIME_COARSE, &time)
         // A wall clock set before 1970 reads as 1970.
-        let unixMilliseconds = UInt64(max(time.tv_sec, 0)) * 1000 + UInt64(time.tv_nsec) / 1_000_000
-        return Now(instant: monotonic(), unixMilliseconds: unixMilliseconds)
+        return UInt64(max(time.tv_sec, 0)) * 1000 + UInt64(time.tv_nsec) / 1_000_000
     }
 
     /// CLOCK_REALTIME to the nanosecond, since 1970: comparable with the kernel's times of arrival. It may jump.

@@ -99,6 +99,19 @@ import Testing
         #expect(read(cluster) == holder)
     }
 
+    @Test func `a pause voids permits, also those that were requested before it`() throws {
+        let cluster = try cluster()
+        permit(cluster)
+        #expect(read(cluster) == hit("a"))
+        cluster.change(1) { shard, turn in shard.voidReadPermits(now: turn.now.instant) }
+        #expect(read(cluster) == holder)
+        permit(cluster)
+        #expect(read(cluster) == holder)
+        cluster.pass(1)
+        permit(cluster)
+        #expect(read(cluster) == hit("a"))
+    }
+
     /// Before that the holder did not wait for this copy, or did not serve the slice.
     @Test func `a permit counts for what was followed when it was asked for`() throws {
         let cluster = try cluster()

@@ -21,13 +21,13 @@ import Testing
         let second = lease.ping(now: later(200))
         lease.receive(second, from: ids(1)[0], naming: voters)
         lease.receive(first, from: ids(2)[0], naming: voters)
-        #expect(lease.validUntil(voters) == later(750))
+        #expect(lease.validUntil(voters) == later(700))
         lease.receive(second, from: ids(3)[0], naming: voters)
-        #expect(lease.validUntil(voters) == later(950))
+        #expect(lease.validUntil(voters) == later(900))
         // An answer that comes late takes nothing back, and one to no ping gives nothing.
         lease.receive(first, from: ids(3)[0], naming: voters)
         lease.receive(99, from: ids(2)[0], naming: voters)
-        #expect(lease.validUntil(voters) == later(950))
+        #expect(lease.validUntil(voters) == later(900))
     }
 
     /// Else a node that is cut off beside yesterday's only voter would serve for ever.
@@ -37,12 +37,12 @@ import Testing
         let joint = VoterLists(ids(1), next: ids(2, 3, 4))
         let ping = lease.ping(now: start)
         lease.receive(ping, from: ids(1)[0], naming: old)
-        #expect(lease.validUntil(old) == later(750))
+        #expect(lease.validUntil(old) == later(700))
         let next = lease.ping(now: later(10))
         lease.receive(next, from: ids(1)[0], naming: joint)
         #expect(lease.validUntil(old) == nil)
         for voter in ids(2, 3) { lease.receive(next, from: voter, naming: joint) }
-        #expect(lease.validUntil(old) == later(760))
+        #expect(lease.validUntil(old) == later(710))
     }
 
     @Test func `new voters decide alone once no lease rests on the old ones alone`() {
@@ -109,7 +109,9 @@ import Testing
     @Test func `an ended life is over when the last lease of some majority has run out`() {
         let voters = VoterLists(ids(1, 2, 3))
         let expiry = configuration.expiryMilliseconds
-        #expect(expiry == 757)
+        #expect(expiry == 833)
+        // The lease is measured by a clock that is a twelfth slow, the wait by one that is a twelfth fast.
+        #expect(expiry * 11 > configuration.leaseMilliseconds * 13)
         var watch = EndWatch(configuration)
         watch.note(life, silenceMilliseconds: 700, at: ids(1)[0], now: later(1000))
         #expect(watch.isOver(life, voters) == nil)

@@ -1,0 +1,37 @@
+package import ClusterCore
+
+/// A worker's view of the cluster time and the lease.
+///
+/// After a pause during which the monotonic clock stood still, a worker may run before the control thread has voided the
+/// lease. So it compares the two clocks itself, after it has read requests and before it executes them.
+package struct WorkerClock: Sendable {
+    private var setting: ClockSetting
+    /// Whether the last reading showed a pause that the control plane has not handled yet.
+    package private(set) var suspectsPause = false
+
+    package init(_ setting: ClockSetting) { self.setting = setting }
+
+    /// Takes the control plane's current setting and a reading of the monotonic clock and the wall clock.
+    package mutating func check(_ reading: Now, _ setting: ClockSetting) {
+        self.setting = setting
+        suspectsPause = reading.origin > setting.wallOriginMax
+    }
+
+    /// The context for calls of the data plane. It has no lease after a pause, so requests wait for the next one.
+    package func context(at instant: Instant, leaseUntil: Instant) -> Context {
+        let isVoid = suspectsPause || leaseUntil <= setting.voidLeaseUntil
+        var context = Context(now: setting.now(at: instant), leaseUntil: isVoid ? Instant(nanoseconds: 0) : leaseUntil)
+        context.mayUsePermits = !suspectsPause
+        return context
+    }
+
+    /// The lease to give to `LinkRules.areAnswersOutdated`.
+    ///
+    /// Answers that were made under a lease that is void now may still be sent, because their requests were read before the
+    /// pause. A step of the wall clock therefore closes no connection.
+    ///
+    /// - Parameter setting: the current one, read after `leaseUntil`.
+    package static func leaseOfAnswers(leaseUntil: Instant, _ setting: ClockSetting) -> Instant {
+        max(leaseUntil, setting.voidLeaseUntil)
+    }
+}

@@ -1,0 +1,203 @@
+// The cluster time, which expiry, versions and delayed flushes use.
+//
+// Problem: wall clocks are set, and some nodes start with a wrong one. All nodes must still agree on when an item expires.
+//
+// Approach: a node's *own time* is its wall clock at the start plus its monotonic clock, as in memcached. The cluster time
+// starts as the own time and is corrected by two rules:
+//
+// 1. A node takes the latest cluster time among the voters that have served. A starting node thus agrees with the cluster
+//    before its first lease, also in a pair.
+// 2. The result is limited to the median of the voters' own times: it moves if a majority of all voters is on one side.
+//    Own times are not steered, so network delay and drift cannot accumulate. A wrong cluster time ends when a majority of
+//    the voters has restarted with correct clocks.
+//
+// A stamp is old when it arrives, so it is a lower bound. Corrections forwards apply at once. Corrections backwards must be
+// confirmed for a while, and make the time stand still instead of running backwards, unless they are large.
+
+package import ClusterCore
+
+/// A node's view of the cluster time, and its detection of pauses.
+package struct ClusterClock: Sendable {
+    /// What the owner has to do after a call.
+    package enum Action: Hashable, Sendable {
+        case none
+        /// Pass `setting` to the workers.
+        case publish
+        /// The monotonic clock may have stood still: void the lease and all read permits, and publish.
+        case voidLease
+        /// The time was set back by so many milliseconds: expiry times are meaningless now. Publish too.
+        case steppedBack(milliseconds: UInt64)
+    }
+
+    /// The voters of the cluster, as far as this node knows.
+    package struct Voters: Sendable {
+        package var count: Int
+        package var includesSelf: Bool
+
+        package init(count: Int, includesSelf: Bool) {
+            self.count = count
+            self.includesSelf = includesSelf
+        }
+    }
+
+    /// A voter's last stamp, as origins on this node's monotonic clock.
+    private struct Sample: Sendable {
+        var node: NodeID
+        var heardAt: Instant
+        var own: Int64
+        var cluster: Int64?
+    }
+
+    /// A wall clock that gains more on the monotonic clock between two readings indicates a pause.
+    package static let pauseMilliseconds: Int64 = 40
+    /// The wall clock is read with the resolution of a kernel tick, which is at most this.
+    private static let tickMilliseconds: Int64 = 10
+    /// Smaller differences from the voters' time are not corrected.
+    package static let toleranceMilliseconds: Int64 = 25
+    /// A node that finds itself further behind the voters has been paused.
+    private static let lagMilliseconds: Int64 = 250
+    /// A wall clock that is this close to the cluster time is taken to be correct.
+    private static let agreementMilliseconds: Int64 = 1000
+    private static let sampleMilliseconds: UInt64 = 1000
+    /// How long every stamp must show that this node is ahead.
+    package static let confirmationMilliseconds: UInt64 = 2000
+    /// The time stands still for at most this long. A larger correction sets it back.
+    package static let holdMillisecondsMax: Int64 = 5000
+    /// Versions have 47 bits for the time.
+    private static let timeMax: UInt64 = 1 << 46
+
+    package private(set) var setting = ClockSetting(origin: 0)
+    /// The last reading with the real wall clock: for events and for comparing the members' clocks.
+    package private(set) var wall = Now(instant: Instant(nanoseconds: 0), unixMilliseconds: 0)
+    private var ablations: ClusterAblations = []
+    /// The origin of the wall clock when it last changed; nil before the first reading.
+    private var wallOrigin: Int64?
+    private var ownOrigin: Int64 = 0
+    private var hasServed = false
+    private var samples: [Sample] = []
+    /// Since when this node has been ahead of the voters, and by how much at least.
+    private var lead: (since: Instant, milliseconds: Int64)?
+    /// After a step back: when all nodes have followed, and the time before the step.
+    private var lastStep: (settlesAt: Instant, fromSeconds: UInt32)?
+
+    package init() {}
+
+    /// The cluster time at the last reading.
+    package var now: Now { setting.now(at: wall.instant) }
+
+    /// What this node sends with pings and pongs.
+    package var stamp: ClockStamp {
+        ClockStamp(
+            clusterMilliseconds: hasServed ? time(from: setting.origin) : 0,
+            ownMilliseconds: time(from: ownOrigin)
+        )
+    }
+
+    private func time(from origin: Int64) -> UInt64 {
+        ClockSetting(origin: origin).now(at: wall.instant).unixMilliseconds
+    }
+
+    /// Takes a reading of the monotonic clock and the wall clock.
+    ///
+    /// - Parameter leaseUntil: the end of the node's latest lease; zero if it never had one.
+    package mutating func read(_ reading: Now, leaseUntil: Instant, ablations: ClusterAblations = []) -> Action {
+        wall = reading
+        self.ablations = ablations
+        if leaseUntil.nanoseconds > 0 { hasServed = true }
+        let origin = reading.origin
+        guard let previous = wallOrigin else {
+            ownOrigin = origin
+            setting.origin = origin
+            acceptWallClock()
+            return .publish
+        }
+        // The own time is wrong after a wrong start or a pause. A wall clock that the cluster confirms replaces it.
+        if abs(origin - setting.origin) <= Self.agreementMilliseconds,
+            abs(ownOrigin - setting.origin) > Self.agreementMilliseconds
+        {
+            ownOrigin = origin
+        }
+        guard abs(origin - previous) > Self.tickMilliseconds else { return .none }
+        acceptWallClock()
+        return origin - previous > Self.pauseMilliseconds ? notePause(leaseUntil: leaseUntil) : .publish
+    }
+
+    private mutating func acceptWallClock() {
+        wallOrigin = wall.origin
+        if !ablations.contains(.pauseDetection) { setting.wallOriginMax = wall.origin + Self.pauseMilliseconds }
+        if ablations.contains(.steadyClock) { setting.origin = wall.origin }
+    }
+
+    private mutating func notePause(leaseUntil: Instant) -> Action {
+        guard !ablations.contains(.pauseDetection) else { return .publish }
+        setting.voidLeaseUntil = max(setting.voidLeaseUntil, leaseUntil)
+        // These origins refer to the monotonic clock before it stood still.
+        samples.removeAll()
+        lead = nil
+        return .voidLease
+    }
+
+    /// Takes the stamp of another voter, which arrived at the last reading.
+    package mutating func hear(_ stamp: ClockStamp, from node: NodeID, voters: Voters, leaseUntil: Instant) -> Action {
+        guard !ablations.contains(.steadyClock), (1..<Self.timeMax).contains(stamp.ownMilliseconds),
+            stamp.clusterMilliseconds < Self.timeMax
+        else { return .none }
+        if leaseUntil.nanoseconds > 0 { hasServed = true }
+        let instant = wall.instant
+        let origin = { Now(instant: instant, unixMilliseconds: $0).origin }
+        samples.removeAll { $0.node == node || instant.milliseconds(since: $0.heardAt) > Self.sampleMilliseconds }
+        if samples.isEmpty, let lead, instant.milliseconds(since: lead.since) > 2 * Self.confirmationMilliseconds {
+            self.lead = nil
+        }
+        let cluster = stamp.clusterMilliseconds == 0 ? nil : origin(stamp.clusterMilliseconds)
+        samples.append(Sample(node: node, heardAt: instant, own: origin(stamp.ownMilliseconds), cluster: cluster))
+
+        let correction = target(voters) - setting.origin
+        if hasServed, correction < -Self.toleranceMilliseconds, leaseUntil > instant {
+            return confirm(lead: -correction)
+        }
+        lead = nil
+        guard correction > Self.toleranceMilliseconds || (!hasServed && correction < -Self.toleranceMilliseconds) else {
+            return .none
+        }
+        setting.origin += correction
+        return correction > Self.lagMilliseconds && leaseUntil > instant ? notePause(leaseUntil: leaseUntil) : .publish
+    }
+
+    /// The origin that the two rules give. There is at least one sample.
+    private func target(_ voters: Voters) -> Int64 {
+        let own = (samples.map(\.own) + (voters.includesSelf ? [ownOrigin] : [])).sorted()
+        let served = samples.compactMap(\.cluster) + (hasServed ? [setting.origin] : [])
+        // Of two new nodes the earlier one counts, because a later correction forwards is the cheaper one.
+        let latest = served.max() ?? own[(own.count - 1) / 2]
+        let majority = max(voters.count, own.count) / 2 + 1
+        guard own.count >= majority else { return latest }
+        return min(max(latest, own[own.count - majority]), own[majority - 1])
+    }
+
+    private mutating func confirm(lead milliseconds: Int64) -> Action {
+        let (since, least) = (lead?.since ?? wall.instant, min(lead?.milliseconds ?? .max, milliseconds))
+        guard wall.instant.milliseconds(since: since) >= Self.confirmationMilliseconds else {
+            lead = (since, least)
+            return .none
+        }
+        lead = nil
+        let before = now
+        setting.origin -= least
+        guard least > Self.holdMillisecondsMax else {
+            setting.floorMilliseconds = before.unixMilliseconds
+            return .publish
+        }
+        setting.floorMilliseconds = 0
+        lastStep = (wall.instant.advanced(byMilliseconds: 2 * Self.confirmationMilliseconds), before.unixSeconds)
+        return .steppedBack(milliseconds: before.unixMilliseconds - now.unixMilliseconds)
+    }
+
+    /// Returns once, when the other nodes have had time to follow a step back, the time before that step. Until then they
+    /// may have sent items that expire by the old time.
+    package mutating func takeSettledStep() -> UInt32? {
+        guard let step = lastStep, step.settlesAt <= wall.instant else { return nil }
+        lastStep = nil
+        return step.fromSeconds
+    }
+}

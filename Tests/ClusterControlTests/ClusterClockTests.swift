@@ -1,0 +1,136 @@
+import ClusterControl
+import ClusterCore
+import Testing
+
+@Suite struct ClusterClockTests {
+    private static let epoch: Int64 = 1_800_000_000_000
+    private static let year: Int64 = 365 * 86_400_000
+
+    /// Voters that exchange stamps five times a second. Each has a lease after its first exchange.
+    private struct Voters {
+        var clocks: [ClusterClock]
+        /// How far each wall clock is off.
+        var errors: [Int64]
+        var leases: [Instant]
+        var ablations: ClusterAblations = []
+        var latency: UInt64 = 0
+        var steps = 0
+        var elapsed: Int64 = 1000
+        var instant: Instant { Instant(nanoseconds: UInt64(elapsed) * 1_000_000) }
+        /// How far each cluster time is off.
+        var offsets: [Int64] { clocks.map { Int64($0.now.unixMilliseconds) - epoch - elapsed } }
+
+        init(_ errors: [Int64]) {
+            self.errors = errors
+            clocks = errors.map { _ in ClusterClock() }
+            leases = errors.map { _ in Instant(nanoseconds: 0) }
+        }
+
+        mutating func restart(_ index: Int, error: Int64) {
+            (clocks[index], errors[index], leases[index]) = (ClusterClock(), error, Instant(nanoseconds: 0))
+        }
+
+        mutating func read(_ index: Int) -> ClusterClock.Action {
+            let reading = Now(instant: instant, unixMilliseconds: UInt64(epoch + elapsed + errors[index]))
+            return clocks[index].read(reading, leaseUntil: leases[index], ablations: ablations)
+        }
+
+        mutating func run(rounds: Int = 1) {
+            for _ in 0..<rounds {
+                elapsed += 200 - Int64(latency)
+                for index in clocks.indices { _ = read(index) }
+                let stamps = clocks.map(\.stamp)
+                elapsed += Int64(latency)
+                let voters = ClusterClock.Voters(count: clocks.count, includesSelf: true)
+                for index in clocks.indices {
+                    _ = read(index)
+                    for other in clocks.indices where other != index {
+                        let node = NodeID(high: 0, low: UInt64(other + 1))
+                        let action = clocks[index].hear(
+                            stamps[other],
+                            from: node,
+                            voters: voters,
+                            leaseUntil: leases[index]
+                        )
+                        if case .steppedBack = action { steps += 1 }
+                    }
+                    leases[index] = instant.advanced(byMilliseconds: 700)
+                }
+            }
+        }
+    }
+
+    @Test(arguments: [year, -year], 1...3)
+    func `steps of all wall clocks do not move the time`(step: Int64, count: Int) {
+        for isSteady in [true, false] {
+            var voters = Voters(Array(repeating: 0, count: count))
+            voters.ablations = isSteady ? [] : .steadyClock
+            voters.run(rounds: 2)
+            voters.errors = voters.errors.map { _ in step }
+            voters.run(rounds: 30)
+            #expect(voters.offsets.allSatisfy { $0 == (isSteady ? 0 : step) })
+        }
+    }
+
+    @Test(arguments: [year, -year], 2...3)
+    func `a node that starts with a wrong clock agrees before it serves`(error: Int64, count: Int) {
+        var voters = Voters(Array(repeating: 0, count: count))
+        voters.run(rounds: 2)
+        voters.restart(0, error: error)
+        for _ in 0..<30 {
+            voters.run()
+            #expect(voters.offsets.allSatisfy { $0 == 0 })
+        }
+    }
+
+    @Test(arguments: [year, -year]) func `founders take the median`(error: Int64) {
+        var voters = Voters([error, 0, 0])
+        voters.run()
+        #expect(voters.offsets == [0, 0, 0])
+    }
+
+    @Test(arguments: [year, -year], 2...3)
+    func `a rolling restart with correct clocks ends a wrong time`(error: Int64, count: Int) {
+        var voters = Voters(Array(repeating: error, count: count))
+        voters.run(rounds: 2)
+        for index in 0..<count {
+            voters.restart(index, error: 0)
+            voters.run(rounds: 30)
+        }
+        #expect(voters.offsets.allSatisfy { $0 == 0 })
+        #expect((voters.steps > 0) == (error > 0), "a step back is reported, so that expired items do not return")
+    }
+
+    @Test func `network delay does not accumulate`() {
+        var voters = Voters([0, 0, 0])
+        voters.latency = 60
+        voters.run(rounds: 3000)
+        #expect(voters.offsets.allSatisfy { abs($0) <= 60 })
+    }
+
+    @Test func `a small correction backwards holds the time instead of reversing it`() {
+        var voters = Voters([3000, 3000, 3000])
+        voters.run(rounds: 2)
+        voters.restart(1, error: 0)
+        voters.restart(2, error: 0)
+        for _ in 0..<40 {
+            let before = voters.clocks[0].now.unixMilliseconds
+            voters.run()
+            #expect(voters.clocks[0].now.unixMilliseconds >= before)
+        }
+        #expect(voters.offsets == [0, 0, 0] && voters.steps == 0)
+    }
+
+    @Test(arguments: [true, false]) func `a wall clock that gains on the monotonic one voids the lease`(isOn: Bool) {
+        var voters = Voters([0, 0, 0])
+        voters.ablations = isOn ? [] : .pauseDetection
+        voters.run(rounds: 2)
+        // An earlier step back must not hide the pause.
+        voters.errors[0] = -60_000
+        #expect(voters.read(0) == .publish)
+        voters.errors[0] += 3000
+        #expect((voters.read(0) == .voidLease) == isOn)
+        #expect((voters.clocks[0].setting.voidLeaseUntil == voters.leases[0]) == isOn)
+        #expect(voters.read(0) == .none)
+    }
+}
