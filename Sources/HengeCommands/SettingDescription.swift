@@ -13,7 +13,8 @@ struct SettingDescription {
 
     /// A test compares these with `NodeSettings.takeLive(from:)`.
     private static let reloadedValues: Set<String> = [
-        "client.max-connections", "client.idle-timeout", "cluster.fill-delay", "log.level",
+        "client.max-connections", "client.idle-timeout", "cluster.replicas", "cluster.partition", "cluster.fill-delay",
+        "cluster.finalize-delay", "log.level",
     ]
     private static let reloadedFiles: Set<String> = [
         "client.tls-certificate", "client.tls-key", "client.tls-client-ca", "client.users-file", "admin.tokens-file",

@@ -41,6 +41,8 @@ struct SettingsFlags: ParsableArguments {
     @Option(name: .long, help: help("cluster.partition", "POLICY")) var partition: String?
     @Option(name: .long, help: help("cluster.reads", "PLACE")) var reads: String?
     @Option(name: .customLong("fill-delay"), help: help("cluster.fill-delay", "TIME")) var fillDelay: String?
+    @Option(name: .customLong("finalize-delay"), help: help("cluster.finalize-delay", "TIME")) var finalizeDelay:
+        String?
     @Option(name: .long, help: help("store.memory", "SIZE")) var memory: String?
     @Option(name: .customLong("max-item-size"), help: help("store.max-item-size", "SIZE")) var maxItemSize: String?
     @Option(name: .customLong("on-stop"), help: help("stop.on-stop", "POLICY")) var onStop: String?
@@ -149,6 +151,7 @@ struct SettingsFlags: ParsableArguments {
         add("cluster.partition", "--partition", partition)
         add("cluster.reads", "--reads", reads)
         add("cluster.fill-delay", "--fill-delay", fillDelay)
+        add("cluster.finalize-delay", "--finalize-delay", finalizeDelay)
         add("store.memory", "--memory", memory)
         // memcached takes a plain number of MiB; a unit says the same more clearly and is not refused.
         add("store.memory", "-m", megabytes.map { Int($0) == nil ? $0 : $0 + "MiB" })

@@ -37,6 +37,10 @@ extension NodeSettings {
         list.check((0...86_400).contains(idleTimeoutSeconds), "idle-timeout must be from 0 to 86400 seconds")
         list.check((0...86_400).contains(fillDelaySeconds), "fill-delay must be from 0 to 86400 seconds")
         list.check(
+            (0...Self.finalizeDelaySecondsMax).contains(finalizeDelaySeconds),
+            "finalize-delay must be from 0 to \(Self.finalizeDelaySecondsMax) seconds"
+        )
+        list.check(
             memoryBytes >= Self.memoryBytesMin,
             """
             memory \(Units.text(bytes: memoryBytes)) is less than the minimum of \

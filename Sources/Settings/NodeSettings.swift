@@ -138,6 +138,10 @@ package struct NodeSettings: Hashable, Sendable {
     /// Longer spares traffic at restarts, shorter closes the time with a copy too few.
     package var fillDelaySeconds = 30
 
+    /// How long all members must be up and support a new cluster version before the upgrade is finalized, in seconds.
+    package var finalizeDelaySeconds = 24 * 3600
+    static let finalizeDelaySecondsMax = 365 * 24 * 3600
+
     /// What the first SIGTERM does.
     package var onStop = StopPolicy.handOver
 
@@ -191,6 +195,9 @@ package struct NodeSettings: Hashable, Sendable {
         maxConnections = newer.maxConnections
         idleTimeoutSeconds = newer.idleTimeoutSeconds
         fillDelaySeconds = newer.fillDelaySeconds
+        finalizeDelaySeconds = newer.finalizeDelaySeconds
+        replicas = newer.replicas
+        partition = newer.partition
         logLevel = newer.logLevel
     }
 

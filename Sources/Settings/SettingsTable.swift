@@ -275,7 +275,10 @@ package enum SettingsTable {
             "--replicas",
             .integer,
             unit: "copies",
-            help: "number of replicas of each item in addition to the primary, 0 to 4; must be the same on all nodes",
+            help: """
+                number of replicas of each item in addition to the primary, 0 to 4; the cluster adopts a new value when \
+                all members have it
+                """,
             show: { String($0.replicas) },
             apply: { value, settings throws(SettingsError) in settings.replicas = try value.asInteger(in: 0...4) }
         ),
@@ -286,7 +289,7 @@ package enum SettingsTable {
             help: """
                 behavior during a network partition: safe (only the side with a quorum serves), available (both sides \
                 serve, and reads may be stale) or auto (available until the cluster has had three members, then safe); \
-                must be the same on all nodes
+                the cluster adopts a new value when all members have it
                 """,
             show: { quoted($0.partition.rawValue) },
             apply: { value, settings throws(SettingsError) in
@@ -316,6 +319,20 @@ package enum SettingsTable {
             show: { quoted("\($0.fillDelaySeconds)s") },
             apply: { value, settings throws(SettingsError) in
                 settings.fillDelaySeconds = try value.asSeconds(in: 0...86_400)
+            }
+        ),
+        Setting(
+            "cluster.finalize-delay",
+            "--finalize-delay",
+            .seconds,
+            unit: "seconds",
+            help: """
+                how long all members must be up and support a new cluster version before the upgrade is finalized; \
+                after that, nodes cannot be rolled back
+                """,
+            show: { quoted(Units.text(seconds: $0.finalizeDelaySeconds)) },
+            apply: { value, settings throws(SettingsError) in
+                settings.finalizeDelaySeconds = try value.asSeconds(in: 0...NodeSettings.finalizeDelaySecondsMax)
             }
         ),
     ]

@@ -42,6 +42,11 @@ package enum Units {
         return overflow ? nil : product
     }
 
+    /// A time that `seconds(_:)` reads, in hours if they are whole: `24h`, `90s`.
+    static func text(seconds: Int) -> String {
+        seconds > 0 && seconds % 3600 == 0 ? "\(seconds / 3600)h" : "\(seconds)s"
+    }
+
     /// Thousandths as a decimal with at least one place: 1000 is `1.0`, 1250 is `1.25`.
     package static func decimal(thousandths: Int) -> String {
         var places = String(1000 + thousandths % 1000).dropFirst()

@@ -78,7 +78,7 @@ import Testing
             #expect(configuration.contains("\n### `\(setting.key)`\n"), "\(setting.key)")
             #expect(configuration.contains("\n| `\(setting.flag)` | `\(setting.environmentName)` | "), "\(setting.key)")
         }
-        #expect(configuration.contains("| `HENGE_CLUSTER_REPLICAS` | `1` | no | yes |\n"))
+        #expect(configuration.contains("| `HENGE_CLUSTER_REPLICAS` | `1` | yes | yes |\n"))
         #expect(configuration.contains("| `HENGE_CLIENT_USERS_FILE` | not set | file contents | yes |\n"))
         #expect(configuration.contains("| `HENGE_WORKERS` | the number of processors | no | no |\n"))
     }

@@ -43,6 +43,7 @@ private let others: [(key: String, text: String, toml: String)] = [
     ("cluster.listen", "10.0.0.7", "\"10.0.0.7\""), ("cluster.advertise", "10.0.0.8", "\"10.0.0.8\""),
     ("cluster.seeds", "a,b:5", "[\"a\", \"b:5\"]"), ("cluster.replicas", "2", "2"),
     ("cluster.partition", "safe", "\"safe\""), ("cluster.fill-delay", "2m", "\"2m\""),
+    ("cluster.finalize-delay", "48h", "\"48h\""),
     ("cluster.reads", "nearest", "\"nearest\""), ("client.listen-tls", "10.0.0.7", "\"10.0.0.7\""),
     ("client.tls-certificate", "c.pem", "\"c.pem\""), ("client.tls-key", "k.pem", "\"k.pem\""),
     ("client.tls-client-ca", "ca.pem", "\"ca.pem\""), ("client.tls-minimum", "1.3", "\"1.3\""),
@@ -74,6 +75,7 @@ private func expectOthers(_ settings: NodeSettings) {
     #expect(settings.replicas == 2)
     #expect(settings.partition == .safe && settings.reads == .nearest)
     #expect(settings.fillDelaySeconds == 120)
+    #expect(settings.finalizeDelaySeconds == 48 * 3600)
     #expect(settings.memoryBytes == 1 << 30)
     #expect(settings.itemBytesMax == 2 << 20)
     #expect(settings.onStop == .drain)
@@ -448,6 +450,18 @@ private func expectOthers(_ settings: NodeSettings) {
         // What waits is named again, what was taken is not.
         let again = running.takeLive(from: newer)
         #expect(again.taken.isEmpty && again.waiting == ["zone", "store.memory"])
+    }
+
+    @Test func `replicas, partition and the finalize delay are reloaded`() throws {
+        var running = try resolved("")
+        #expect(running.settings.finalizeDelaySeconds == 24 * 3600)
+        let newer = try running.readAgain { _ in
+            "[cluster]\nreplicas = 2\npartition = \"safe\"\nfinalize-delay = \"90s\"\n"
+        }
+        let (taken, waiting) = running.takeLive(from: newer)
+        #expect(taken == ["cluster.replicas", "cluster.partition", "cluster.finalize-delay"] && waiting.isEmpty)
+        let settings = running.settings
+        #expect(settings.replicas == 2 && settings.partition == .safe && settings.finalizeDelaySeconds == 90)
     }
 
     @Test func `a file that cannot be used is an error with its place`() throws {
