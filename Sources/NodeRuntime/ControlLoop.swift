@@ -60,7 +60,7 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
     private var stopAction: RuntimeConfiguration.StopAction
     /// Workers that may still be sending what the node answered in the life that is over.
     private var unconfirmed = 0
-    private(set) var failure: String?
+    private var end = NodeEnd.stopped
 
     init(
         loop: EventLoop,
@@ -107,14 +107,14 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
         memberListener = registrations.last
     }
 
-    /// Runs until the node has stopped. Returns why it failed, nil for an orderly end.
-    func run() -> String? {
+    /// Runs until the node has stopped.
+    func run() -> NodeEnd {
         loop.run { _ in self.turn() }
         closeClientListeners()
         shared.logins?.stop()
         linkTable.closeAll()
         streams.closeAll()
-        return failure
+        return end
     }
 
     /// The cluster as this node sees it at its end.
@@ -125,7 +125,8 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
         for message in shared.control.mailbox.drain() {
             switch message {
             case .ask(let body): body(&plane, loop.now)
-            case .order(_, _, _, let reply), .forget(_, let reply), .form(let reply), .keys(_, let reply):
+            case .order(_, _, _, let reply), .forget(_, let reply), .form(let reply), .keys(_, let reply),
+                .upgrade(_, let reply):
                 reply(.refused("the node has stopped"))
             case .releaseBrake(let reply): reply(BrakeRelease())
             case .examine(let reply): reply(nil)
@@ -152,13 +153,20 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
     /// Calls the control plane. What it hears in a long turn must not count as heard at the turn's begin, or somebody would
     /// be taken for silent too soon.
     private func tell<Result>(_ body: (inout ControlPlane, inout ControlCall) -> Result) -> Result {
-        call.now = loop.readClock()
+        readClocks()
         return body(&plane, &call)
+    }
+
+    /// Sets the time of `call` to the cluster's, and lets the plane detect a pause.
+    private func readClocks() {
+        plane.readClocks(loop.readClock(), &call)
     }
 
     // MARK: - The turn
 
     private func turn() -> Instant {
+        // A worker that suspects a pause only wakes this loop.
+        readClocks()
         shared.control.mailbox.drain(into: &messages)
         for message in messages { take(message) }
         messages.removeAll(keepingCapacity: true)
@@ -213,6 +221,7 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
         case .forget(let node, let reply):
             reply(tell { $0.forget(node: node, &$1) })
         case .form(let reply): reply(tell { $0.form(&$1) })
+        case .upgrade(let order, let reply): reply(tell { $0.upgrade(order, &$1) })
         case .keys(let change, let reply): reply(tell { $0.change(change, &$1) })
         case .stored(let ring): tell { $0.stored(ring, &$1) }
         case .logStored(let number): tell { $0.logStored(number: number, &$1) }
@@ -338,10 +347,16 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
             linkTable.adopt(topology)
             for worker in shared.workers { worker.post(.topology(topology)) }
         case .lease(let until): shared.leaseUntil.store(until.nanoseconds, ordering: .releasing)
+        case .adjustClock(let setting): shared.clock.store(setting)
         case .log(let event): observer.log(.control(event))
         case .remember(let sawThree, let peers): observer.remember(sawThree: sawThree, peers: peers)
+        case .keep(let memory): observer.keep(memory)
+        case .storeVersion(let version): observer.store(version)
+        case .restartAsNewNode(let reason):
+            end = .needsNewIdentity(reason)
+            finish()
         case .fail(let reason):
-            failure = reason
+            end = .failed(reason)
             loop.stop()
         case .closeClients: closeClients()
         case .storeKeys(let ring):
@@ -539,7 +554,7 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
             streams.accept(greeting.descriptor, bytes: rest, seal: seal.map { SealedConnection($0.handOver()) })
             return
         }
-        let peer = plane.number(of: caller)
+        let peer = tell { $0.admit(caller, &$1) }
         guard peer != .none else {
             refuse(greeting)
             return
@@ -564,7 +579,8 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
         from peer: PeerNumber,
         link: UInt32
     ) throws(MalformedBytes) {
-        call.turn.context = Context(now: loop.now, leaseUntil: plane.leaseUntil)
+        readClocks()
+        call.turn.context.leaseUntil = plane.leaseUntil
         let isTaken = try shared.shards.receive(kind, body, from: peer, link: link, &call.turn)
         if isTaken { return }
         guard let message = try ControlMessage(kind, body) else { throw MalformedBytes() }
@@ -601,7 +617,7 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
                 listener.registration = try loop.add(descriptor, interest: .readable, handler: handler)
                 clientListeners.append(listener)
             } catch {
-                failure = "\(error)"
+                end = .failed("\(error)")
                 loop.stop()
                 return
             }

@@ -26,6 +26,8 @@ final class ControlPort: Sendable {
         case forget(node: String, reply: @Sendable (OrderOutcome) -> Void)
         /// The word to form a cluster without a majority of the seeds, and the answer.
         case form(reply: @Sendable (OrderOutcome) -> Void)
+        /// An order to finalize, hold or resume the upgrade, and the answer.
+        case upgrade(UpgradeOrder, reply: @Sendable (OrderOutcome) -> Void)
         /// A change of the cluster keys, and the answer.
         case keys(KeyRingChange, reply: @Sendable (OrderOutcome) -> Void)
         /// The key ring is on disk.

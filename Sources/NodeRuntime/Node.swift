@@ -15,6 +15,10 @@ import Synchronization
 package protocol NodeObserver: AnyObject, Sendable {
     func log(_ event: NodeEvent)
     func remember(sawThree: Bool, peers: [Endpoint])
+    /// Stores this for the next start.
+    func keep(_ memory: ClusterMemory)
+    /// Stores the data directory's version, in order with the writes of the cluster log. If that fails, so do later writes.
+    func store(_ version: ClusterVersion)
     /// Writes the cluster keys to disk, and says whether they are there; from any thread.
     func store(_ keyRing: [UInt8], done: @escaping @Sendable (Bool) -> Void)
     /// Brings a write of the cluster log to disk, after those before it, and says whether it is there; from any thread.
@@ -49,6 +53,14 @@ package enum NodeEvent: Sendable {
     case loginsRefused(count: Int, last: String)
 }
 
+/// How a node ended.
+package enum NodeEnd: Sendable {
+    case stopped
+    case failed(String)
+    /// Its data directory must be reset, and the process started again.
+    case needsNewIdentity(NewIdentity)
+}
+
 /// A node on its threads.
 package final class Node: Sendable {
     package let shared: SharedState
@@ -62,7 +74,7 @@ package final class Node: Sendable {
     private final class Outcome: Sendable {
         struct State {
             var isEnded = false
-            var failure: String?
+            var end = NodeEnd.stopped
             /// The cluster as the node saw it last.
             var last: ClusterSnapshot?
             var waiting: [@Sendable () -> Void] = []
@@ -70,10 +82,10 @@ package final class Node: Sendable {
 
         let state = Mutex(State())
 
-        func end(_ failure: String?, last: ClusterSnapshot?) {
+        func end(_ end: NodeEnd, last: ClusterSnapshot?) {
             let waiting = state.withLock { state in
                 state.isEnded = true
-                state.failure = failure
+                state.end = end
                 state.last = last
                 defer { state.waiting = [] }
                 return state.waiting
@@ -138,6 +150,8 @@ package final class Node: Sendable {
             seeds: configuration.seeds,
             remembered: configuration.remembered,
             stored: configuration.storedLog,
+            memory: configuration.memory,
+            version: configuration.storedVersion,
             shards: shards,
             now: SystemClock.monotonic(),
             randomSeed: configuration.randomSeed
@@ -176,19 +190,24 @@ package final class Node: Sendable {
                     clusterListener: listener,
                     observer: observer
                 )
+                var isStopRequested = false
                 let signals = try SignalWatcher(on: loop) { signal in
                     switch signal {
                     case .hangUp: shared.control.post(.reload(asker: nil))
                     case .user1: shared.control.post(.stopByHandOver)
-                    case .terminate, .interrupt: shared.control.post(.stop)
+                    case .terminate, .interrupt:
+                        isStopRequested = true
+                        shared.control.post(.stop)
                     }
                 }
-                let failure = control.run()
-                signals.cancel()
-                outcome.end(failure, last: control.lastSnapshot())
+                var end = control.run()
+                if signals.cancel().contains(where: { $0 == .terminate || $0 == .interrupt }) { isStopRequested = true }
+                // A restart would lose the signal. The next start finds the conflict again.
+                if case .needsNewIdentity = end, isStopRequested { end = .stopped }
+                outcome.end(end, last: control.lastSnapshot())
                 control.answerRemaining()
             } catch {
-                outcome.end("\(error)", last: nil)
+                outcome.end(.failed("\(error)"), last: nil)
             }
         }
         self.shared = shared
@@ -196,8 +215,8 @@ package final class Node: Sendable {
         self.outcome = outcome
     }
 
-    /// Returns when the node has ended: why it failed, or nil for an orderly end.
-    package func ended() async -> String? {
+    /// Returns when the node has ended.
+    package func ended() async -> NodeEnd {
         await withCheckedContinuation { continuation in
             let isEnded = outcome.state.withLock { state in
                 if state.isEnded { return true }
@@ -206,7 +225,7 @@ package final class Node: Sendable {
             }
             if isEnded { continuation.resume() }
         }
-        return outcome.state.withLock { $0.failure }
+        return outcome.state.withLock { $0.end }
     }
 
     /// Posts to the control loop unless it has ended; returns whether it was posted.
@@ -303,6 +322,14 @@ package final class Node: Sendable {
     package func form() async -> OrderOutcome {
         await withCheckedContinuation { continuation in
             let isPosted = post(.form { continuation.resume(returning: $0) })
+            if !isPosted { continuation.resume(returning: .refused("the node has stopped")) }
+        }
+    }
+
+    /// Finalizes, holds or resumes the upgrade. An accepted `finalize` is proposed, and not yet committed.
+    package func upgrade(_ order: UpgradeOrder) async -> OrderOutcome {
+        await withCheckedContinuation { continuation in
+            let isPosted = post(.upgrade(order) { continuation.resume(returning: $0) })
             if !isPosted { continuation.resume(returning: .refused("the node has stopped")) }
         }
     }

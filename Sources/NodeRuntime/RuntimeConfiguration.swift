@@ -53,6 +53,10 @@ package struct RuntimeConfiguration: Sendable {
     package var keyRing: KeyRing?
     /// What the disk holds of the cluster log.
     package var storedLog = StoredLog()
+    /// What the node remembers about its cluster.
+    package var memory = ClusterMemory()
+    /// The cluster version of the data directory.
+    package var storedVersion = ClusterVersion.first
 
     /// How gossip travels.
     package enum GossipTransport: Sendable {

@@ -6,6 +6,7 @@
 //
 // A crash may tear the last record, and then nothing had been answered that relied on it: it is cut off. A record that
 // cannot be read *before* others is damage. What was promised there is not known, so the node must not vote by such a file.
+// A higher version in the header, or an intact record that does not decode, is not damage: a newer program wrote it.
 
 import ClusterCore
 
@@ -17,13 +18,18 @@ package struct LogJournal: Sendable {
         case replace([UInt8])
     }
 
-    /// A file that cannot be relied on.
-    package struct Damage: Error, Hashable {
-        /// Where the first unreadable record begins, in bytes.
-        package var offset: Int
+    /// Why a file cannot be used. Offsets are in bytes, and name the start of the record.
+    package enum Unreadable: Error, Hashable {
+        case damaged(offset: Int)
+        case newerVersion(Int)
+        /// The record's checksum is right, but its contents do not decode.
+        case unknownRecord(offset: Int)
     }
 
-    private static let header = Array("henge-log 1\n".utf8)
+    /// The version in the header of the files that this program reads and writes.
+    package static let version = 1
+    private static let headerPrefix = "henge-log "
+    private static let header = Array("\(headerPrefix)\(version)\n".utf8)
     private static let mark: UInt32 = 0x1e0d_109e
     private static let frameBytes = 16
 
@@ -40,22 +46,30 @@ package struct LogJournal: Sendable {
     }
 
     /// Reads a file.
-    package init(decoding bytes: UnsafeRawBufferPointer) throws(Damage) {
+    package init(decoding bytes: UnsafeRawBufferPointer) throws(Unreadable) {
         let header = Self.header
         guard bytes.count >= header.count, bytes.prefix(header.count).elementsEqual(header) else {
-            throw Damage(offset: 0)
+            if let found = Self.version(inHeaderOf: bytes), found > Self.version { throw .newerVersion(found) }
+            throw .damaged(offset: 0)
         }
         stored = StoredLog()
         length = header.count
-        while let write = Self.record(in: bytes, at: length) {
+        while let write = try Self.record(in: bytes, at: length) {
             stored.apply(write.write)
             length = write.end
         }
         if length < bytes.count {
-            for later in (length + 1)..<bytes.count where Self.record(in: bytes, at: later) != nil {
-                throw Damage(offset: length)
+            for later in (length + 1)..<bytes.count where try Self.record(in: bytes, at: later) != nil {
+                throw .damaged(offset: length)
             }
         }
+    }
+
+    private static func version(inHeaderOf bytes: UnsafeRawBufferPointer) -> Int? {
+        guard bytes.starts(with: headerPrefix.utf8), let end = bytes.firstIndex(of: UInt8(ascii: "\n")) else {
+            return nil
+        }
+        return Int(String(decoding: bytes[headerPrefix.utf8.count..<end], as: UTF8.self))
     }
 
     /// The file from its beginning on, as short as it can be.
@@ -96,13 +110,17 @@ package struct LogJournal: Sendable {
         return buffer.array()
     }
 
-    private static func record(in bytes: UnsafeRawBufferPointer, at offset: Int) -> (write: LogWrite, end: Int)? {
+    /// Nil if no intact record starts at the offset.
+    private static func record(
+        in bytes: UnsafeRawBufferPointer,
+        at offset: Int
+    ) throws(Unreadable) -> (write: LogWrite, end: Int)? {
         var reader = ByteReader(UnsafeRawBufferPointer(rebasing: bytes[offset...]))
         guard let mark = try? reader.integer(UInt32.self), mark == Self.mark,
             let length = try? reader.integer(UInt32.self), let sum = try? reader.integer(UInt64.self),
-            let body = try? reader.bytes(Int(length)), checksum(body, at: offset) == sum,
-            let write = try? LogWrite(decoding: body)
+            let body = try? reader.bytes(Int(length)), checksum(body, at: offset) == sum
         else { return nil }
+        guard let write = try? LogWrite(decoding: body) else { throw .unknownRecord(offset: offset) }
         return (write, offset + frameBytes + body.count)
     }
 }

@@ -77,15 +77,21 @@ package final class SignalWatcher: EventHandler {
     }
 
     /// Stops watching and has the signals do what they did before.
-    package func cancel() {
-        guard let registration else { return }
+    ///
+    /// - Returns: the signals that had arrived and were not delivered.
+    @discardableResult
+    package func cancel() -> [ProcessSignal] {
+        guard let registration else { return [] }
         self.registration = nil
         for signal in ProcessSignal.allCases {
             let result = clinux_signal_restore(signal.number)
             precondition(result == 0, "cannot restore signal \(signal.number) (errno \(errno))")
         }
         loop.remove(registration)
+        var pending: [ProcessSignal] = []
+        takeSignals { pending.append($0) }
         Self.isActive.store(false, ordering: .releasing)
+        return pending
     }
 
     package override func ready(_ events: Ready) {

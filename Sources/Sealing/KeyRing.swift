@@ -142,13 +142,15 @@ extension KeyRingError: CustomStringConvertible {
 // MARK: - Bytes
 
 extension KeyRing {
+    /// The format of `encoded`, which is its first byte.
+    package static let version: UInt8 = 1
     /// The most bytes of `encoded`.
     package static let encodedBytesMax = 1 + 4 + 8 + 1 + keysMax * ClusterKey.bytes + 1 + removalsMax * 12
 
     /// For the disk and for members: version, primary, stamp, keys, removals. It holds the secrets.
     package var encoded: [UInt8] {
         var buffer = ByteBuffer(capacity: 256)
-        buffer.append(1)
+        buffer.append(Self.version)
         buffer.appendInteger(primary.value)
         buffer.appendInteger(primaryStamp)
         buffer.append(UInt8(keys.count))
@@ -164,7 +166,7 @@ extension KeyRing {
     /// Reads what `encoded` wrote.
     package init(encoded bytes: UnsafeRawBufferPointer) throws(MalformedBytes) {
         var reader = ByteReader(bytes)
-        guard try reader.integer(UInt8.self) == 1 else { throw MalformedBytes() }
+        guard try reader.integer(UInt8.self) == Self.version else { throw MalformedBytes() }
         primary = ClusterKeyID(try reader.integer())
         primaryStamp = try reader.integer()
         keys = []

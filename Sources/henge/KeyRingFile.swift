@@ -1,3 +1,4 @@
+import Glibc
 import HengeCommands
 import Reactor
 import Sealing
@@ -10,11 +11,24 @@ enum KeyRingFile {
         try WholeFile.replace(directory + "/" + name, with: encoded, mode: 0o600)
     }
 
+    /// The next sync of the directory makes the removal durable.
+    static func remove(in directory: String) throws(SystemError) {
+        let path = directory + "/" + name
+        guard unlink(path) == 0 || errno == ENOENT else { throw .last(.other("remove \(path)")) }
+    }
+
     /// The keys of an earlier start; nil where there are none.
     static func load(from directory: String) throws(CommandError) -> KeyRing? {
         let path = directory + "/" + name
+        guard let bytes = try DataDirectory.contents(of: path) else { return nil }
+        if let found = bytes.first, found > KeyRing.version {
+            throw DataDirectory.refusal(
+                of: "the keyring in \(path)",
+                found: "keyring version \(found)",
+                supported: "version \(KeyRing.version)"
+            )
+        }
         do {
-            guard let bytes = try WholeFile.read(path) else { return nil }
             return try bytes.withUnsafeBytes { try KeyRing(encoded: $0) }
         } catch {
             throw CommandError(

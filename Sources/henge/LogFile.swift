@@ -1,3 +1,4 @@
+import ClusterLog
 import Glibc
 import HengeCommands
 import Raft
@@ -6,54 +7,105 @@ import Synchronization
 
 /// The cluster log in a node's data directory (`LogJournal`).
 final class LogFile: Sendable {
+    /// What a start finds.
+    enum Contents {
+        case missing
+        /// The node may have voted by it, so it must not vote again under the same id.
+        case damaged
+        case readable(LogJournal)
+
+        var journal: LogJournal? {
+            if case .readable(let journal) = self { journal } else { nil }
+        }
+    }
+
     private struct State {
         var journal: LogJournal
         var descriptor: Int32
         /// What failed once is not tried again: nobody knows what the disk holds then.
         var hasFailed = false
+        /// Not even a replacement is written.
+        var isDisabled = false
     }
 
     private static let name = "cluster.log"
+    static let damagedName = name + ".damaged"
 
     private let directory: String
     private let state: Mutex<State>
 
-    /// Reads the directory's log, or begins one.
-    ///
-    /// - Returns: nil where there is none, or one that cannot be relied on. A node that may have voted by it must not vote
-    ///   again under the same id.
-    static func open(in directory: String) throws(CommandError) -> LogFile? {
+    /// Reads the directory's log and changes nothing. Throws if it cannot be read or has a newer format.
+    static func read(in directory: String) throws(CommandError) -> Contents {
         let path = directory + "/" + name
-        guard let bytes = try? WholeFile.read(path) else { return nil }
-        guard let journal = try? bytes.withUnsafeBytes({ try LogJournal(decoding: $0) }) else { return nil }
-        let descriptor = Glibc.open(path, O_WRONLY | O_CLOEXEC)
-        // A torn end is cut off before anything is appended.
+        guard let bytes = try DataDirectory.contents(of: path) else { return .missing }
+        let decoded = bytes.withUnsafeBytes { bytes in
+            Result { () throws(LogJournal.Unreadable) in try LogJournal(decoding: bytes) }
+        }
+        let supported = "version \(LogJournal.version)"
+        switch decoded {
+        case .failure(.damaged): return .damaged
+        case .failure(.newerVersion(let found)):
+            throw DataDirectory.refusal(of: path, found: "log version \(found)", supported: supported)
+        case .failure(.unknownRecord(let offset)):
+            throw DataDirectory.refusal(
+                of: path,
+                found: "a record of a newer log version at byte \(offset)",
+                supported: supported
+            )
+        case .success(let journal):
+            switch ClusterLog.checkFormat(of: journal.stored) {
+            case .readable: return .readable(journal)
+            case .damaged: return .damaged
+            case .newer(let found, let newest):
+                throw DataDirectory.refusal(
+                    of: path,
+                    found: "snapshot version \(found)",
+                    supported: "version \(newest)"
+                )
+            }
+        }
+    }
+
+    /// Keeps a damaged log for diagnosis, in place of an earlier one.
+    static func setAside(in directory: String) throws(SystemError) {
+        let path = directory + "/" + name
+        guard rename(path, directory + "/" + damagedName) == 0 else {
+            throw .last(.other("rename \(path) to \(damagedName)"))
+        }
+    }
+
+    /// Opens the log that `read` returned, and cuts off a torn last record.
+    init(continuing journal: LogJournal, in directory: String) throws(SystemError) {
+        let path = directory + "/" + Self.name
+        let descriptor = open(path, O_WRONLY | O_CLOEXEC)
         guard descriptor >= 0, ftruncate(descriptor, off_t(journal.length)) == 0 else {
-            throw CommandError(.usage, "cannot write \(path): \(String(cString: strerror(errno)))")
+            throw .last(.other("write \(path)"))
         }
-        return LogFile(directory, journal, descriptor)
-    }
-
-    /// Begins an empty log in the place of any that is there.
-    static func create(in directory: String) throws(CommandError) -> LogFile {
-        let file = LogFile(directory, LogJournal(StoredLog()), -1)
-        guard file.replace(by: StoredLog()) else {
-            throw CommandError(.usage, "cannot write \(directory)/\(name): \(String(cString: strerror(errno)))")
-        }
-        return file
-    }
-
-    private init(_ directory: String, _ journal: LogJournal, _ descriptor: Int32) {
         self.directory = directory
         state = Mutex(State(journal: journal, descriptor: descriptor))
     }
 
+    /// Begins an empty log in the place of any that is there.
+    convenience init(creatingIn directory: String) throws(SystemError) {
+        let journal = LogJournal(StoredLog())
+        try WholeFile.replace(directory + "/" + Self.name, with: journal.whole(), mode: 0o600)
+        try self.init(continuing: journal, in: directory)
+    }
+
+    /// Fails every later write and replacement.
+    func disable() {
+        state.withLock { $0.isDisabled = true }
+    }
+
     var stored: StoredLog { state.withLock { $0.journal.stored } }
+
+    /// Whether the last write or replacement did not reach the disk.
+    var hasFailed: Bool { state.withLock { $0.hasFailed || $0.isDisabled } }
 
     /// Whether the write is on disk. Waits for it.
     func write(_ write: LogWrite) -> Bool {
         state.withLock { state in
-            if state.hasFailed { return false }
+            if state.hasFailed || state.isDisabled { return false }
             let start = state.journal.length
             switch state.journal.take(write) {
             case .append(let bytes): state.hasFailed = !Self.append(bytes, at: start, to: state.descriptor)
@@ -66,6 +118,7 @@ final class LogFile: Sendable {
     /// Whether the log on disk is this one now.
     func replace(by stored: StoredLog) -> Bool {
         state.withLock { state in
+            if state.isDisabled { return false }
             state.journal = LogJournal(stored)
             state.hasFailed = !replace(with: state.journal.whole(), &state)
             return !state.hasFailed
@@ -92,7 +145,7 @@ final class LogFile: Sendable {
             return false
         }
         if state.descriptor >= 0 { close(state.descriptor) }
-        state.descriptor = Glibc.open(directory + "/" + Self.name, O_WRONLY | O_CLOEXEC)
+        state.descriptor = open(directory + "/" + Self.name, O_WRONLY | O_CLOEXEC)
         return state.descriptor >= 0
     }
 }

@@ -1,108 +1,123 @@
+import AdminServer
+import ClusterControl
 import ClusterCore
 import FoundationEssentials
-import Glibc
-import HengeCommands
-import Reactor
+import PeerProtocol
 
-/// What a node keeps in its data directory: who it is, how often it has started, and whom it knew.
+/// The contents of `node.json`: who a node is, and what it remembers about its cluster.
 ///
-/// The generation is raised and on disk before the first packet leaves, so that whatever an earlier start has said is
-/// outranked. The file is replaced as a whole: written beside, synced, renamed.
-struct NodeIdentity: Codable {
+/// Programs of cluster version 1 require `id`, `generation`, `sawThree` and `peers`, and skip other keys. From version 2
+/// on the file has no key `sawThree`, so those programs exit before they touch the cluster log.
+struct NodeIdentity: Equatable {
     var id: NodeID
-    var generation: UInt64
+    var generation: UInt64 = 0
     /// The cluster has had three members (partition policy `auto`).
-    var sawThree: Bool
+    var sawThree = false
     /// Cluster endpoints of the members known last.
-    var peers: [String]
+    var peers: [String] = []
+    var memory = ClusterMemory()
+    /// The cluster version of the data directory.
+    var version = ClusterVersion.first
+    /// Whether `cluster.log` has been created for this id. If false, any log in the directory belongs to a previous id.
+    /// Nil if an earlier release wrote the file.
+    var hasLog: Bool? = false
+    /// The keyring in the directory was copied from another node, and has yet to be deleted.
+    var hasCopiedKeyRing = false
+    /// How often the node has restarted itself with a new id since it last served.
+    var restarts = 0
 
-    /// Whether the directory had none before.
-    private(set) var isNew = false
-
-    private static let fileName = "node.json"
-
-    private enum CodingKeys: CodingKey {
-        case id
-        case generation
-        case sawThree
-        case peers
+    /// A node that has never run.
+    init() {
+        var random = SystemRandomNumberGenerator()
+        id = NodeID(using: &random)
     }
 
-    /// Reads the directory's identity, or makes one, with the next generation, and syncs it. Throws a line for a person
-    /// where the directory cannot be used or another process uses it.
-    static func begin(in directory: String) throws(CommandError) -> NodeIdentity {
-        do throws(SystemError) {
-            try WholeFile.makeDirectory(directory, mode: 0o700)
-        } catch {
-            throw CommandError(.usage, "\(error); choose another with --data-dir")
-        }
-        try lock(directory)
-        let path = directory + "/" + fileName
-        var identity: NodeIdentity
-        do {
-            if let bytes = try WholeFile.read(path) {
-                identity = try JSONDecoder().decode(NodeIdentity.self, from: Data(bytes))
-            } else {
-                var random = SystemRandomNumberGenerator()
-                identity = NodeIdentity(id: NodeID(using: &random), generation: 0, sawThree: false, peers: [])
-                identity.isNew = true
-            }
-        } catch {
-            throw CommandError(
-                .usage,
-                "cannot read the node's identity in \(path); restore it, or remove it to start as a new node"
-            )
-        }
-        identity.raiseGeneration()
-        do throws(SystemError) {
-            try identity.save(in: directory)
-        } catch {
-            throw CommandError(.usage, "\(error)")
-        }
-        return identity
+    /// The endpoints that gossip contacts beside the seeds.
+    var rememberedEndpoints: [Endpoint] {
+        var seen: Set<Endpoint> = []
+        return (peers.compactMap { Endpoint($0) } + (memory.members ?? []).map(\.endpoint))
+            .filter { seen.insert($0).inserted }
     }
 
-    /// Draws the generation of the next life.
+    /// Picks the next generation. It must be on disk before the node uses it, so that it outranks every earlier one.
     mutating func raiseGeneration() {
         let milliseconds = UInt64(max(0, Date().timeIntervalSince1970 * 1000))
         generation = max(generation + 1, milliseconds)
     }
 
-    /// Begins as a new node: what this one promised as a voter is not known any more.
-    mutating func renew(in directory: String) throws(CommandError) {
-        var random = SystemRandomNumberGenerator()
-        id = NodeID(using: &random)
-        do throws(SystemError) {
-            try save(in: directory)
-        } catch {
-            throw CommandError(.usage, "\(error)")
-        }
+    /// Takes a new id, to which the present log does not belong. The node still remembers its cluster.
+    mutating func renew() {
+        id = NodeIdentity().id
+        hasLog = false
+    }
+}
+
+extension NodeIdentity: Codable {
+    /// The file is of a cluster version that this program does not support.
+    struct NewerFormat: Error {
+        var found: Int
     }
 
-    /// Writes the identity and syncs file and directory.
-    func save(in directory: String) throws(SystemError) {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.prettyPrinted, .sortedKeys]
-        guard let data = try? encoder.encode(self) else { preconditionFailure("an identity has no form in JSON") }
-        try WholeFile.replace(directory + "/" + Self.fileName, with: Array(data), mode: 0o644)
+    private enum CodingKeys: String, CodingKey {
+        case format, id, generation, sawThree, hadThreeMembers, peers, members, upgradeHold
+        case clusterID = "clusterId"
+        case hasLog, hasCopiedKeyRing, restarts
     }
 
-    /// Held until the process ends: two processes with one identity would be two nodes with one name.
-    private static func lock(_ directory: String) throws(CommandError) {
-        let path = directory + "/lock"
-        let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else {
-            throw CommandError(.usage, "cannot write \(path): \(String(cString: strerror(errno)))")
+    private struct Member: Codable {
+        var id: NodeID?
+        var name: String?
+        var endpoint: String
+    }
+
+    private struct Hold: Codable {
+        var serial: UInt32
+        var version: UInt16
+    }
+
+    init(from decoder: any Decoder) throws {
+        let values = try decoder.container(keyedBy: CodingKeys.self)
+        // A newer format may have changed any other key.
+        let format = try values.decodeIfPresent(Int.self, forKey: .format) ?? Int(ClusterVersion.first.number)
+        guard format <= ClusterVersion.newest.number else { throw NewerFormat(found: format) }
+        guard format >= ClusterVersion.first.number else { throw MalformedBytes() }
+        version = ClusterVersion(UInt16(format))
+        id = try values.decode(NodeID.self, forKey: .id)
+        generation = try values.decode(UInt64.self, forKey: .generation)
+        sawThree =
+            try values.decodeIfPresent(Bool.self, forKey: version == .first ? .sawThree : .hadThreeMembers) ?? false
+        peers = try values.decode([String].self, forKey: .peers)
+        memory.members = try values.decodeIfPresent([Member].self, forKey: .members)?.map { member in
+            guard let endpoint = Endpoint(member.endpoint) else { throw MalformedBytes() }
+            return RememberedMember(id: member.id, name: member.name, endpoint: endpoint)
         }
-        guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
-            close(descriptor)
-            throw CommandError(
-                .usage,
-                """
-                the data directory \(directory) is in use by another henge process; give each node its own with \
-                --data-dir
-                """
-            )
+        memory.clusterID = try values.decodeIfPresent(String.self, forKey: .clusterID).map { text in
+            guard let id = UInt64(text, radix: 16) else { throw MalformedBytes() }
+            return id
         }
+        if let hold = try values.decodeIfPresent(Hold.self, forKey: .upgradeHold) {
+            memory.hold = UpgradeHold(serial: hold.serial, version: hold.version)
+        }
+        hasLog = try values.decodeIfPresent(Bool.self, forKey: .hasLog)
+        hasCopiedKeyRing = try values.decodeIfPresent(Bool.self, forKey: .hasCopiedKeyRing) ?? false
+        restarts = try values.decodeIfPresent(Int.self, forKey: .restarts) ?? 0
+    }
+
+    func encode(to encoder: any Encoder) throws {
+        var values = encoder.container(keyedBy: CodingKeys.self)
+        if version > .first { try values.encode(version.number, forKey: .format) }
+        try values.encode(id, forKey: .id)
+        try values.encode(generation, forKey: .generation)
+        try values.encode(sawThree, forKey: version == .first ? .sawThree : .hadThreeMembers)
+        try values.encode(peers, forKey: .peers)
+        let members = memory.members?.map { Member(id: $0.id, name: $0.name, endpoint: $0.endpoint.description) }
+        try values.encodeIfPresent(members, forKey: .members)
+        try values.encodeIfPresent(memory.clusterID.map { hexadecimal($0) }, forKey: .clusterID)
+        if memory.hold != UpgradeHold() {
+            try values.encode(Hold(serial: memory.hold.serial, version: memory.hold.version), forKey: .upgradeHold)
+        }
+        try values.encodeIfPresent(hasLog, forKey: .hasLog)
+        if hasCopiedKeyRing { try values.encode(true, forKey: .hasCopiedKeyRing) }
+        if restarts > 0 { try values.encode(restarts, forKey: .restarts) }
     }
 }

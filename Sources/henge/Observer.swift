@@ -9,6 +9,7 @@ import Membership
 import NodeRuntime
 import PeerProtocol
 import Raft
+import Replication
 import Settings
 import Synchronization
 import SystemdSupport
@@ -17,7 +18,7 @@ import SystemdSupport
 final class Observer: NodeObserver {
     private let logger: Logger
     private let notifier: ServiceNotifier
-    private let identity: Mutex<NodeIdentity>
+    private let identity: IdentityFile
     /// Saving waits for the disk, which the control thread, and with it the serving lease, must not.
     private let disk = DispatchQueue(label: "henge.identity")
     private let directory: String
@@ -34,16 +35,15 @@ final class Observer: NodeObserver {
     init(
         logger: Logger,
         notifier: ServiceNotifier,
-        identity: NodeIdentity,
-        logFile: LogFile,
+        data: DataDirectory,
         running: RunningSettings,
         settings: NodeSettings
     ) {
         self.running = running
-        self.logFile = logFile
+        logFile = data.log
         self.logger = logger
         self.notifier = notifier
-        self.identity = Mutex(identity)
+        identity = data.identity
         directory = settings.dataDirectory
         stopStatus =
             switch settings.onStop {
@@ -55,20 +55,44 @@ final class Observer: NodeObserver {
 
     func remember(sawThree: Bool, peers: [Endpoint]) {
         let texts = peers.map(\.description).sorted()
-        let changed: NodeIdentity? = identity.withLock { identity in
-            guard identity.sawThree != sawThree || identity.peers != texts else { return nil }
+        update { identity in
             // A cluster of one that others have left still knows them: forgetting is worth nothing.
-            if texts.isEmpty, identity.sawThree == sawThree { return nil }
+            if texts.isEmpty, identity.sawThree == sawThree { return }
             identity.sawThree = sawThree
             identity.peers = texts
-            return identity
         }
-        guard let changed else { return }
-        disk.async { [directory, logger] in
+    }
+
+    func keep(_ memory: ClusterMemory) {
+        update { $0.memory = memory }
+    }
+
+    /// Changes `node.json` without waiting for the disk.
+    private func update(_ change: (inout NodeIdentity) -> Void) {
+        guard identity.change(change) else { return }
+        disk.async { [identity, logger] in
             do {
-                try changed.save(in: directory)
+                try identity.save()
             } catch {
                 logger.error("cannot save the known cluster members", metadata: ["error": "\(error)"])
+            }
+        }
+    }
+
+    func store(_ version: ClusterVersion) {
+        logDisk.async { [identity, logFile, logger] in
+            // The version is lowered only after the log was cleared, and that may have failed.
+            if version < identity.value.version, logFile.hasFailed { return }
+            identity.change { $0.version = version }
+            do {
+                try identity.save()
+            } catch {
+                // An older program could still open the directory, and would overwrite a log that it cannot read.
+                logFile.disable()
+                logger.error(
+                    "cannot save the cluster version; repair the disk and restart this node",
+                    metadata: ["error": "\(error)"]
+                )
             }
         }
     }
@@ -115,18 +139,16 @@ final class Observer: NodeObserver {
     }
 
     func beginLife(done: @escaping @Sendable (UInt64) -> Void) {
-        let next = identity.withLock { identity in
-            identity.raiseGeneration()
-            return identity
-        }
-        disk.async { [directory, logger] in
+        identity.change { $0.raiseGeneration() }
+        let generation = identity.value.generation
+        disk.async { [identity, logger] in
             do {
-                try next.save(in: directory)
+                try identity.save()
             } catch {
                 // The clock makes the next start's generation higher all the same.
                 logger.error("cannot save the node's generation", metadata: ["error": "\(error)"])
             }
-            done(next.generation)
+            done(generation)
         }
     }
 
@@ -138,6 +160,7 @@ final class Observer: NodeObserver {
 
     func clientsOpened() {
         isSettled.store(true, ordering: .relaxed)
+        update { $0.restarts = 0 }
         logger.notice("serving clients")
         notifier.status("serving")
     }
@@ -203,6 +226,35 @@ final class Observer: NodeObserver {
                 "no quorum; forking the cluster log and continuing with the reachable nodes (possible split brain)"
             )
         case .rejoins: logger.warning("split brain healed; discarding local data and rejoining the other side")
+        case .joinsOlderCluster:
+            logger.warning("found an older cluster with the same name and key; discarding local data and joining it")
+        case .forkDetected(let name):
+            logger.warning(
+                "forked log: this node's cluster log differs from the quorum's; discarding it and all items, and rejoining",
+                metadata: ["member": "\(name)"]
+            )
+        case .recovered:
+            logger.warning("the quorum is permanently lost; the cluster continues with all slices empty")
+        case .logUnreadable(let reason):
+            logger.error(
+                "cannot read the cluster log; this node neither serves nor votes until it is upgraded",
+                metadata: ["reason": "\(reason)"]
+            )
+        case .finalized(let version):
+            logger.notice(
+                "upgrade finalized; older programs can no longer join the cluster",
+                metadata: ["cluster-version": "\(version)"]
+            )
+        case .settingsChanged(let replicas, let partition):
+            logger.notice(
+                "cluster settings changed",
+                metadata: ["replicas": "\(replicas)", "partition": "\(partition.rawValue)"]
+            )
+        case .settingsDiffer(let difference):
+            logger.warning(
+                "this node's settings differ from the cluster's; following the cluster's",
+                metadata: ["difference": "\(difference)"]
+            )
         case .logFailed:
             logger.error(
                 "cannot write the cluster log to disk; this node does not vote until it is restarted",
@@ -267,6 +319,14 @@ final class Observer: NodeObserver {
             logger.warning(
                 "rejected a node: its name is already in use",
                 metadata: ["name": "\(name)", "endpoint": "\(endpoint)"]
+            )
+        case .rejectedVersion(let name, let endpoint, let supported, let required):
+            logger.warning(
+                "refused a node whose program does not support the cluster version; upgrade that node",
+                metadata: [
+                    "name": "\(name)", "endpoint": "\(endpoint)", "supported": "\(supported)",
+                    "required": "\(required)",
+                ]
             )
         case .damped(_, let name):
             logger.notice(

@@ -112,6 +112,10 @@ final class RunningSettings: Sendable {
         live.users = access.users
         live.certificates = access.certificates
         live.control.fillDelayMilliseconds = UInt64(settings.fillDelaySeconds) * 1000
+        live.control.finalizeDelayMilliseconds = UInt64(settings.finalizeDelaySeconds) * 1000
+        live.control.replicas = settings.replicas
+        live.control.partition = settings.partition
+        // Earlier releases compare this text as a whole, so its words cannot change.
         var compared = [
             "version=\(Main.version)", "replicas=\(settings.replicas)", "partition=\(settings.partition.rawValue)",
             "gossip=\(settings.gossip.rawValue)", "fill-delay=\(settings.fillDelaySeconds)s",

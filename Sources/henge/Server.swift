@@ -23,6 +23,7 @@ enum Server {
     }
 
     private static func run(_ settings: NodeSettings, _ resolved: ResolvedSettings) async throws {
+        let image = ProcessImage()
         let notifier = ServiceNotifier()
         let writer = LogOutput.bootstrap(
             level: settings.logLevel.level,
@@ -32,14 +33,16 @@ enum Server {
         var logger = Logger(label: "henge")
         logger[metadataKey: "node"] = "\(settings.name)"
 
-        var identity = try NodeIdentity.begin(in: settings.dataDirectory)
-        let logFile = try logFile(&identity, settings, logger)
-        let keyRing = try keyRing(settings, logger)
+        let data = try DataDirectory(opening: settings.dataDirectory, logger: logger)
+        let identity = data.identity.value
+        let keyRing = try keyRing(stored: data.keyRing, settings, logger)
         let settings = try Self.settings(settings.isWitness ? settings.reducedToWitness : settings, keyRing, logger)
         let access = try AccessFiles(settings)
         let live = RunningSettings.live(settings, resolved, access)
         var configuration = try configuration(settings, identity, keyRing, live)
-        configuration.storedLog = logFile.stored
+        configuration.storedLog = data.log.stored
+        configuration.memory = identity.memory
+        configuration.storedVersion = identity.version
         let gate = AdminGate(
             access.tokens,
             certificates: access.adminCertificates,
@@ -57,8 +60,7 @@ enum Server {
         let observer = Observer(
             logger: logger,
             notifier: notifier,
-            identity: identity,
-            logFile: logFile,
+            data: data,
             running: running,
             settings: settings
         )
@@ -86,17 +88,58 @@ enum Server {
         )
         notifier.ready(status: "joining")
         let status = Task { await tellServiceManager(node, notifier) }
-        let failure = await node.ended()
+        let end = await node.ended()
         status.cancel()
         history.cancel()
         observer.finishSaving()
         await administration.waitForLastLook()
         for admin in admins { await admin.stop() }
-        if let failure {
+        switch end {
+        case .stopped: logger.notice("stopped")
+        case .failed(let failure):
             logger.critical("ended", metadata: ["reason": "\(failure)"])
             throw CommandError(.failed, failure)
+        case .needsNewIdentity(let reason):
+            notifier.status("restarting as a new node")
+            notifier.watchdog()
+            try reset(data, reason, settings, logger)
+            notifier.watchdog()
+            writer.flush()
+            throw CommandError(.failed, "\(image.execute()); start henge again to run as a new node")
         }
-        logger.notice("stopped")
+    }
+
+    /// Prepares the data directory for a start as a new node. Throws if the node must not restart itself.
+    private static func reset(
+        _ data: DataDirectory,
+        _ reason: NewIdentity,
+        _ settings: NodeSettings,
+        _ logger: Logger
+    ) throws(CommandError) {
+        let cause =
+            switch reason {
+            case .clone(let original): "the data directory is a clone: the node at \(original) runs with the same id"
+            case .superseded: "the data directory is outdated: the cluster knows a higher generation of this node's id"
+            }
+        logger.warning(
+            "restarting as a new node",
+            metadata: ["cause": "\(cause)", "old-id": "\(data.identity.value.id)"]
+        )
+        let mayRestart: Bool
+        do throws(SystemError) {
+            mayRestart = try data.reset(reason, hasKeyFile: settings.clusterKeyFile != nil)
+        } catch {
+            throw CommandError(.usage, "\(cause), and the node cannot take a new id: \(error)")
+        }
+        guard mayRestart else {
+            throw CommandError(
+                .usage,
+                """
+                \(cause); giving up after \(DataDirectory.restartsMax) restarts with a new id: make sure that nothing \
+                copies or restores \(settings.dataDirectory), then start henge again
+                """
+            )
+        }
     }
 
     private static func openAdminPorts(
@@ -129,23 +172,6 @@ enum Server {
             )
         }
         return servers
-    }
-
-    /// The cluster log of the data directory. A node that has lost it, or cannot rely on it, begins as a new one.
-    private static func logFile(
-        _ identity: inout NodeIdentity,
-        _ settings: NodeSettings,
-        _ logger: Logger
-    ) throws(CommandError) -> LogFile {
-        if let known = try LogFile.open(in: settings.dataDirectory) { return known }
-        if !identity.isNew {
-            try identity.renew(in: settings.dataDirectory)
-            logger.warning(
-                "the cluster log is missing or damaged; starting as a new node",
-                metadata: ["data-dir": "\(settings.dataDirectory)", "id": "\(identity.id)"]
-            )
-        }
-        return try LogFile.create(in: settings.dataDirectory)
     }
 
     /// Whether the admin port can be opened, before the node says anything to anybody.
@@ -258,7 +284,7 @@ enum Server {
             membership: membership,
             own: own,
             seeds: settings.seeds,
-            remembered: identity.peers.compactMap { Endpoint($0) },
+            remembered: identity.rememberedEndpoints,
             randomSeed: random.next(),
             gossip: settings.gossip == .tcp ? .tcp : .udp,
             keyRing: keyRing
@@ -266,7 +292,11 @@ enum Server {
     }
 
     /// The keys of the data directory; at the first start the one of the settings; nil where there is neither.
-    private static func keyRing(_ settings: NodeSettings, _ logger: Logger) throws(CommandError) -> KeyRing? {
+    private static func keyRing(
+        stored: KeyRing?,
+        _ settings: NodeSettings,
+        _ logger: Logger
+    ) throws(CommandError) -> KeyRing? {
         var configured: ClusterKey?
         if let file = settings.clusterKeyFile {
             var status = stat()
@@ -280,7 +310,7 @@ enum Server {
                 throw CommandError(.usage, "cannot read the cluster key: \(error)")
             }
         }
-        if let stored = try KeyRingFile.load(from: settings.dataDirectory) {
+        if let stored {
             if let configured, stored[configured.id] == nil {
                 logger.warning(
                     """

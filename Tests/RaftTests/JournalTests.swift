@@ -21,9 +21,9 @@ import Testing
         ]
     }()
 
-    private static func read(_ bytes: [UInt8]) -> Result<LogJournal, LogJournal.Damage> {
+    private static func read(_ bytes: [UInt8]) -> Result<LogJournal, LogJournal.Unreadable> {
         bytes.withUnsafeBytes { bytes in
-            do throws(LogJournal.Damage) {
+            do throws(LogJournal.Unreadable) {
                 return .success(try LogJournal(decoding: bytes))
             } catch {
                 return .failure(error)
@@ -62,13 +62,35 @@ import Testing
         }
     }
 
+    @Test(arguments: [
+        ("henge-log 2\n", LogJournal.Unreadable.newerVersion(2)), ("henge-log 10\nrest", .newerVersion(10)),
+        ("henge-log 0\n", .damaged(offset: 0)), ("henge-log 2", .damaged(offset: 0)),
+        ("henge-log x\n", .damaged(offset: 0)), ("", .damaged(offset: 0)),
+    ])
+    func `only a higher version in the header is a newer format`(_ file: String, _ error: LogJournal.Unreadable) {
+        #expect(throws: error) { try Self.read(Array(file.utf8)).get() }
+    }
+
+    @Test func `an intact last record that does not decode is not cut off`() {
+        let file = Self.files()[2].bytes
+        let body: [UInt8] = [0x80, 1, 2]
+        var record = ByteBuffer()
+        record.appendInteger(UInt32(0x1e0d_109e))
+        record.appendInteger(UInt32(body.count))
+        record.appendInteger(KeyHash.hash(body, seed: KeyHash.mix(UInt64(file.count))))
+        record.append(body)
+        #expect(throws: LogJournal.Unreadable.unknownRecord(offset: file.count)) {
+            try Self.read(file + record.array()).get()
+        }
+    }
+
     @Test func `damage before the last record is told`() {
         let file = Self.files()[3].bytes
         let last = Self.files()[2].bytes.count
         for index in 0..<last {
             var damaged = file
             damaged[index] ^= 0x10
-            guard case .failure = Self.read(damaged) else {
+            guard case .failure(.damaged) = Self.read(damaged) else {
                 Issue.record("damage at \(index) is not seen")
                 return
             }
