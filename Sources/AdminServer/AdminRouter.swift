@@ -309,6 +309,10 @@ package struct AdminRouter: Sendable {
         case .brakeRelease: return Self.json(try await node.releaseBrake())
         case .forget: return Self.json(try await node.forget(node: try call.named(\.node)))
         case .form: return Self.json(try await node.form())
+        case .upgrade: return Self.json(try await node.upgradeState())
+        case .upgradeFinalize: return Self.json(try await node.upgrade(.finalize))
+        case .upgradeHold: return Self.json(try await node.upgrade(.hold))
+        case .upgradeResume: return Self.json(try await node.upgrade(.resume))
         case .keyringInstall: return Self.json(try await node.change(.install(material: try call.body().key)))
         case .keyringUse: return Self.json(try await node.change(.use(id: try call.named(\.id), force: call.isForced)))
         case .keyringRemove:
@@ -355,7 +359,7 @@ package struct AdminRouter: Sendable {
             )
         }
         let target = try query.text("target")
-        guard target != nil || act == .flush || act == .form else {
+        guard target != nil || [.flush, .form, .finalize].contains(act) else {
             throw .malformed("parameter 'target' must be a node name or address")
         }
         let force = query.has("force") && (try? query.text("force")) != "false"

@@ -3,17 +3,17 @@ public import ClusterCore
 /// The cluster as one node sees it: the answer to `GET /v1/status`. Names and meanings stay as they are within v1.
 package struct ClusterStatus: Codable, Hashable, Sendable {
     /// The cluster's name.
-    package var cluster: String
+    @Reported package var cluster: String
     /// The name of the node that answers.
     package var node: String
     /// The version of the answering node's program.
-    package var version: String
+    @Reported package var version: String
     /// Whether the answering node may serve clients.
     package var ready: Bool
-    /// Copies of every item beyond the first.
-    package var replicas: Int
+    /// The cluster's number of replicas of each item, not counting the primary.
+    @Reported package var replicas: Int
     /// The partition policy in force: `auto`, `safe` or `available`.
-    package var partition: String
+    @Reported package var partition: String
     /// The member that leads the cluster log, by name; nil while the answering node knows none.
     package var leader: String?
     /// How the cluster stands; nil from nodes that do not tell, and from one that has ended.
@@ -22,7 +22,14 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
     /// Sorted by name.
     package var members: [MemberStatus]
     /// Running ones, and those that ended within the last minute.
-    package var tasks: [TaskReport]
+    @Reported package var tasks: [TaskReport]
+    /// Nil while the cluster has no id, and from older nodes.
+    package var clusterId: HexHash?
+    /// Nil from a node that has not joined a cluster yet, and from older nodes; so is `upgrade`.
+    package var clusterVersion: Int?
+    package var upgrade: UpgradeReport?
+    /// Problems that do not affect the health, a sentence each; nil if there are none.
+    package var warnings: [String]?
 
     package init(
         cluster: String,
@@ -55,6 +62,9 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
         members.first { [$0.name, $0.id.description, $0.client, $0.cluster, $0.admin].contains(name) }
     }
 
+    /// The health level; nil if the node reports none, or one that this release does not know.
+    package var level: HealthReport.Level? { health.flatMap { $0.level.isKnown ? $0.level : nil } }
+
     /// Whether something is missing: a copy, a slice, a member, a vote. What merely moves is planned.
     package var isIncomplete: Bool {
         ring.slices.short > 0 || ring.slices.unavailable > 0
@@ -70,31 +80,40 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
 
 /// How the cluster stands, as the answering node judges it.
 package struct HealthReport: Codable, Hashable, Sendable {
-    package enum Level: String, Codable, CaseIterable, Comparable, Hashable, Sendable {
-        case ok
+    package struct Level: OpenEnumeration, Comparable {
+        package let rawValue: String
+
+        package init(rawValue: String) { self.rawValue = rawValue }
+
+        package static let ok = Level(rawValue: "ok")
         /// Planned movement only.
-        case changing
+        package static let changing = Level(rawValue: "changing")
         /// All is served, and the next loss would cost items or service.
-        case atRisk = "at risk"
+        package static let atRisk = Level(rawValue: "at risk")
         /// Some requests wait or fail.
-        case degraded
+        package static let degraded = Level(rawValue: "degraded")
         /// This side serves nothing.
-        case down
+        package static let down = Level(rawValue: "down")
+
+        private static let ranking: [Level] = [.ok, .changing, .atRisk, .degraded, .down]
+
+        /// False for a level of a later release, which sorts last.
+        package var isKnown: Bool { Self.ranking.contains(self) }
 
         package static func < (left: Level, right: Level) -> Bool {
-            allCases.firstIndex(of: left) ?? 0 < allCases.firstIndex(of: right) ?? 0
+            ranking.firstIndex(of: left) ?? .max < ranking.firstIndex(of: right) ?? .max
         }
     }
 
     package var level: Level
     /// What is the case.
-    package var sentence: String
+    @Reported package var sentence: String
     /// What has caused it; nil where the sentence says all.
     package var reason: String?
     /// What to do; nil where there is nothing to do.
     package var advice: String?
     /// So many members may be lost at the same time, whichever they are.
-    package var losses: Int
+    @Reported package var losses: Int
     /// What may fail, in a sentence; nil where the level is `ok`, whose sentence says it, and where nothing is served.
     package var reserve: String?
 
@@ -120,7 +139,7 @@ package struct RingSummary: Codable, Hashable, Sendable {
     /// Equal on nodes that see the same ring.
     package var hash: HexHash
     /// How many members it has; not those that are damped, and for a moment not those whose change waits for others.
-    package var members: Int
+    @Reported package var members: Int
     package var slices: SliceCounts
     /// Why the answering node takes nobody out of the ring for now; nil where it does.
     package var brake: BrakeStatus?
@@ -173,47 +192,55 @@ package struct SliceCounts: Codable, Hashable, Sendable {
 /// One member.
 package struct MemberStatus: Codable, Hashable, Sendable {
     /// What the member says of itself.
-    package enum Lifecycle: String, Codable, CaseIterable, Hashable, Sendable {
-        case joining
-        case up
-        case draining
-        case left
+    package struct Lifecycle: OpenEnumeration {
+        package let rawValue: String
+
+        package init(rawValue: String) { self.rawValue = rawValue }
+
+        package static let joining = Lifecycle(rawValue: "joining")
+        package static let up = Lifecycle(rawValue: "up")
+        package static let draining = Lifecycle(rawValue: "draining")
+        package static let left = Lifecycle(rawValue: "left")
     }
 
     /// What others say of it.
-    package enum Liveness: String, Codable, CaseIterable, Hashable, Sendable {
-        case alive
-        case suspect
-        case down
+    package struct Liveness: OpenEnumeration {
+        package let rawValue: String
+
+        package init(rawValue: String) { self.rawValue = rawValue }
+
+        package static let alive = Liveness(rawValue: "alive")
+        package static let suspect = Liveness(rawValue: "suspect")
+        package static let down = Liveness(rawValue: "down")
     }
 
     package var name: String
     package var id: NodeID
-    package var generation: UInt64
+    @Reported package var generation: UInt64
     package var lifecycle: Lifecycle
     package var liveness: Liveness
     /// It came back after it was given up, and stays out of the ring for a while.
-    package var damped: Bool
+    @Reported package var damped: Bool
     /// Its disk does not keep the cluster log any more: it does not vote before it is started again.
-    package var diskFailed: Bool
+    @Reported package var diskFailed: Bool
     /// Where its clients connect, `ADDRESS:PORT`.
-    package var client: String
+    @Reported package var client: String
     /// Where other nodes connect.
-    package var cluster: String
+    @Reported package var cluster: String
     /// Where its admin port is.
-    package var admin: String
-    package var zone: String
+    @Reported package var admin: String
+    @Reported package var zone: String
     /// Relative to others; 1.0 is the default.
-    package var weight: Double
+    @Reported package var weight: Double
     /// Slices that it holds.
-    package var primaries: Int
+    @Reported package var primaries: Int
     /// Slices of which it has a copy, its own included.
-    package var copies: Int
-    package var items: Int
+    @Reported package var copies: Int
+    @Reported package var items: Int
     /// Bytes in use.
-    package var bytes: Int
+    @Reported package var bytes: Int
     /// Bytes that it may use.
-    package var memory: Int
+    @Reported package var memory: Int
     /// The newest version of the protocol between nodes that it speaks; nil from nodes that do not tell.
     package var protocolVersion: Int?
     /// True where it is away since it was stopped on purpose: it is shown as `stopped, expected back`, and not as down.
@@ -263,17 +290,21 @@ package struct MemberStatus: Codable, Hashable, Sendable {
 /// Something long that the cluster does: a drain.
 package struct TaskReport: Codable, Hashable, Sendable {
     /// How a task stands. All but `running` are final.
-    package enum State: String, Codable, CaseIterable, Hashable, Sendable {
-        case running
-        case done
-        case failed
-        case cancelled
+    package struct State: OpenEnumeration {
+        package let rawValue: String
+
+        package init(rawValue: String) { self.rawValue = rawValue }
+
+        package static let running = State(rawValue: "running")
+        package static let done = State(rawValue: "done")
+        package static let failed = State(rawValue: "failed")
+        package static let cancelled = State(rawValue: "cancelled")
     }
 
     /// The same on all nodes, and of no other task.
     package var id: String
     /// `drain`.
-    package var kind: String
+    @Reported package var kind: String
     /// The name of the node that it is about.
     package var node: String
     package var state: State
@@ -282,7 +313,7 @@ package struct TaskReport: Codable, Hashable, Sendable {
     /// Copies in all.
     package var total: Int
     /// Bytes moved.
-    package var bytes: Int
+    @Reported package var bytes: Int
     /// What keeps it from going on, or why it failed; nil where nothing does.
     package var blocked: String?
     /// Who began it, from where, and at which node. This and what follows is nil from nodes that do not tell.
@@ -323,7 +354,7 @@ package struct TaskList: Codable, Hashable, Sendable {
     package static let tasksMax = 50
 
     /// The newest last.
-    package var tasks: [TaskReport]
+    @Reported package var tasks: [TaskReport]
 
     package init(tasks: [TaskReport]) {
         self.tasks = tasks
@@ -346,7 +377,7 @@ package struct MembersReport: Codable, Hashable, Sendable {
     /// Who was forgotten, as it was named in the request, or who formed the cluster.
     package var node: String
     /// The names of all members now, sorted.
-    package var members: [String]
+    @Reported package var members: [String]
 
     package init(node: String, members: [String]) {
         self.node = node
@@ -357,9 +388,9 @@ package struct MembersReport: Codable, Hashable, Sendable {
 /// Who takes members that are down out of the ring again: the answer to `POST /v1/brake/release`.
 package struct BrakeReport: Codable, Hashable, Sendable {
     /// The names of members that were told, sorted.
-    package var told: [String]
+    @Reported package var told: [String]
     /// The names of living members that the asked node cannot reach, sorted.
-    package var unreachable: [String]
+    @Reported package var unreachable: [String]
 
     package init(told: [String], unreachable: [String]) {
         self.told = told

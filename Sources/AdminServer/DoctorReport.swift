@@ -1,19 +1,23 @@
 /// What an examination of all members from one node has shown: the answer to `POST /v1/doctor`.
 package struct DoctorReport: Codable, Hashable, Sendable {
     /// Whether something passes one way.
-    package enum Way: String, Codable, Hashable, Sendable {
-        case passes
-        case fails
+    package struct Way: OpenEnumeration {
+        package let rawValue: String
+
+        package init(rawValue: String) { self.rawValue = rawValue }
+
+        package static let passes = Way(rawValue: "passes")
+        package static let fails = Way(rawValue: "fails")
         /// The other end did not tell.
-        case unknown
+        package static let unknown = Way(rawValue: "unknown")
         /// Gossip goes over TCP alone.
-        case unused
+        package static let unused = Way(rawValue: "unused")
     }
 
     /// A member as the examining node found it.
     package struct Member: Codable, Hashable, Sendable {
         package var name: String
-        package var cluster: String
+        @Reported package var cluster: String
         package var liveness: MemberStatus.Liveness
         /// From the examining node to the member.
         package var udpOut: Way
@@ -51,8 +55,8 @@ package struct DoctorReport: Codable, Hashable, Sendable {
 
     /// One thing that is not as it should be.
     package struct Finding: Codable, Hashable, Sendable {
-        /// What was looked at: `liveness`, `tcp`, `udp`, `clock`, `settings`, `key`, `seed`.
-        package var check: String
+        /// What was looked at: `liveness`, `tcp`, `udp`, `clock`, `settings`, `key`, `seed`, `disk`, `service`.
+        @Reported package var check: String
         /// The member that it is about; nil where it is about the examining node.
         package var member: String?
         /// What is wrong, and what to open or change.
@@ -68,11 +72,13 @@ package struct DoctorReport: Codable, Hashable, Sendable {
     /// The node that examined.
     package var node: String
     /// Its settings that should be equal on all nodes.
-    package var settings: String
+    @Reported package var settings: String
     /// The other members, by name.
-    package var members: [Member]
+    @Reported package var members: [Member]
     /// Empty where all is well.
     package var findings: [Finding]
+    /// Problems that fail no check, a sentence each; nil if there are none.
+    package var warnings: [String]?
 
     package init(node: String, settings: String, members: [Member], findings: [Finding]) {
         self.node = node

@@ -3,11 +3,11 @@ package struct EventList: Codable, Hashable, Sendable {
     /// The name of the node that answers; each node has events of its own.
     package var node: String
     /// The newest last.
-    package var events: [EventReport]
+    @Reported package var events: [EventReport]
     /// Older ones since the node's start that are not kept any more.
-    package var dropped: UInt64
+    @Reported package var dropped: UInt64
     /// What people and programs changed through any node, or tried to; the newest last.
-    package var changes: [ChangeReport]
+    @Reported package var changes: [ChangeReport]
 
     package init(node: String, events: [EventReport], dropped: UInt64, changes: [ChangeReport] = []) {
         self.node = node
@@ -48,15 +48,15 @@ package struct ChangeReport: Codable, Hashable, Sendable {
     /// `drain n3`, `keyring/rotate`.
     package var what: String
     /// `user 1000`, `token oncall`, or `-` for nobody known.
-    package var who: String
+    @Reported package var who: String
     /// `socket`, or an address.
-    package var from: String
+    @Reported package var from: String
     /// `done`, or why not.
-    package var result: String
+    @Reported package var result: String
     /// The node that was asked.
     package var node: String?
     /// How often in a row.
-    package var times = 1
+    @Reported package var times = 1
 
     package init(unixMilliseconds: UInt64, what: String, who: String, from: String, result: String) {
         self.unixMilliseconds = unixMilliseconds
@@ -80,7 +80,7 @@ package struct EventReport: Codable, Hashable, Sendable {
     package var unixMilliseconds: UInt64
     /// `joined`, `suspected`, `refuted`, `down`, `left`, `forgotten`, `refuted-own`, `stalled`, `rejected-cluster`,
     /// `rejected-name`, `configuration-differs`, `keys-changed`, `udp-blocked`, `udp-passes`, `stopped`, `restarted`,
-    /// `drain-began` or `drain-ended`, among others; later versions may have more.
+    /// `rejected-version`, `drain-began` or `drain-ended`, among others; later versions may have more.
     package var type: String
     /// The name of the member that it is about; nil where it is about the node itself or a stranger.
     package var member: String?

@@ -9,9 +9,9 @@ package struct FiguresReport: Codable, Hashable, Sendable {
         /// Requests up to each of `bounds`, and beyond the last one; those of lower buckets not included.
         package var counts: [UInt64]
         /// Gets that found an item; 0 for writes.
-        package var hits: UInt64
+        @Reported package var hits: UInt64
         /// Given up, refused for want of room, or of unknown fate.
-        package var errors: UInt64
+        @Reported package var errors: UInt64
 
         package init(operation: String, place: String, counts: [UInt64], hits: UInt64 = 0, errors: UInt64 = 0) {
             self.operation = operation
@@ -26,9 +26,9 @@ package struct FiguresReport: Codable, Hashable, Sendable {
     package struct Peer: Codable, Hashable, Sendable {
         package var name: String
         /// Answers whose last copy was the member's, by how long they waited for it, in the buckets of `bounds`.
-        package var waits: [UInt64]
+        @Reported package var waits: [UInt64]
         /// Of slices that the member learned from this node.
-        package var sentBytes: UInt64
+        @Reported package var sentBytes: UInt64
 
         package init(name: String, waits: [UInt64], sentBytes: UInt64) {
             self.name = name
@@ -40,27 +40,27 @@ package struct FiguresReport: Codable, Hashable, Sendable {
     package var node: String
     /// By the node's clock.
     package var unixMilliseconds: UInt64
-    package var uptimeSeconds: UInt64 = 0
-    package var processorMicroseconds: UInt64 = 0
-    package var connections: UInt64 = 0
-    package var items: UInt64 = 0
+    @Reported package var uptimeSeconds: UInt64 = 0
+    @Reported package var processorMicroseconds: UInt64 = 0
+    @Reported package var connections: UInt64 = 0
+    @Reported package var items: UInt64 = 0
     /// Bytes in use, and bytes that may be.
-    package var bytes: UInt64 = 0
-    package var memory: UInt64 = 0
-    package var evictions: UInt64 = 0
+    @Reported package var bytes: UInt64 = 0
+    @Reported package var memory: UInt64 = 0
+    @Reported package var evictions: UInt64 = 0
     /// How long ago the evicted items had been written, all together.
-    package var evictedSeconds: UInt64 = 0
-    package var hits: UInt64 = 0
-    package var misses: UInt64 = 0
+    @Reported package var evictedSeconds: UInt64 = 0
+    @Reported package var hits: UInt64 = 0
+    @Reported package var misses: UInt64 = 0
     /// In microseconds.
-    package var bounds: [UInt64] = []
-    package var latencies: [Latency] = []
+    @Reported package var bounds: [UInt64] = []
+    @Reported package var latencies: [Latency] = []
     /// By name.
-    package var peers: [Peer] = []
+    @Reported package var peers: [Peer] = []
     /// Of the last seconds; nil in a node's first one.
     package var rates: Rates?
     /// Slices that this node has sent in the last seconds.
-    package var transfers: [Transfer] = []
+    @Reported package var transfers: [Transfer] = []
 
     package init(node: String, unixMilliseconds: UInt64) {
         self.node = node
@@ -193,7 +193,7 @@ package struct HistoryReport: Codable, Hashable, Sendable {
     package var node: String
     package var intervalSeconds = Self.intervalSeconds
     /// The newest last. Where nobody knows of a time, there is none.
-    package var samples: [Sample]
+    @Reported package var samples: [Sample]
 
     package init(node: String, samples: [Sample]) {
         self.node = node
@@ -218,7 +218,7 @@ package struct OverviewReport: Codable, Hashable, Sendable {
     package struct Node: Codable, Hashable, Sendable {
         package var name: String
         /// It has not answered within 300 ms: its figures are its last ones, if there are any.
-        package var silent: Bool
+        @Reported package var silent: Bool
         /// How old those are; nil where it is not silent, or has never answered.
         package var ageMilliseconds: UInt64?
         package var uptimeSeconds: UInt64?
@@ -230,8 +230,8 @@ package struct OverviewReport: Codable, Hashable, Sendable {
             self.name = name
             silent = figures == nil || ageMilliseconds != nil
             self.ageMilliseconds = ageMilliseconds
-            uptimeSeconds = figures?.uptimeSeconds
-            connections = figures?.connections
+            uptimeSeconds = figures?.$uptimeSeconds
+            connections = figures?.$connections
             rates = figures?.rates
         }
     }
@@ -243,11 +243,11 @@ package struct OverviewReport: Codable, Hashable, Sendable {
     package var unixMilliseconds: UInt64
     package var status: ClusterStatus
     /// By name.
-    package var nodes: [Node]
+    @Reported package var nodes: [Node]
     /// Of all that are not silent.
     package var total: Rates?
     /// The fastest first.
-    package var transfers: [Transfer]
+    @Reported package var transfers: [Transfer]
 
     package init(unixMilliseconds: UInt64, status: ClusterStatus, nodes: [Node], transfers: [Transfer] = []) {
         self.unixMilliseconds = unixMilliseconds
@@ -262,7 +262,7 @@ package struct OverviewReport: Codable, Hashable, Sendable {
 package struct LogReport: Codable, Hashable, Sendable {
     package var node: String
     /// In logfmt, the newest last.
-    package var lines: [String]
+    @Reported package var lines: [String]
 
     package init(node: String, lines: [String]) {
         self.node = node

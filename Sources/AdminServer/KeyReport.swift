@@ -24,7 +24,7 @@ package struct KeyReport: Codable, Hashable, Sendable {
         /// When it was written, by its version.
         package var unixMilliseconds: UInt64
         /// It is a tombstone.
-        package var deleted: Bool
+        @Reported package var deleted: Bool
         /// Of the value.
         package var bytes: Int
         package var flags: UInt32
@@ -47,7 +47,7 @@ package struct KeyReport: Codable, Hashable, Sendable {
         /// The cluster log names it: it has every acknowledged write, unless it has evicted the item.
         package var inSync: Bool
         /// It has not said what it has.
-        package var silent: Bool
+        @Reported package var silent: Bool
         /// Nil where it has nothing, or is silent.
         package var item: Item?
 
@@ -66,7 +66,7 @@ package struct KeyReport: Codable, Hashable, Sendable {
     /// Nil while there is none.
     package var holder: String?
     /// The holder first.
-    package var owners: [Owner]
+    @Reported package var owners: [Owner]
 
     package init(_ key: NamedKey, slice: Int, epoch: UInt64, holder: String?, owners: [Owner]) {
         self.key = key.key

@@ -19,6 +19,12 @@ package protocol NodeAdministration: Sendable {
     /// Has the node form a cluster with the seeds that answer, without a majority of them.
     func form() async throws(AdministrationError) -> MembersReport
 
+    /// The cluster version and the state of an upgrade.
+    func upgradeState() async throws(AdministrationError) -> UpgradeReport
+
+    /// Holds, resumes or finalizes an upgrade. Finalizing returns when the cluster version has been raised.
+    func upgrade(_ request: UpgradeRequest) async throws(AdministrationError) -> UpgradeReport
+
     /// The cluster's keys and who has them.
     func keyRing() async throws(AdministrationError) -> KeyRingReport
 

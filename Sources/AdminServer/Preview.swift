@@ -6,6 +6,7 @@ package struct Preview: Codable, Hashable, Sendable {
         case forget
         case flush
         case form
+        case finalize
     }
 
     /// A consequence.
@@ -21,11 +22,11 @@ package struct Preview: Codable, Hashable, Sendable {
     }
 
     /// Empty where it is refused.
-    package var lines: [Line]
+    @Reported package var lines: [Line]
     /// Why a safety check would say no, and what to do; nobody is asked then.
     package var refusal: String?
     /// The same act as a command line.
-    package var command: String
+    @Reported package var command: String
     /// Where items may be lost, the name that is typed to go on: the node's, the tenant's, or the cluster's.
     package var confirmation: String?
 
@@ -44,7 +45,7 @@ package struct AccessReport: Codable, Hashable, Sendable {
     /// `read`, `operate` or `admin`; nil: not even read.
     package var role: String?
     /// Whether they are shown keys.
-    package var keys: Bool
+    @Reported package var keys: Bool
     /// Whether this node has tokens, so that one can sign in.
-    package var tokens: Bool
+    @Reported package var tokens: Bool
 }

@@ -3,13 +3,16 @@ package struct ProblemDocument: Codable, Hashable, Sendable {
     /// `urn:henge:problem:` and a word that programs may compare.
     package var type: String
     /// The same for every error of that type.
-    package var title: String
+    @Reported package var title: String
     /// The HTTP status.
-    package var status: Int
+    @Reported package var status: Int
     /// What happened this time.
     package var detail: String
     /// The name of the safety check that refused; nil where none did.
     package var check: String?
+
+    /// Whether the node has no such route.
+    package var isUnknownRoute: Bool { type == "urn:henge:problem:not-found" }
 
     /// How many members are named where one is not found.
     private static let membersNamedMax = 32

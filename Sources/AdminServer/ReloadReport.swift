@@ -4,9 +4,9 @@ package struct ReloadReport: Codable, Hashable, Sendable {
     /// Settings with new values, by their keys.
     package var applied: [String]
     /// Settings that name files that were read again.
-    package var read: [String]
+    @Reported package var read: [String]
     /// Settings whose new values wait for a restart.
-    package var restart: [String]
+    @Reported package var restart: [String]
 
     package init(node: String, applied: [String], read: [String], restart: [String]) {
         self.node = node

@@ -35,7 +35,7 @@ package struct RingReport: Codable, Hashable, Sendable {
         /// The name of the node that acts as primary; nil while there is none.
         package var holder: String?
         /// The names of its successors in the ring's order.
-        package var successors: [String]
+        @Reported package var successors: [String]
         /// Copies in sync, the holder's own included.
         package var inSync: Int
 
@@ -61,7 +61,7 @@ package struct RingReport: Codable, Hashable, Sendable {
     /// Equal on nodes that see the same ring.
     package var hash: HexHash
     /// Sorted by name.
-    package var members: [Member]
+    @Reported package var members: [Member]
     /// The place of the key that was asked for.
     package var placement: Placement?
 

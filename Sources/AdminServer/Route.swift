@@ -33,6 +33,10 @@ enum Route: String, CaseIterable {
     case brakeRelease = "/v1/brake/release"
     case forget = "/v1/forget"
     case form = "/v1/form"
+    case upgrade = "/v1/upgrade"
+    case upgradeFinalize = "/v1/upgrade/finalize"
+    case upgradeHold = "/v1/upgrade/hold"
+    case upgradeResume = "/v1/upgrade/resume"
     case keyringInstall = "/v1/keyring/install"
     case keyringUse = "/v1/keyring/use"
     case keyringRemove = "/v1/keyring/remove"
@@ -67,7 +71,7 @@ enum Route: String, CaseIterable {
         case .live: ("GET", .read, "Streams the overview, events, history and traffic as server-sent events.")
         case .log: ("GET", .read, "Returns this node's most recent log lines.")
         case .preview:
-            ("GET", .read, "Previews an operation: '?act=drain|undrain|forget|flush|form&target=NAME&force'.")
+            ("GET", .read, "Previews an operation: '?act=drain|undrain|forget|flush|form|finalize&target=NAME&force'.")
         case .key: ("GET", .read, "Returns the metadata of '?key=KEY&tenant=TENANT' on its primary and replicas.")
         case .value: ("GET", .admin, "Returns the raw value of '?key=KEY&tenant=TENANT', or 404 on a miss.")
         case .valueSet:
@@ -83,6 +87,10 @@ enum Route: String, CaseIterable {
         case .brakeRelease: ("POST", .operate, "Ends a rebalance pause and removes down members from the ring.")
         case .forget: ("POST", .admin, #"Permanently removes a member that is down: {"node":"NAME"}."#)
         case .form: ("POST", .admin, "Force-bootstraps a cluster without a quorum. This can cause a split brain.")
+        case .upgrade: ("GET", .read, "Returns the cluster version and the state of an upgrade.")
+        case .upgradeFinalize: ("POST", .admin, "Raises the cluster version now. This cannot be undone.")
+        case .upgradeHold: ("POST", .operate, "Suspends the automatic finalization of an upgrade.")
+        case .upgradeResume: ("POST", .operate, "Resumes the automatic finalization of an upgrade.")
         case .keyringInstall: ("POST", .admin, #"Installs a cluster key: {"key":"BASE64"}, or {} to generate one."#)
         case .keyringUse: ("POST", .admin, #"Makes all nodes encrypt with a key: {"id":"ID","force":false}."#)
         case .keyringRemove: ("POST", .admin, #"Removes a cluster key from all nodes: {"id":"ID","force":false}."#)

@@ -30,7 +30,7 @@ package struct SettingsReport: Codable, Hashable, Sendable {
         /// As TOML.
         package var value: String
         /// `default`, a flag, a variable, or a place in a file.
-        package var origin: String
+        @Reported package var origin: String
 
         package init(key: String, value: String, origin: String) {
             self.key = key

@@ -48,12 +48,12 @@ package struct TrafficReport: Codable, Hashable, Sendable {
     package static let rowsMax = 100
 
     /// Most requests first, as the other lists.
-    package var hotKeys: [Row]
-    package var prefixes: [Row]
+    @Reported package var hotKeys: [Row]
+    @Reported package var prefixes: [Row]
     /// Keys without a prefix, and those of smaller prefixes.
     package var other: Row
     /// Empty where there are none.
-    package var tenants: [Row]
+    @Reported package var tenants: [Row]
 
     package init(hotKeys: [Row] = [], prefixes: [Row] = [], other: Row = Row(name: "other"), tenants: [Row] = []) {
         self.hotKeys = hotKeys

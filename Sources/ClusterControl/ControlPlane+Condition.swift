@@ -9,6 +9,10 @@ import SliceTable
 extension ControlPlane {
     /// A cluster or a node that is younger than so many milliseconds may still be on its way.
     private static let youthMilliseconds: UInt64 = 10_000
+    /// A node that has started and does not serve is reported as starting for this long, and as an outage after that.
+    private static let startMilliseconds: UInt64 = 5000
+    /// A member that is joining and has no slice this long after the last change of membership is stuck.
+    private static let joinMilliseconds: UInt64 = 10_000
     /// For so long a request that was given up counts: its client's next one would be given up by then.
     private static let failureMilliseconds: UInt64 = 5000
 
@@ -32,6 +36,11 @@ extension ControlPlane {
             member.isStopping = index == Int(Self.own.value) ? isStopping : peer.isStopping
             member.hasDiskFailed = peer.report.hasDiskFailed
             member.drain = drains.running(of: record.name)?.progress
+            member.syncMilliseconds = Int(peer.report.syncMilliseconds)
+            member.isConnected = index == Int(Self.own.value) || peer.isControlConnected
+            member.isStuckJoining =
+                record.lifecycle == .joining && !member.isStopping && peer.report.copies == 0
+                && now.instant.milliseconds(since: membersChangedAt) >= Self.joinMilliseconds
             if member.isLiving {
                 isThere[index] = true
                 condition.unsettled += Int(peer.report.primaries) - Int(min(peer.report.primaries, peer.report.settled))
@@ -55,11 +64,23 @@ extension ControlPlane {
         condition.unheldMilliseconds = now.instant.milliseconds(since: lostAt ?? now.instant)
         condition.failsRequests =
             gaveUpAt.map { now.instant.milliseconds(since: $0) < Self.failureMilliseconds } ?? false
-        condition.replicas = configuration.replication.replicas
+        condition.replicas = replicas
+        condition.settingsWarnings = settingsDifferences.map {
+            """
+            \($0.name) is configured with replicas \($0.replicas) and partition \($0.partition), but the cluster uses \
+            replicas \(replicas) and partition \(partition): set the same values on all nodes, then run 'henge reload' \
+            on each changed node
+            """
+        }
+        condition.quorumTrouble = quorumTrouble(now: now.instant)
         condition.mayGoOnAlone = !isSafe
         if case .seeking(let seeking) = membership.phase { condition.seeking = Self.text(of: seeking) }
         if case .farewell = phase { condition.isEnding = true }
-        condition.isYoung = !hadCopies && now.instant.milliseconds(since: startedAt) < Self.youthMilliseconds
+        let grace = condition.unserved > 0 ? Self.startMilliseconds : Self.youthMilliseconds
+        condition.isYoung = !hadCopies && now.instant.milliseconds(since: startedAt) < grace
+        if !hadCopies, !isStopping, !membership.ownRecord.isWitness, let since = copiesAwaitedSince {
+            condition.awaitsReplicas = now.instant.milliseconds(since: since) >= Self.startMilliseconds
+        }
         return condition
     }
 

@@ -66,6 +66,7 @@ extension ControlPlane {
             clockDistanceMax: configuration.clockDistanceMaxMilliseconds,
             waitedMilliseconds: examiner.waitedMilliseconds(now.instant)
         )
+        result.isUpgrading = upgradeView(now: now.instant).isPending
         if case .seeking(let seeking) = membership.phase { result.seeking = seeking }
         for place in result.members.indices {
             let number = result.members[place].number
@@ -97,7 +98,7 @@ extension ControlPlane {
             ExaminationReply(
                 number: number,
                 round: round,
-                unixMilliseconds: call.now.unixMilliseconds,
+                unixMilliseconds: clock.wall.unixMilliseconds,
                 hasHeardDatagrams: heard,
                 usesDatagrams: configuration.usesDatagrams,
                 isConnected: isReachable(index),

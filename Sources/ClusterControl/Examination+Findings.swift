@@ -15,6 +15,9 @@ package struct ExaminationFinding: Hashable, Sendable {
         case settings
         case key
         case seed
+        case disk
+        /// Clients are not served.
+        case service
     }
 
     package var check: Check
@@ -63,7 +66,18 @@ extension Examination {
     /// Whether the member's settings that should be equal are; nil where it has not told them.
     package func hasEqualSettings(_ member: ExaminedMember) -> Bool? {
         guard let reply = member.reply else { return nil }
-        return reply.settings == settings && member.record.protocolVersion == own.protocolVersion
+        return comparable(reply.settings, with: settings) == comparable(settings, with: reply.settings)
+            && (isUpgrading || member.record.protocolVersion == own.protocolVersion)
+    }
+
+    /// The `key=value` words of `text`. During an upgrade, the program's version and the settings that only one of the
+    /// two releases has are left out.
+    private func comparable(_ text: String, with other: String) -> [Substring] {
+        func key(_ word: Substring) -> Substring { word.prefix { $0 != "=" } }
+        let words = text.split(separator: " ")
+        guard isUpgrading else { return words }
+        let shared = other.split(separator: " ").map(key).filter { $0 != "version" }
+        return words.filter { shared.contains(key($0)) || key($0).hasSuffix("-file") }
     }
 
     /// Everything that is not as it should be: this node's own first, then by member.
@@ -90,14 +104,37 @@ extension Examination {
                 )
             }
         }
-        return found
+        for member in condition?.members ?? [] where member.isLiving && member.hasDiskFailed {
+            let text = """
+                \(member.name) cannot write the cluster log and does not vote: repair the disk or free space, then \
+                restart the node
+                """
+            found.append(ExaminationFinding(check: .disk, member: member.name, text: text))
+        }
+        return (outage(beside: found).map { [$0] } ?? []) + found
+    }
+
+    /// Why clients are not served; nil if they are, or if another finding already gives the cause and the remedy.
+    private func outage(beside found: [ExaminationFinding]) -> ExaminationFinding? {
+        guard let condition, case let verdict = condition.verdict, verdict.level >= .degraded else { return nil }
+        let causes: [ExaminationFinding.Check] =
+            switch condition.quorumTrouble {
+            case .unreadable, .outdatedPeers, .recovering, .forked: []
+            case .missing, .electing, nil:
+                condition.seeking != nil ? [.seed] : condition.hasLease ? [.tcp, .liveness] : [.tcp]
+            }
+        if found.contains(where: { causes.contains($0.check) }) { return nil }
+        let text = verdict.sentence + (verdict.reason.map { " (\($0))" } ?? "")
+        return ExaminationFinding(check: .service, member: nil, text: text + (verdict.advice.map { ": " + $0 } ?? ""))
     }
 
     private func noteSeeds(_ found: inout [ExaminationFinding]) {
         func note(_ text: String) { found.append(ExaminationFinding(check: .seed, member: nil, text: text)) }
         let known = Set(members.map(\.record.cluster)).union([own.cluster])
         let names = Set(members.map(\.record.name)).union([own.name])
-        if let seeking {
+        if let delay = seeking?.delay {
+            note("\(own.name) is not part of a cluster: \(delay)")
+        } else if let seeking {
             note(
                 seeking.majority > 0
                     ? """
@@ -157,16 +194,18 @@ extension Examination {
         if record.liveness == .down || (isSilent && !member.isConnected) {
             let state = record.liveness == .down ? "is down" : "does not answer"
             if isSilent {
+                // Without a quorum, forgetting is refused.
+                let otherwise = condition?.hasLease == false ? "" : "; run 'henge forget' if it will not return"
                 note(
                     .liveness,
                     """
                     \(state): restart it or, if it is running, open TCP\(usesDatagrams ? " and UDP" : "") in both \
-                    directions between \(both); run 'henge forget' if it will not return
+                    directions between \(both)\(otherwise)
                     """
                 )
                 return
             }
-            note(.liveness, "is marked down but responds: check 'henge events' in a minute")
+            note(.liveness, "is marked down but responds: restart it if it is still down in a minute")
         }
         if !member.isConnected {
             note(.tcp, "is unreachable over TCP: open TCP \(Self.way(own, record))")
@@ -236,7 +275,7 @@ extension Examination {
     private func noteSettings(of member: ExaminedMember, _ found: inout [ExaminationFinding]) {
         let name = member.record.name
         func note(_ text: String) { found.append(ExaminationFinding(check: .settings, member: name, text: text)) }
-        if member.record.protocolVersion != own.protocolVersion {
+        if !isUpgrading, member.record.protocolVersion != own.protocolVersion {
             note(
                 """
                 \(name) uses peer protocol version \(member.record.protocolVersion), but \(own.name) uses version \
@@ -246,11 +285,11 @@ extension Examination {
         }
         guard let reply = member.reply, reply.settings != settings else { return }
         /// `users-file=…` is what a file says in short: nobody can do anything with that but compare it.
-        func parts(_ text: String) -> (files: [Substring], others: [Substring]) {
-            let all = text.split(separator: " ")
+        func parts(_ text: String, _ other: String) -> (files: [Substring], others: [Substring]) {
+            let all = comparable(text, with: other)
             return (all.filter { $0.contains("-file=") }, all.filter { !$0.contains("-file=") })
         }
-        let (there, here) = (parts(reply.settings), parts(settings))
+        let (there, here) = (parts(reply.settings, settings), parts(settings, reply.settings))
         // A witness has no clients, so no users.
         for kind in member.record.isWitness || own.isWitness ? ["tokens"] : ["users", "tokens"] {
             func isOf(_ part: Substring) -> Bool { part.hasPrefix(kind + "-file=") }

@@ -63,6 +63,10 @@ package struct Examination: Hashable, Sendable {
     package var clockDistanceMax: UInt64
     /// How long was waited for answers, in milliseconds.
     package var waitedMilliseconds: UInt64 = 0
+    /// An upgrade is pending, so members may run different releases.
+    package var isUpgrading = false
+    /// The cluster's condition at the end. The shell adds it, because it includes the workers' failed requests.
+    package var condition: ClusterCondition?
 }
 
 /// An examination that this node makes, while it waits for answers.

@@ -57,6 +57,12 @@ package struct ClusterCondition: Hashable, Sendable {
         package var isStopping = false
         /// How far its drain is, in words.
         package var drain: String?
+        /// How long its recent syncs of the cluster log took.
+        package var syncMilliseconds = 0
+        /// It has been joining for too long without receiving a slice.
+        package var isStuckJoining = false
+        /// This node has a control connection to it.
+        package var isConnected = true
     }
 
     package var members: [Member]
@@ -81,14 +87,20 @@ package struct ClusterCondition: Hashable, Sendable {
     package var isYoung = false
     /// This node has handed everything over, its lease too.
     package var isEnding = false
+    /// Why this node has no lease, if known.
+    package var quorumTrouble: QuorumTrouble?
+    /// This node keeps its client port closed for longer than usual, until its replicas and the voters are in place.
+    package var awaitsReplicas = false
+    /// A sentence for each member whose own `replicas` or `partition` differs from the cluster's.
+    package var settingsWarnings: [String] = []
 
     package init(members: [Member], votes: Int) {
         self.members = members
         self.votes = votes
     }
 
-    private var living: [Int] { members.indices.filter { members[$0].isLiving } }
-    private var absent: [Member] { members.filter { !$0.isLiving } }
+    var living: [Int] { members.indices.filter { members[$0].isLiving } }
+    var absent: [Member] { members.filter { !$0.isLiving } }
 
     /// Slices whose keys this node's clients ask for in vain.
     package var unserved: Int { hasLease || isEnding ? unheld : Slice.count }
@@ -118,27 +130,7 @@ package struct ClusterCondition: Hashable, Sendable {
 
     package var verdict: Verdict {
         if isEnding { return Verdict(level: .changing, sentence: "this node has handed off its slices and is exiting") }
-        if let seeking {
-            let advice = isYoung ? nil : "start the seed nodes, or run 'henge doctor'"
-            return Verdict(
-                level: isYoung ? .changing : .down,
-                sentence: "not part of a cluster yet",
-                reason: seeking,
-                advice: advice
-            )
-        }
-        if isYoung, !hasLease || unheld > 0 { return Verdict(level: .changing, sentence: "the cluster is starting") }
-        if !hasLease { return down }
-        if unheld > 0 { return degraded }
-        if failsRequests {
-            return Verdict(
-                level: .degraded,
-                sentence: "requests timed out on this node in the last few seconds",
-                reason: trouble
-                    ?? "all slices have a primary now; a node or the network is too slow or has just recovered",
-                advice: "run 'henge top' and 'henge doctor'"
-            )
-        }
+        if let outage { return outage }
         let isTight = survivableLosses == 0
         // A plan is no excuse for a loss beside it.
         if let plan, missing.isEmpty || !isTight { return changing(plan) }
@@ -152,7 +144,7 @@ package struct ClusterCondition: Hashable, Sendable {
     private var missing: [Member] { absent.filter { $0.expectedMilliseconds == nil } }
 
     /// What has gone wrong with members.
-    private var trouble: String? {
+    var trouble: String? {
         let broken = members.filter(\.hasDiskFailed)
         return Self.silence(of: missing) ?? (broken.isEmpty ? nil : "the disk on \(Self.list(broken)) has failed")
     }
@@ -192,9 +184,10 @@ package struct ClusterCondition: Hashable, Sendable {
     }
 
     /// What to do about who is missing.
-    private var recall: String? {
+    var recall: String? {
         if missing.contains(where: \.isCutOff) {
-            return "run 'henge doctor' to check connectivity from this node to the others"
+            let names = Self.list(missing.filter(\.isCutOff))
+            return "open the cluster port (TCP, both directions) between this node and \(names), or restart \(names)"
         }
         return missing.first.map {
             "restart \(Self.list(missing)), or run 'henge forget \($0.name)' if it will not return"
@@ -208,30 +201,6 @@ package struct ClusterCondition: Hashable, Sendable {
             reason: trouble,
             advice: recall,
             reserve: reserve
-        )
-    }
-
-    private var down: Verdict {
-        let votesLeft = living.count { members[$0].isVoter }
-        let count = "\(living.count) of \(members.count) nodes \(living.count == 1 ? "is" : "are") reachable"
-        return Verdict(
-            level: .down,
-            sentence: "no quorum: " + (absent.isEmpty ? "this node cannot reach the voters" : count),
-            reason: "a quorum needs \(votes / 2 + 1) of \(votes) voters; writes fail and reads miss on this node",
-            advice: votesLeft * 2 > votes || !absent.contains(where: \.isVoter)
-                ? "run 'henge doctor'"
-                : "start \(Self.list(absent.filter(\.isVoter), "or")), or see 'henge form --help'"
-        )
-    }
-
-    private var degraded: Verdict {
-        let duration = unheldMilliseconds > 0 ? " for \(Readable.tenths(Double(unheldMilliseconds) / 1000)) s" : ""
-        return Verdict(
-            level: .degraded,
-            sentence: "\(Readable.count(unheld)) slices have no primary\(duration)",
-            reason: (Self.silence(of: absent).map { $0 + ": " } ?? "")
-                + "requests for \(max(1, Readable.percent(unheld, of: Slice.count))) % of the keys are waiting",
-            advice: absent.isEmpty ? "run 'henge events'" : recall ?? "restart \(Self.list(absent))"
         )
     }
 
@@ -265,17 +234,21 @@ package struct ClusterCondition: Hashable, Sendable {
         }
         return risk(
             left + loss + " would lose quorum and stop the cluster",
-            living.count < 3 ? "add a node or a witness (--witness)" : "run 'henge doctor'"
+            living.count < 3
+                ? "add a node or a witness (--witness)"
+                : diskRemedy ?? "run 'henge status --wait' to wait until the cluster has added voters"
         )
     }
 
-    private static func silence(of members: [Member]) -> String? {
+    static func silence(of members: [Member]) -> String? {
         members.isEmpty ? nil : "\(list(members)) \(members.count == 1 ? "is" : "are") unreachable"
     }
 
     /// `n1, n2 and n3`; of many, the first.
-    private static func list(_ members: [Member], _ word: String = "and") -> String {
-        var names = members.map(\.name).sorted()
+    static func list(_ members: [Member], _ word: String = "and") -> String { list(names: members.map(\.name), word) }
+
+    static func list(names: [String], _ word: String = "and") -> String {
+        var names = names.sorted()
         if names.count > 5 { names = names.prefix(4) + ["\(names.count - 4) more"] }
         guard let last = names.last, names.count > 1 else { return names.first ?? "no node" }
         return names.dropLast().joined(separator: ", ") + " \(word) \(last)"

@@ -22,7 +22,13 @@ struct ActOptions: ParsableArguments {
         preview: () async throws -> Preview
     ) async throws -> Bool {
         guard dryRun || asks(in: context) else { return true }
-        if !dryRun { try await client.require(role) }
+        do {
+            if !dryRun { try await client.require(role) }
+        } catch  where error.isUnknownRoute {
+            // The node predates roles and previews.
+            try Confirmation.ask(question, in: context)
+            return true
+        }
         let preview = try await preview()
         try context.show(preview, as: output) { Line.list(preview.lines.map { ($0.label, $0.text) }, columns: $0) }
         if let refusal = preview.refusal { throw CommandError(.refused, refusal) }

@@ -116,6 +116,16 @@ struct AdminClient: Sendable {
         try await ask("POST", "/v1/brake/release", Change())
     }
 
+    func upgradeState() async throws(CommandError) -> UpgradeReport {
+        try await get("/v1/upgrade")
+    }
+
+    func upgrade(_ request: UpgradeRequest) async throws(CommandError) -> UpgradeReport {
+        let wait = request == .finalize ? UpgradeRequest.finalizeSecondsMax * 1000 : 0
+        let path = "/v1/upgrade/" + request.rawValue
+        return try await ask("POST", path, Change(), milliseconds: wait + ClientOptions.requestMilliseconds)
+    }
+
     func doctor() async throws(CommandError) -> DoctorReport {
         try await ask("POST", "/v1/doctor", Change())
     }
@@ -174,6 +184,14 @@ struct AdminClient: Sendable {
         let answer = try await send(.init(method: method, target: path, body: bytes), milliseconds: milliseconds)
         do {
             return try JSONDecoder().decode(Answer.self, from: Data(answer))
+        } catch DecodingError.keyNotFound(let key, _) {
+            throw CommandError(
+                .failed,
+                """
+                node \(place) returned an invalid response to \(method) \(path): the field '\(key.stringValue)' is \
+                missing; use the henge command of the node's release
+                """
+            )
         } catch {
             throw CommandError(.failed, "node \(place) returned an invalid response to \(method) \(path): \(error)")
         }
@@ -205,8 +223,21 @@ struct AdminClient: Sendable {
         return reply.body
     }
 
+    private func unknownRoute(_ request: HTTPClient.Request) -> CommandError {
+        var error = CommandError(
+            .failed,
+            """
+            node \(place) does not support \(request.target.prefix { $0 != "?" }): it runs an older release of henge, \
+            or this is its metrics port; pass the admin address of an upgraded node with --node
+            """
+        )
+        error.isUnknownRoute = true
+        return error
+    }
+
     private func failure(_ reply: HTTPClient.Reply, to request: HTTPClient.Request) -> CommandError {
         if let problem = try? JSONDecoder().decode(ProblemDocument.self, from: Data(reply.body)) {
+            if problem.isUnknownRoute { return unknownRoute(request) }
             return CommandError([401, 403, 409].contains(reply.status) ? .refused : .failed, problem.detail)
         }
         guard reply.status == 413, let size = request.body.map({ Readable.count($0.count) }) else {

@@ -42,6 +42,8 @@ package struct CommandError: Error, Hashable, Sendable, CustomStringConvertible 
     package var description: String
     /// Where something listens that seems to be no admin port.
     var doubtfulAddress: HostAndPort?
+    /// The node does not have the route that was requested.
+    var isUnknownRoute = false
 
     package init(_ status: ExitStatus, _ description: String) {
         self.status = status

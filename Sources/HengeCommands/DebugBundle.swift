@@ -70,9 +70,14 @@ struct DebugBundle: ContextCommand {
                 return nil
             }
         }
+        var events: EventList? = await part("/v1/events")
+        // A node that cannot forward requests responds with its own events.
+        if let node = events?.node, node != name {
+            (events, missing["/v1/events"]) = (nil, "\(node) cannot forward requests to other members")
+        }
         return await Bundle.Member(
             settings: part("/v1/settings"),
-            events: part("/v1/events"),
+            events: events,
             figures: part("/v1/figures"),
             history: part("/v1/history"),
             log: part("/v1/log"),

@@ -11,7 +11,10 @@ struct Doctor: ContextCommand {
             seeds, even if it has not joined a cluster yet. The command changes nothing. It covers only the network \
             paths to and from that node, so run it on each node if you suspect a network problem.
 
-            Exits with 0 if all checks pass, and with 3 if it finds a problem.
+            If clients are not served, it reports the cause and the remedy, as 'henge status' does.
+
+            Exits with 0 if all checks pass, and with 3 if it finds a problem. A slow disk is only a warning, and a \
+            pending upgrade is not a problem.
             """
     )
 
@@ -35,7 +38,8 @@ enum DoctorText {
             var table = TextTable(["MEMBER", "ADDRESS", "STATE", "UDP", "TCP", "CLOCK", "SETTINGS"])
             for member in report.members {
                 table.add([
-                    PlainText.safe(member.name), PlainText.safe(member.cluster), member.liveness.rawValue,
+                    PlainText.safe(member.name), PlainText.safe(member.cluster),
+                    PlainText.safe(member.liveness.rawValue),
                     ways(member.udpOut, member.udpBack), ways(member.tcpOut, member.tcpBack),
                     member.clock.map(clock) ?? "?", member.settings.map { $0 ? "match" : "differ" } ?? "?",
                 ])
@@ -45,6 +49,7 @@ enum DoctorText {
         for finding in report.findings {
             text += "\(PlainText.safe(finding.check)): \(PlainText.safe(finding.text))\n"
         }
+        for warning in report.warnings ?? [] { text += "warning: \(PlainText.safe(warning))\n" }
         return text + (report.findings.isEmpty ? "all checks passed\n" : "")
     }
 
@@ -57,7 +62,7 @@ enum DoctorText {
             case .passes: "ok"
             case .fails: "failed"
             case .unknown: "?"
-            case .unused: "unused"
+            default: PlainText.safe(way.rawValue)
             }
         }
         return "out \(word(out)), in \(word(back))"

@@ -122,9 +122,10 @@ struct Drain: ContextCommand {
             case .table where context.isOutputTerminal:
                 context.output("\r\u{1b}[K")
                 guard state == .done else { return }
+                let size = task.$bytes.map { ", " + Readable.bytes($0) } ?? ""
                 let text =
                     "✔ \(task.node) drained in \(Readable.tenths(seconds)) s: "
-                    + "\(Readable.count(task.total)) replicas, \(Readable.bytes(task.bytes))"
+                    + "\(Readable.count(task.total)) replicas" + size
                 context.show(Line.sentence(text, columns: context.size().columns))
             case .table: context.output(TaskText.logfmt(final) + "\n")
             }

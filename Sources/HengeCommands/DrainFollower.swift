@@ -37,6 +37,7 @@ struct DrainFollower {
         case .failed: return .failed(task.blocked ?? "the drain failed")
         case .cancelled: return .cancelled
         case .running: break
+        default: return .failed("the drain ended in the state '\(task.state)'")
         }
         let percent = Readable.percent(task.done, of: task.total)
         guard let member = status.members.first(where: { $0.name == task.node }) else {
@@ -50,7 +51,7 @@ struct DrainFollower {
         case (.draining, _):
             wasDraining = true
             return .going
-        case (.up, _), (.joining, _):
+        default:
             // Before it was draining, the news may not have reached who answers.
             return wasDraining && !status.tasks.contains { $0.id == task.id } ? .cancelled : .going
         }

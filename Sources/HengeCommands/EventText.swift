@@ -24,7 +24,7 @@ enum EventText {
             )
         }
         let changes = list.changes.map { change in
-            let times = change.times == 1 ? "" : ", \(Readable.count(change.times)) times"
+            let times = change.times <= 1 ? "" : ", \(Readable.count(change.times)) times"
             let detail = "\(change.what) by \(change.who) from \(change.from)\(times): \(change.result)"
             let cells = ["admin", change.node ?? "-", detail]
             return Entry(unixMilliseconds: change.unixMilliseconds, cells: cells, report: change)
@@ -36,7 +36,7 @@ enum EventText {
     static func lines(_ list: EventList, columns: Int) -> [Line] {
         let head = [
             "node \(list.node)", "events \(Readable.count(list.events.count))",
-            "dropped \(Readable.count(Int(clamping: list.dropped)))",
+            "dropped " + (list.$dropped.map { Readable.count(Int(clamping: $0)) } ?? "-"),
         ]
         return Line.facts(head, columns: columns) + table(entries(list), typeColumns: 0).lines(columns: columns)
     }

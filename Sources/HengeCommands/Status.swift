@@ -22,7 +22,9 @@ struct Status: ContextCommand {
             PRIMARY is the number of slices for which a node is the primary. STORED is the number of slices it \
             stores, as primary or as replica.
 
-            Exits with 3 if the health is 'degraded' or 'down', or if the node reports no health.
+            Exits with 3 if the health is 'degraded' or 'down'. If the node reports no health that this release \
+            knows, exits with 3 unless the node is ready and all slices are available. Warnings and a pending upgrade \
+            do not affect the exit code.
             """
     )
 
@@ -62,8 +64,9 @@ struct Status: ContextCommand {
         if watch { return try await watch(status, asked, context) }
         try show(status, context)
         if waiting != nil, !strict { return .done }
-        guard let level = status.health?.level, level < (strict ? .atRisk : .degraded) else { return .degraded }
-        return .done
+        if let level = status.level { return level < (strict ? .atRisk : .degraded) ? .done : .degraded }
+        let serves = status.ready && status.ring.slices.unavailable == 0
+        return serves && !(strict && status.isIncomplete) ? .done : .degraded
     }
 
     private func watch(

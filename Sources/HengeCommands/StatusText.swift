@@ -21,11 +21,12 @@ struct StatusText {
     }
 
     private var head: [Line] {
-        let facts = [
-            "cluster \(status.cluster)", Self.nodesUp(status), "replicas \(status.replicas)",
+        let facts: [String?] = [
+            "cluster \(status.cluster)", Self.nodesUp(status), status.$replicas.map { "replicas \($0)" },
             "partition \(status.partition)", "ring \(status.ring.hash.description.prefix(8))",
+            status.clusterId.map { "id \($0)" }, status.clusterVersion.map { "cluster version \($0)" },
         ]
-        return Self.verdict(status, columns: columns) + Line.facts(facts, columns: columns)
+        return Self.verdict(status, columns: columns) + Line.facts(facts.compactMap { $0 }, columns: columns)
     }
 
     private func table(_ members: [MemberStatus]) -> [Line] {
@@ -35,16 +36,15 @@ struct StatusText {
         )
         for member in members {
             let figures =
-                [member.primaries, member.copies, member.items].map(Readable.count) + [
-                    Figure.memory(member.bytes, of: member.memory)
-                ]
+                [member.$primaries, member.$copies, member.$items].map { $0.map(Readable.count) ?? "-" }
+                + [Self.memory(member)]
             // What one that is down told last is with others by now.
             let row =
                 [Self.name(member, in: status), Self.state(member)]
                 + figures.map { member.liveness == .down ? "-" : $0 }
             let places = [
-                member.weight == 0 ? "-" : member.client, member.admin, member.zone.isEmpty ? "-" : member.zone,
-                Self.weight(member.weight),
+                member.$weight == 0 ? "-" : member.client, member.admin, member.zone.isEmpty ? "-" : member.zone,
+                member.$weight.map(Self.weight) ?? "-",
             ]
             table.add(row + (isWide ? places : []), Self.tint(member))
         }
@@ -61,6 +61,8 @@ struct StatusText {
         notes += status.members.filter(\.diskFailed).map {
             "\($0.name): cannot write the cluster log to disk; the node will not vote until it is restarted"
         }
+        notes += (status.warnings ?? []).map { "warning: " + $0 }
+        if let upgrade = status.upgrade.flatMap(UpgradeText.summary) { notes.append(upgrade) }
         if !status.ready { notes.append("\(status.node) is not ready to serve") }
         return Line.facts(facts, columns: columns) + notes.flatMap { Line.sentence($0, columns: columns) }
             + status.tasks.flatMap { TaskText.summary($0, now: now, columns: columns) }
@@ -72,8 +74,11 @@ struct StatusText {
             "node", "state", "primaries", "copies", "items", "bytes", "memory", "address", "admin", "zone", "weight",
         ])
         for member in status.members {
-            let numbers = [member.primaries, member.copies, member.items, member.bytes, member.memory].map { "\($0)" }
-            let places = [member.client, member.admin, member.zone.isEmpty ? "-" : member.zone, "\(member.weight)"]
+            let numbers = [member.$primaries, member.$copies, member.$items, member.$bytes, member.$memory].map {
+                $0?.description ?? "-"
+            }
+            let weight = member.$weight?.description ?? "-"
+            let places = [member.client, member.admin, member.zone.isEmpty ? "-" : member.zone, weight]
             table.add([member.name, state(member)] + numbers + places)
         }
         return table.tabSeparated()
@@ -84,7 +89,7 @@ struct StatusText {
     /// How the node says that the cluster stands, why, what may fail, and what to do.
     static func verdict(_ status: ClusterStatus, columns: Int) -> [Line] {
         guard let health = status.health else {
-            let text = "\(status.node) has stopped or runs an older version; query another node"
+            let text = "\(status.node) has stopped, or runs an older release that does not report health"
             return Line.sentence(text, label: "health unknown: ", .yellow, columns: columns)
         }
         let parts: [(String, String?, Line.Tint?)] = [
@@ -100,8 +105,8 @@ struct StatusText {
         switch level {
         case .ok: .green
         case .changing: .cyan
-        case .atRisk: .yellow
         case .degraded, .down: .red
+        default: .yellow
         }
     }
 
@@ -110,9 +115,14 @@ struct StatusText {
         if member.stopped == true { return .cyan }
         switch member.liveness {
         case .alive: return member.isUp ? nil : .cyan
-        case .suspect: return .yellow
         case .down: return .red
+        default: return .yellow
         }
+    }
+
+    static func memory(_ member: MemberStatus) -> String {
+        guard let bytes = member.$bytes else { return "-" }
+        return member.$memory.map { Figure.memory(bytes, of: $0) } ?? Readable.bytes(bytes)
     }
 
     static func nodesUp(_ status: ClusterStatus) -> String {
@@ -129,7 +139,7 @@ struct StatusText {
     static func state(_ member: MemberStatus) -> String {
         if member.stopped == true { return "stopped, expected back" }
         guard member.liveness == .alive || member.lifecycle == .left else { return member.liveness.rawValue }
-        let state = member.weight == 0 && member.lifecycle == .up ? "witness" : member.lifecycle.rawValue
+        let state = member.$weight == 0 && member.lifecycle == .up ? "witness" : member.lifecycle.rawValue
         return state + (member.damped ? " damped" : "")
     }
 

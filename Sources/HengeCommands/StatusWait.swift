@@ -40,7 +40,7 @@ struct StatusWait {
             return Want(what: "slices", detail: "\(counts) slices are in place")
         }
         // A cluster may be at risk for good, as one of a single node is.
-        if status.isSettled, [nil, .ok, .atRisk].contains(status.health?.level) { return nil }
+        if status.isSettled, [nil, .ok, .atRisk].contains(status.level) { return nil }
         return Want(what: "the cluster", detail: status.health?.sentence ?? "the cluster is not stable yet")
     }
 

@@ -17,7 +17,7 @@ enum TaskText {
         switch task.state {
         case .running: task.blocked == nil ? .cyan : .yellow
         case .failed: .red
-        case .done, .cancelled: nil
+        default: nil
         }
     }
 
@@ -27,7 +27,7 @@ enum TaskText {
         let bar = String(repeating: "█", count: filled) + String(repeating: "░", count: barCells - filled)
         let parts = [
             "\(bar) \(percent(task))", obstacle(task), timeLeft(task), rate(task), copies(task),
-            Readable.bytes(task.bytes),
+            task.$bytes.map(Readable.bytes),
         ]
         return parts.compactMap { $0 }.joined(separator: "  ")
     }
@@ -68,7 +68,8 @@ enum TaskText {
         let entries: [(String, String?)] = [
             ("task", task.id), ("action", "\(task.kind) \(task.node)"), ("by", task.by),
             ("started", task.startedUnixMilliseconds.map(moment)), ("ended", task.endedUnixMilliseconds.map(moment)),
-            ("moved", "\(percent(task)), \(copies(task)), \(Readable.bytes(task.bytes))"), ("rate", rate(task)),
+            ("moved", "\(percent(task)), \(copies(task))" + (task.$bytes.map { ", " + Readable.bytes($0) } ?? "")),
+            ("rate", rate(task)),
             ("result", result),
         ]
         return Line.list(entries, columns: columns)
@@ -94,8 +95,8 @@ enum TaskText {
     /// One line of `key=value` for logs.
     static func logfmt(_ task: TaskReport) -> String {
         var line = "task=\(word(task.id)) kind=\(word(task.kind)) node=\(word(task.node)) state=\(task.state.rawValue) "
-        line += "done=\(task.done) total=\(task.total) percent=\(Readable.percent(task.done, of: task.total)) "
-        line += "bytes=\(task.bytes)"
+        line += "done=\(task.done) total=\(task.total) percent=\(Readable.percent(task.done, of: task.total))"
+        if let bytes = task.$bytes { line += " bytes=\(bytes)" }
         if let rate = task.bytesPerSecond { line += " bytes_per_second=\(rate)" }
         if let left = task.secondsLeft { line += " seconds_left=\(left)" }
         if let blocked = task.blocked { line += " blocked=\(word(blocked, always: true))" }

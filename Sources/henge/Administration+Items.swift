@@ -5,7 +5,6 @@ import CacheStore
 import ClusterControl
 import ClusterCore
 import NodeRuntime
-import Reactor
 import Settings
 
 // What an operator asks about one key, and does with items.
@@ -31,7 +30,7 @@ extension Administration {
 
     /// What this node's store has, whether or not it may be served.
     private func peek(_ key: NamedKey, at place: KeyPlacement) -> KeyReport.Item? {
-        let (shards, now) = (node.shared.shards, SystemClock.read())
+        let (shards, now) = (node.shared.shards, node.shared.now)
         let item = key.stored.withUnsafeBytes { key in
             shards.withShard(shards.index(of: place.slice)) { $0.store.peek(hash: place.hash, key: key, now: now) }
         }

@@ -21,7 +21,24 @@ extension Administration {
         case .forget: await previewForget(try member(), snapshot)
         case .flush: try await previewFlush(tenant: target, snapshot)
         case .form: await previewForm()
+        case .finalize: previewFinalize(snapshot.upgrade)
         }
+    }
+
+    private func previewFinalize(_ upgrade: UpgradeView) -> Preview {
+        let command = "henge upgrade finalize"
+        guard upgrade.isPending else {
+            return Preview(lines: [.init("after", "the cluster stays at version \(upgrade.version)")], command: command)
+        }
+        guard upgrade.blockers.isEmpty else {
+            let remedy = "start and upgrade all members, or run 'henge forget' for those that will not return"
+            return Preview(refusal: (upgrade.blockers + [remedy]).joined(separator: "; "), command: command)
+        }
+        let lines: [Preview.Line] = [
+            .init("raises", "the cluster version from \(upgrade.version) to \(upgrade.supported), on all nodes"),
+            .init("after", "no node can be rolled back to a release that supports only version \(upgrade.version)"),
+        ]
+        return Preview(lines: lines, command: command)
     }
 
     private func previewForm() async -> Preview {
@@ -36,7 +53,7 @@ extension Administration {
     }
 
     private func previewDrain(_ member: MemberView, _ snapshot: ClusterSnapshot, force: Bool) -> Preview {
-        let (name, replicas) = (member.record.name, nodeSettings.replicas)
+        let (name, replicas) = (member.record.name, snapshot.replicas)
         let command = "henge drain \(name)" + (force ? " --force" : "")
         if let refusal = DrainPlan.refusal(of: member, among: snapshot.members, replicas: replicas, isForced: force) {
             return Preview(refusal: refusal, command: command)
@@ -87,7 +104,7 @@ extension Administration {
             snapshot.unavailable == 0
             ? "nothing: other nodes have all slices"
             : "items stored only on \(name): up to \(Readable.count(snapshot.unavailable)) slices restart empty"
-        let after = DrainPlan(of: member, snapshot, replicas: nodeSettings.replicas).after
+        let after = DrainPlan(of: member, snapshot, replicas: snapshot.replicas).after
         let lines: [Preview.Line] = [
             .init("loses", loss),
             .init("vote", "\(name) no longer counts toward the quorum: make sure that it is permanently stopped"),

@@ -57,14 +57,13 @@ final class Administration: NodeAdministration {
         let newsSince = SystemClock.read().unixMilliseconds - Self.newsMilliseconds
         state.withLock { if $0.hasEnded { $0.wasSeenSince = true } }
         let members = snapshot?.members.map { MemberStatus($0) } ?? []
-        return ClusterStatus(
+        var status = ClusterStatus(
             cluster: nodeSettings.clusterName,
             node: nodeSettings.name,
             version: Main.version,
-            ready: snapshot?.isReady ?? false,
-            replicas: nodeSettings.replicas,
-            partition: nodeSettings.partition == .auto
-                ? (snapshot?.isSafe == true ? "safe" : "available") : nodeSettings.partition.rawValue,
+            ready: condition != nil && snapshot?.isReady == true,
+            replicas: snapshot?.replicas ?? nodeSettings.replicas,
+            partition: snapshot.map { $0.isSafe ? "safe" : "available" } ?? nodeSettings.partition.rawValue,
             leader: snapshot?.logLeader,
             health: condition.map { HealthReport($0) },
             ring: RingSummary(
@@ -88,6 +87,16 @@ final class Administration: NodeAdministration {
             members: members,
             tasks: (snapshot?.drains ?? []).map(TaskReport.init).filter { $0.endedUnixMilliseconds ?? .max > newsSince }
         )
+        status.clusterId = snapshot?.clusterID.map { HexHash($0) }
+        // A node that has never had a log does not know the cluster's version.
+        if let snapshot, snapshot.logIndex > 0 || snapshot.upgrade.version > .first {
+            status.clusterVersion = Int(snapshot.upgrade.version.number)
+            status.upgrade = UpgradeReport(snapshot.upgrade)
+        }
+        var warnings = condition?.warnings ?? []
+        if condition?.seeking != nil, let text = refusals() { warnings.append(text) }
+        if !warnings.isEmpty { status.warnings = warnings }
+        return status
     }
 
     /// This node's part, and behind it those of the other members where the cluster is asked about.
@@ -224,14 +233,17 @@ final class Administration: NodeAdministration {
     }
 
     func examine() async throws(AdministrationError) -> DoctorReport {
-        guard let examination = await node.examine() else { throw .unavailable("the node has stopped") }
+        guard var examination = await node.examine(), let condition = await node.judgedSnapshot().condition else {
+            throw .unavailable("the node has stopped")
+        }
+        examination.condition = condition
         var findings = examination.findings.map {
             DoctorReport.Finding(check: $0.check.rawValue, member: $0.member, text: $0.text)
         }
         if examination.seeking != nil, let text = refusals() {
             findings.append(DoctorReport.Finding(check: ExaminationFinding.Check.key.rawValue, member: nil, text: text))
         }
-        return DoctorReport(
+        var report = DoctorReport(
             node: nodeSettings.name,
             settings: examination.settings,
             members: examination.members.map { member in
@@ -249,6 +261,8 @@ final class Administration: NodeAdministration {
             },
             findings: findings
         )
+        if !condition.warnings.isEmpty { report.warnings = condition.warnings }
+        return report
     }
 
     /// For a node that finds no cluster: what it refused since its start because keys, or names of clusters, differ.

@@ -45,7 +45,10 @@ enum Metrics {
         }
         let facts = shared.facts()
         memcached(facts, &page)
-        cluster(snapshot, facts, shared.shardCounters(), shared.sealingFigures, &page)
+        let counters = shared.shardCounters()
+        cluster(snapshot, facts, counters, shared.sealingFigures, &page)
+        upgrade(snapshot.upgrade, &page)
+        aliases(snapshot, facts, counters, &page)
         peers(snapshot.members.filter { !$0.isOwn }, shared, &page)
         task(snapshot.ownDrain, &page)
         process(allowedBytes: allowedBytes, &page)
@@ -296,6 +299,68 @@ enum Metrics {
         )
     }
 
+    private static func upgrade(_ upgrade: UpgradeView, _ page: inout Page) {
+        page.gauge(
+            "henge_cluster_version",
+            "Version of the network and disk formats that the cluster uses.",
+            UInt64(upgrade.version.number)
+        )
+        page.gauge(
+            "henge_supported_cluster_version",
+            "Newest cluster version that this node's program supports.",
+            UInt64(upgrade.supported.number)
+        )
+        page.gauge(
+            "henge_upgrade_held",
+            "1 while 'henge upgrade hold' suspends automatic finalization, otherwise 0.",
+            upgrade.isHeld ? 1 : 0
+        )
+        page.family(
+            "henge_upgrade_finalize_seconds",
+            "gauge",
+            "Seconds until the upgrade is finalized automatically; +Inf if none is pending, or it is blocked or held."
+        )
+        let remaining = upgrade.remainingMilliseconds.map { seconds(microseconds: $0 &* 1000) }
+        page.sample("henge_upgrade_finalize_seconds", [], remaining ?? "+Inf")
+    }
+
+    /// Names of an earlier release, with their original types and units.
+    private static func aliases(
+        _ snapshot: ClusterSnapshot,
+        _ facts: NodeFigures,
+        _ counters: ShardPlane.Counters,
+        _ page: inout Page
+    ) {
+        page.gauge(
+            "process_cpu_user_microseconds",
+            "User CPU time of the process, in microseconds. Prefer process_cpu_seconds_total.",
+            facts.process.userMicroseconds
+        )
+        page.gauge(
+            "process_cpu_system_microseconds",
+            "System CPU time of the process, in microseconds. Prefer process_cpu_seconds_total.",
+            facts.process.systemMicroseconds
+        )
+        page.gauge(
+            "henge_write_wait_max_microseconds",
+            "Alias of henge_write_wait_max_seconds, in microseconds.",
+            facts.longestPauseNanoseconds / 1000
+        )
+        page.gauge(
+            "henge_gossip_inbox_age_max_microseconds",
+            "Alias of henge_gossip_inbox_age_max_seconds, in microseconds.",
+            UInt64(snapshot.membership.inboxAgeMaxMicroseconds)
+        )
+        page.counter("henge_takeovers_total", "Alias of henge_slices_begun_total.", counters.begun)
+        page.counter("henge_claims_total", "Alias of henge_slices_begun_total.", counters.begun)
+        page.counter(
+            "henge_in_sync_exclusions_total",
+            "Alias of henge_copy_late_total, summed over all peers.",
+            snapshot.members.reduce(0) { $0 + $1.lateCount }
+        )
+        page.counter("henge_renounced_total", "Alias of henge_recoveries_total.", snapshot.outcomes.recoveries)
+    }
+
     private static func task(_ last: DrainTask?, _ page: inout Page) {
         let task = last?.state == .running ? last : nil
         page.gauge("henge_task_running", "1 while this node is being drained, otherwise 0.", task == nil ? 0 : 1)
@@ -434,6 +499,16 @@ enum Metrics {
             snapshot.outcomes.separations
         )
         page.counter(
+            "henge_recoveries_total",
+            "Times this node continued with an empty cache because the quorum was permanently lost.",
+            snapshot.outcomes.recoveries
+        )
+        page.counter(
+            "henge_forks_detected_total",
+            "Times this node discarded its cluster log and items because its log differed from the quorum's.",
+            snapshot.outcomes.forksDetected
+        )
+        page.counter(
             "henge_ring_changes_total",
             "Changes of the hash ring that this node applied.",
             snapshot.outcomes.ringChanges
@@ -469,6 +544,13 @@ enum Metrics {
         ]
         for (state, count) in conditions { page.sample("henge_slices", [("state", state)], UInt64(count)) }
         let own = snapshot.members.first { $0.isOwn }
+        page.family(
+            "henge_log_sync_seconds",
+            "gauge",
+            "Recent time that this node needed to sync the cluster log to disk, in seconds. From 0.1 the disk is slow."
+        )
+        let syncMilliseconds = UInt64(own?.report.syncMilliseconds ?? 0)
+        page.sample("henge_log_sync_seconds", [], seconds(microseconds: syncMilliseconds * 1000))
         page.family(
             "henge_slices_owned",
             "gauge",

@@ -40,6 +40,22 @@ extension HealthReport {
     }
 }
 
+extension UpgradeReport {
+    init(_ view: UpgradeView) {
+        self.init(
+            clusterVersion: Int(view.version.number),
+            supportedVersion: Int(view.supported.number),
+            held: view.isHeld,
+            pending: view.isPending,
+            finalizesInSeconds: view.remainingMilliseconds.map { Int(($0 &+ 999) / 1000) },
+            blockers: view.blockers,
+            members: view.members.map {
+                Member(name: $0.name, supportedVersion: $0.supported.map { Int($0.number) }, up: $0.isUp)
+            }
+        )
+    }
+}
+
 extension MemberStatus {
     static func liveness(of record: MemberRecord) -> Liveness {
         switch record.liveness {
@@ -112,6 +128,11 @@ extension EventReport {
         case .refutedOwn(let liveness): detail = "this node was reported as \(liveness)"
         case .rejectedCluster(let name, let endpoint): detail = "cluster \(name) at \(endpoint)"
         case .rejectedName(let name, let endpoint): detail = "name \(name) at \(endpoint) is already in use"
+        case .rejectedVersion(let name, let endpoint, let supported, let required):
+            detail = """
+                \(name) at \(endpoint) was refused: it supports cluster version \(supported), the cluster runs \
+                \(required); upgrade that node
+                """
         case .configurationDiffers(let name, let endpoint, let difference):
             detail = "\(name) at \(endpoint): \(difference)"
         case .datagramsBlocked(let name, let endpoint), .datagramsPass(let name, let endpoint):

@@ -166,6 +166,25 @@ private func text(_ response: AdminResponse) -> String { String(decoding: respon
         #expect(await ask("GET", "/v1/keyring/use").allow == "POST")
     }
 
+    @Test func `an upgrade has these names and forms, and each change has its route`() async {
+        #expect(
+            text(await ask("GET", "/v1/upgrade")) == """
+                {"blockers":["n3 is down"],"clusterVersion":1,"held":false,"members":[{"name":"n3","up":false}],\
+                "pending":true,"supportedVersion":2}
+
+                """
+        )
+        var refusing = FakeNode()
+        refusing.refusal = .refused(check: "upgrade", detail: "n3 is down")
+        for word in ["finalize", "hold", "resume"] {
+            let (path, json) = ("/v1/upgrade/" + word, "application/json")
+            #expect(text(await ask("POST", path, type: json, body: "{}")).contains("[\"\(word)\"]"))
+            #expect(await ask("POST", path, node: refusing, type: json, body: "{}").status == 409)
+            #expect(await ask("GET", path).allow == "POST")
+        }
+        #expect(await ask("GET", "/v1/preview?act=finalize").status == 200)
+    }
+
     @Test func `brakes are released, but not for a page in a browser`() async throws {
         let json = "application/json"
         let done = await ask("POST", "/v1/brake/release", type: json, body: "{}")

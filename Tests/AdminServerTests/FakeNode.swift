@@ -91,6 +91,23 @@ struct FakeNode: NodeAdministration {
         return MembersReport(node: "n1", members: ["n1", "n2"])
     }
 
+    func upgradeState() async -> UpgradeReport {
+        UpgradeReport(
+            clusterVersion: 1,
+            supportedVersion: 2,
+            pending: true,
+            blockers: ["n3 is down"],
+            members: [.init(name: "n3", supportedVersion: nil, up: false)]
+        )
+    }
+
+    func upgrade(_ request: UpgradeRequest) async throws(AdministrationError) -> UpgradeReport {
+        if let refusal { throw refusal }
+        var report = await upgradeState()
+        report.blockers = [request.rawValue]
+        return report
+    }
+
     func releaseBrake() async throws(AdministrationError) -> BrakeReport {
         if let refusal { throw refusal }
         return BrakeReport(told: ["n1", "n2"], unreachable: ["n4"])

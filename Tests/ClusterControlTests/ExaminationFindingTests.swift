@@ -55,6 +55,37 @@ import Testing
         examination([member(change)]).findings.map { "\($0.check) \($0.member ?? "") \($0.text)" }
     }
 
+    @Test func `an outage is found although all connections work`() {
+        var result = examination([member()])
+        result.condition = ClusterCondition(members: [.init(name: "n1"), .init(name: "n3")], votes: 2)
+        #expect(result.findings == [])
+        result.condition?.hasLease = false
+        result.condition?.quorumTrouble = .outdatedPeers(names: ["n3"])
+        #expect(result.findings.map(\.check) == [.service])
+        #expect(result.findings.first?.text.contains("upgrade henge on n3") == true)
+        result.members[0].isConnected = false
+        #expect(result.findings.map(\.check) == [.service, .tcp])
+        result.condition?.quorumTrouble = .missing(names: ["n3"])
+        #expect(result.findings.map(\.check) == [.tcp])
+    }
+
+    @Test func `a failed disk is found`() {
+        var result = examination([member()])
+        result.condition = ClusterCondition(members: [.init(name: "n3", hasDiskFailed: true)], votes: 1)
+        #expect(result.findings.map(\.check) == [.disk])
+    }
+
+    @Test func `during an upgrade only the settings of both releases are compared`() {
+        var result = examination([member { $0.reply?.settings = "version=1 a=1" }])
+        result.settings = "version=2 a=1 b=2"
+        result.members[0].record.protocolVersion -= 1
+        #expect(result.findings.map(\.check) == [.settings, .settings])
+        result.isUpgrading = true
+        #expect(result.findings == [] && result.hasEqualSettings(result.members[0]) == true)
+        result.settings = "version=2 a=7 b=2"
+        #expect(result.findings.map(\.check) == [.settings])
+    }
+
     @Test func `nothing is found where all is well`() {
         #expect(found { _ in } == [])
     }

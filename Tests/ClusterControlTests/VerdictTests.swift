@@ -108,6 +108,47 @@ import Testing
         #expect((verdict.level >= .atRisk) == (verdict.advice != nil), "\(verdict)")
     }
 
+    private static func stopped(by trouble: QuorumTrouble?) -> ClusterCondition {
+        changed(cluster(3)) { ($0.hasLease, $0.quorumTrouble) = (false, trouble) }
+    }
+
+    /// Each with a part of its cause and a part of its remedy.
+    static let outages: [(ClusterCondition, String, String)] = [
+        (changed(stopped(by: .unreadable("format 3"))) { $0.isYoung = true }, "format 3", "upgrade henge on this node"),
+        (stopped(by: .missing(names: ["n4", "n5"])), "n4 and n5 do not answer", "henge form"),
+        (stopped(by: .outdatedPeers(names: ["n2"])), "on n2 is too old", "upgrade henge on n2"),
+        (stopped(by: .recovering), "empty cache", "recovers automatically"),
+        (stopped(by: .forked), "forked", "rejoins automatically"),
+        (changed(stopped(by: .electing)) { $0.members[1].syncMilliseconds = 900 }, "slow disk on n2", "--data-dir"),
+        (changed(stopped(by: .electing)) { $0.members[1].hasDiskFailed = true }, "disk on n2 has failed", "repair"),
+        (stopped(by: nil), "a quorum needs 2 of 3", "restart this node"),
+        (changed(cluster(1)) { $0.seeking = "no answer from n2" }, "no answer from n2", "start the seed nodes"),
+        (changed(cluster(3)) { $0.unheld = 9 }, "has not assigned", "restart the leader"),
+        (changed(cluster(3)) { $0.failsRequests = true }, "too slow", "henge top"),
+        (changed(cluster(3)) { $0.awaitsReplicas = true }, "replicas are in sync", "--wait self"),
+        (
+            changed(cluster(3)) { ($0.members[2].lifecycle, $0.members[2].isStuckJoining) = (.joining, true) },
+            "n3 received no lease", "restart n3"
+        ),
+    ]
+
+    @Test(arguments: outages.indices)
+    func `an outage names its cause and its remedy, and does not refer to the doctor`(_ index: Int) {
+        let (condition, cause, remedy) = Self.outages[index]
+        let verdict = condition.verdict
+        #expect(verdict.level >= .degraded)
+        #expect(verdict.reason?.contains(cause) == true, "\(verdict)")
+        #expect(verdict.advice?.contains(remedy) == true, "\(verdict)")
+        #expect(!"\(verdict)".contains("doctor"))
+    }
+
+    @Test func `a slow disk is a warning from 100 ms and does not lower the health`() {
+        #expect(Self.changed(Self.cluster(3)) { $0.members[1].syncMilliseconds = 99 }.warnings == [])
+        let slow = Self.changed(Self.cluster(3)) { $0.members[1].syncMilliseconds = 100 }
+        #expect(slow.warnings.first?.hasPrefix("slow disk on n2") == true)
+        #expect(slow.verdict == Self.cluster(3).verdict)
+    }
+
     @Test func `who is missing is named in what to do`() {
         let advice = Self.lost(1, 2, of: Self.cluster(3))
         #expect(

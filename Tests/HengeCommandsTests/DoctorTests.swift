@@ -42,6 +42,16 @@ import Testing
         }
     }
 
+    @Test func `a warning is shown and fails no check`() async throws {
+        var report = DoctorReport(node: "n1", settings: "", members: [], findings: [])
+        report.warnings = ["slow disk on n2"]
+        try await serving(ScriptedNode([cluster("n1", [])], examination: report)) { address, _ in
+            let recorder = Recorder()
+            #expect(await run("doctor -n \(address)", recorder.context()) == 0)
+            #expect(recorder.output.contains("\nwarning: slow disk on n2\n"))
+        }
+    }
+
     @Test func `what is found is a line each, and ends with 3`() async throws {
         let report = DoctorReport(
             node: "n1",

@@ -246,6 +246,25 @@ actor ScriptedNode: NodeAdministration {
     var isAwayTold = false
     func tellAll() { isAwayTold = true }
 
+    private(set) var upgradeReport = UpgradeReport(
+        clusterVersion: 1,
+        supportedVersion: 2,
+        pending: true,
+        finalizesInSeconds: 30,
+        members: [
+            .init(name: "n1", supportedVersion: 2, up: true), .init(name: "n2", supportedVersion: nil, up: false),
+        ]
+    )
+
+    func upgradeState() async -> UpgradeReport { upgradeReport }
+
+    func upgrade(_ request: UpgradeRequest) async throws(AdministrationError) -> UpgradeReport {
+        if let objection { throw objection }
+        upgradeReport.held = request == .hold
+        if request == .finalize { (upgradeReport.clusterVersion, upgradeReport.pending) = (2, false) }
+        return upgradeReport
+    }
+
     func releaseBrake() async throws(AdministrationError) -> BrakeReport { brakes }
     func examine() async throws(AdministrationError) -> DoctorReport {
         if let objection { throw objection }

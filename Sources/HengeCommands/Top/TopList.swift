@@ -103,10 +103,10 @@ struct TopList {
         }
         let cells: [String] = [
             StatusText.name(member, in: overview.status), state, Figure.rate(requests), Figure.percent(rates?.hitRatio),
-            Figure.latency(microseconds: latency), Figure.memory(member.bytes, of: member.memory),
+            Figure.latency(microseconds: latency), StatusText.memory(member),
             Figure.percent(rates?.processor), Figure.rate(rates?.errors), Figure.rate(rates?.evictions),
-            node?.connections.map { Readable.count(Int(clamping: $0)) } ?? "-", Readable.count(member.items),
-            Readable.count(member.primaries),
+            node?.connections.map { Readable.count(Int(clamping: $0)) } ?? "-",
+            member.$items.map(Readable.count) ?? "-", member.$primaries.map(Readable.count) ?? "-",
             node?.uptimeSeconds.map { Figure.span(seconds: Int(clamping: $0)) } ?? "-",
         ]
         let figures: [Order: Double?] = [

@@ -88,8 +88,9 @@ struct TopView: LiveView {
         let status = overview.status
         let living = status.members.filter { $0.lifecycle != .left && $0.liveness != .down }
         let memory = Figure.memory(living.map(\.bytes).reduce(0, &+), of: living.map(\.memory).reduce(0, &+))
+        let isKnown = living.allSatisfy { $0.$bytes != nil && $0.$memory != nil }
         let facts = [
-            "cluster \(status.cluster)", StatusText.nodesUp(status), "memory \(memory)",
+            "cluster \(status.cluster)", StatusText.nodesUp(status), "memory \(isKnown ? memory : "-")",
             "errors \(Figure.rate(overview.total?.errors))/s", "via \(status.node)",
         ]
         return StatusText.verdict(status, columns: columns) + Line.facts(facts, columns: columns)

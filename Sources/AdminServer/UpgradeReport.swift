@@ -1,0 +1,56 @@
+/// The cluster version and the state of an upgrade: the response to `GET /v1/upgrade` and to its changes.
+package struct UpgradeReport: Codable, Hashable, Sendable {
+    package struct Member: Codable, Hashable, Sendable {
+        package var name: String
+        /// The newest cluster version that its program supports; nil if unknown.
+        package var supportedVersion: Int?
+        @Reported package var up: Bool
+
+        package init(name: String, supportedVersion: Int?, up: Bool) {
+            self.name = name
+            self.supportedVersion = supportedVersion
+            self.up = up
+        }
+    }
+
+    package var clusterVersion: Int
+    /// The newest cluster version that the responding node supports.
+    package var supportedVersion: Int
+    /// Whether automatic finalization is suspended.
+    @Reported package var held: Bool
+    /// Whether the responding node supports a newer version than the cluster runs.
+    @Reported package var pending: Bool
+    /// Nil unless an upgrade is pending and neither blocked nor held.
+    package var finalizesInSeconds: Int?
+    /// What prevents finalization, a sentence each.
+    @Reported package var blockers: [String]
+    @Reported package var members: [Member]
+
+    package init(
+        clusterVersion: Int,
+        supportedVersion: Int,
+        held: Bool = false,
+        pending: Bool,
+        finalizesInSeconds: Int? = nil,
+        blockers: [String] = [],
+        members: [Member] = []
+    ) {
+        self.clusterVersion = clusterVersion
+        self.supportedVersion = supportedVersion
+        self.held = held
+        self.pending = pending
+        self.finalizesInSeconds = finalizesInSeconds
+        self.blockers = blockers
+        self.members = members
+    }
+}
+
+/// A change to an upgrade. The raw value is the last part of its route.
+package enum UpgradeRequest: String, Hashable, Sendable {
+    case finalize
+    case hold
+    case resume
+
+    /// How long a node waits for the cluster version to rise before it responds to `finalize` with an error.
+    package static let finalizeSecondsMax = 30
+}

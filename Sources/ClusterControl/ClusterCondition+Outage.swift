@@ -1,0 +1,195 @@
+import ClusterCore
+
+// The verdicts for states in which some clients are not served. `status` and `doctor` both show them, so each one names
+// the cause and the remedy itself, and none refers to either command for the explanation.
+
+extension ClusterCondition {
+    /// A disk is reported as slow if a sync of the cluster log takes at least this long.
+    static let slowSyncMilliseconds = 100
+
+    /// Problems that do not affect the health, a sentence each.
+    package var warnings: [String] {
+        slowDisks.map { Self.slowness(of: $0) + "; elections and failovers are delayed: use a faster disk" }
+            + settingsWarnings
+    }
+
+    /// Nil if all clients are served.
+    var outage: Verdict? {
+        if case .unreadable(let detail) = quorumTrouble {
+            return Verdict(
+                level: .down,
+                sentence: "this node cannot read the cluster log, so it neither serves nor votes",
+                reason: detail,
+                advice: "upgrade henge on this node, then restart it"
+            )
+        }
+        if let seeking {
+            let advice = """
+                start the seed nodes or, if they are running, check --seeds, the cluster key and the cluster port; \
+                run 'henge form' if they are permanently lost
+                """
+            return Verdict(
+                level: isYoung ? .changing : .down,
+                sentence: "not part of a cluster yet",
+                reason: seeking,
+                advice: isYoung ? nil : advice
+            )
+        }
+        if isYoung, !hasLease || unheld > 0 { return Verdict(level: .changing, sentence: "the cluster is starting") }
+        if !hasLease { return withoutLease }
+        if unheld > 0 { return withoutPrimaries }
+        if failsRequests {
+            return Verdict(
+                level: .degraded,
+                sentence: "requests timed out on this node in the last few seconds",
+                reason: Self.joined(trouble, slowness)
+                    ?? "all slices have a primary now; a node or the network is too slow or has just recovered",
+                advice: recall ?? diskRemedy ?? "run 'henge top' to find the slow or overloaded node"
+            )
+        }
+        if awaitsReplicas {
+            return Verdict(
+                level: .degraded,
+                sentence: "this node does not accept clients yet",
+                reason: Self.joined("it waits until its replicas are in sync and all voters joined", trouble, slowness),
+                advice: recall ?? diskRemedy
+                    ?? "run 'henge status --wait self': the node waits for at most the re-replication delay"
+            )
+        }
+        return stuckJoining
+    }
+
+    // MARK: - Disks
+
+    private var slowDisks: [Member] {
+        members.filter { $0.isLiving && !$0.hasDiskFailed && $0.syncMilliseconds >= Self.slowSyncMilliseconds }
+            .sorted { $0.name < $1.name }
+    }
+
+    private static func slowness(of member: Member) -> String {
+        "slow disk on \(member.name): a sync of the cluster log takes \(Readable.count(member.syncMilliseconds)) ms"
+    }
+
+    private var slowness: String? {
+        guard let slowest = slowDisks.map(\.syncMilliseconds).max() else { return nil }
+        return "slow disk on \(Self.list(slowDisks)): a sync takes up to \(Readable.count(slowest)) ms"
+    }
+
+    /// Nil if no disk is slow or has failed.
+    var diskRemedy: String? {
+        let failed = members.filter { $0.isLiving && $0.hasDiskFailed }
+        if !failed.isEmpty { return "repair the disk or free space on \(Self.list(failed)), then restart henge there" }
+        if slowDisks.isEmpty { return nil }
+        return "reduce the disk load on \(Self.list(slowDisks)), or restart henge there with a faster --data-dir"
+    }
+
+    // MARK: - Verdicts
+
+    private var withoutLease: Verdict {
+        let count = "\(living.count) of \(members.count) nodes \(living.count == 1 ? "is" : "are") reachable"
+        let quorum = "a quorum needs \(votes / 2 + 1) of \(votes) voters"
+        func down(_ sentence: String, _ reason: String?, _ advice: String) -> Verdict {
+            Verdict(
+                level: .down,
+                sentence: "no quorum: " + sentence,
+                reason: Self.joined(reason, slowness, "writes fail and reads miss on this node"),
+                advice: advice
+            )
+        }
+        func silent(_ names: [String], _ word: String) -> Verdict {
+            let who = Self.list(names: names)
+            return down(
+                absent.isEmpty ? "this node cannot reach the voters" : count,
+                "\(quorum), and \(who) \(names.count == 1 ? "does" : "do") not answer",
+                """
+                start \(Self.list(names: names, word)), or see 'henge form --help' if permanently lost; if running, \
+                open the cluster port in both directions
+                """
+            )
+        }
+        switch quorumTrouble {
+        case .outdatedPeers(let names):
+            let who = Self.list(names: names)
+            return down(
+                "too few voters support the cluster version",
+                "the release of henge on \(who) is too old",
+                "upgrade henge on \(who), then restart it there"
+            )
+        case .recovering:
+            return down(
+                "most voters have lost their cluster log",
+                "all members are accounted for, so the cluster is about to continue with an empty cache",
+                "run 'henge status --wait': the cluster recovers automatically"
+            )
+        case .forked:
+            return down(
+                "the members' cluster logs differ",
+                "the log was forked, for example by restoring a data directory",
+                "run 'henge status --wait': the minority discards its log and items, and rejoins automatically"
+            )
+        case .missing(let names) where !names.isEmpty: return silent(names, "and")
+        case .electing: break
+        case .missing, .unreadable, nil:
+            let voters = absent.filter(\.isVoter)
+            let votesLeft = living.count { members[$0].isVoter }
+            if !voters.isEmpty, votesLeft * 2 <= votes { return silent(voters.map(\.name), "or") }
+        }
+        let failed = members.filter(\.hasDiskFailed)
+        return down(
+            absent.isEmpty ? "the voters have no leader yet, or this node is rejoining" : count,
+            Self.joined(
+                quorum,
+                Self.silence(of: absent),
+                failed.isEmpty ? nil : "the disk on \(Self.list(failed)) has failed"
+            ),
+            diskRemedy
+                ?? (absent.isEmpty
+                    ? "run 'henge status --wait'; restart this node if it has no quorum after 15 s"
+                    : "start \(Self.list(absent)) or, if running, open the cluster port in both directions")
+        )
+    }
+
+    private var withoutPrimaries: Verdict {
+        let duration = unheldMilliseconds > 0 ? " for \(Readable.tenths(Double(unheldMilliseconds) / 1000)) s" : ""
+        let hasOnlyWitnesses = living.allSatisfy { members[$0].isWitness }
+        let cause =
+            Self.joined(Self.silence(of: absent), slowness)
+            ?? (hasOnlyWitnesses ? "all members are witnesses" : "the leader has not assigned them yet")
+        let remedy =
+            if !absent.isEmpty {
+                recall ?? "restart \(Self.list(absent))"
+            } else if hasOnlyWitnesses {
+                "run 'henge serve' without --witness on another machine"
+            } else {
+                diskRemedy ?? "run 'henge status --wait'; restart the leader if the slices have no primary after 15 s"
+            }
+        return Verdict(
+            level: .degraded,
+            sentence: "\(Readable.count(unheld)) slices have no primary\(duration)",
+            reason:
+                "\(cause): requests for \(max(1, Readable.percent(unheld, of: Slice.count))) % of the keys are waiting",
+            advice: remedy
+        )
+    }
+
+    private var stuckJoining: Verdict? {
+        let stuck = members.filter { $0.isLiving && $0.isStuckJoining }
+        if stuck.isEmpty { return nil }
+        let (names, cutOff) = (Self.list(stuck), stuck.filter { !$0.isConnected })
+        return Verdict(
+            level: .degraded,
+            sentence: "\(names) cannot finish joining and \(stuck.count == 1 ? "serves" : "serve") no clients",
+            reason: cutOff.isEmpty
+                ? Self.joined("\(names) received no lease or no slices", trouble, slowness)
+                : "this node has no TCP connection to \(Self.list(cutOff))",
+            advice: cutOff.isEmpty
+                ? recall ?? diskRemedy ?? "restart \(names)"
+                : "open the cluster port (TCP, both directions) between this node and \(Self.list(cutOff))"
+        )
+    }
+
+    private static func joined(_ parts: String?...) -> String? {
+        let parts = parts.compactMap { $0 }
+        return parts.isEmpty ? nil : parts.joined(separator: "; ")
+    }
+}
