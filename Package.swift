@@ -78,7 +78,7 @@ let package = Package(
         pure("Leases", ["ClusterCore", "Raft", "SliceTable"]),
         pure("ClusterLog", ["ClusterCore", "Leases", "Raft", "SliceTable"]),
         pure("PeerProtocol", ["ClusterCore", "Sealing", "SliceTable"]),
-        pure("Replication", []),
+        pure("Replication", ["ClusterCore"]),
         pure(
             "CacheNode",
             [
@@ -145,7 +145,8 @@ let package = Package(
         .executableTarget(
             name: "henge",
             dependencies: [
-                "Accounts", "AdminServer", "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "HengeCommands",
+                "Accounts", "AdminServer", "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "ClusterLog",
+                "HengeCommands",
                 "Membership", "MemcacheProtocol", "NodeRuntime", "PeerProtocol", "Raft", "Reactor", "Replication",
                 "Sealing", "Settings", "SystemdSupport", "TLS", logging,
             ],

@@ -63,10 +63,13 @@ package struct LinkRules: Sendable {
         var stage: Stage
         /// Of the twin's hello; 0 where it is not shared.
         var serial: UInt64 = 0
+        /// The newest cluster version that the member supports; nil until it has sent its hello.
+        var supported: ClusterVersion?
     }
 
     private let clusterName: String
     private let ablations: ReplicationAblations
+    private let clusterAblations: ClusterAblations
     private var topology: Topology?
     private var links: [UInt32: Link] = [:]
     /// Those on which this thread asks, or is about to.
@@ -76,7 +79,8 @@ package struct LinkRules: Sendable {
     /// When `overdue` or `due` may have something next, no later.
     package private(set) var nextDeadline = Instant.distantFuture
 
-    package init(clusterName: String, ablations: ReplicationAblations = []) {
+    package init(clusterName: String, ablations: ReplicationAblations = [], clusterAblations: ClusterAblations = []) {
+        self.clusterAblations = clusterAblations
         self.clusterName = clusterName
         self.ablations = ablations
     }
@@ -89,8 +93,8 @@ package struct LinkRules: Sendable {
     package mutating func adopt(_ topology: Topology, now: Instant) -> [UInt32] {
         self.topology = topology
         retryAt = retryAt.filter { topology.peer($0.key) != nil }
-        var gone: [UInt32] = []
-        for (number, link) in links where topology.peer(link.peer) == nil {
+        var gone = links.filter { $0.value.supported.map { $0 < topology.clusterVersion } ?? false }.map(\.key)
+        for (number, link) in links where topology.peer(link.peer) == nil && !gone.contains(number) {
             if topology.peers.contains(where: { isOutlived(link, by: $0.life) }) {
                 gone.append(number)
                 continue
@@ -153,8 +157,21 @@ package struct LinkRules: Sendable {
     /// - Returns: what is to be said first.
     package mutating func reached(_ link: UInt32, own: Hello) -> Hello {
         links[link]?.stage = .reached
-        guard own.lane == .data, let life = links[link]?.life else { return own }
-        return sharing(own, with: life)
+        var own = restricted(own)
+        guard let life = links[link]?.life else { return own }
+        own.addressee = life.node
+        own.origin = topology.flatMap { $0.peer($0.own)?.cluster }
+        return own.lane == .data ? sharing(own, with: life) : own
+    }
+
+    private var clusterVersion: ClusterVersion { topology?.clusterVersion ?? .first }
+
+    /// After finalization, a hello offers no protocol version from before it.
+    private func restricted(_ own: Hello) -> Hello {
+        var hello = own
+        let newest = own.versions.upperBound
+        if clusterVersion > .first { hello.versions = min(clusterVersion.peerProtocol, newest)...newest }
+        return hello
     }
 
     private mutating func sharing(_ own: Hello, with addressee: Life) -> Hello {
@@ -169,8 +186,9 @@ package struct LinkRules: Sendable {
     /// - Returns: what it means that the connection works now; nil where it is to be closed.
     package mutating func greeted(_ link: UInt32, by hello: Hello) -> [Change]? {
         guard var called = links[link], case .reached = called.stage, hello.clusterName == clusterName,
-            topology?.peer(called.peer)?.life == hello.life
+            topology?.peer(called.peer)?.life == hello.life, hello.supportedVersion >= clusterVersion
         else { return nil }
+        called.supported = hello.supportedVersion
         called.stage = .works
         if let sharing = hello.sharing { (called.caller, called.serial) = (hello.worker, sharing.serial) }
         links[link] = called
@@ -183,6 +201,11 @@ package struct LinkRules: Sendable {
     ///   not be read after what comes here: the member has given that up, and asked others, or asks again.
     package func displaced(by hello: Hello, from peer: PeerNumber, own: Hello) -> [UInt32]? {
         if let sharing = hello.sharing, sharing.addressee != own.life { return nil }
+        // A call for the previous user of this address would displace the caller's working connection.
+        if let addressee = hello.addressee, addressee != own.node, !clusterAblations.contains(.addressReuse) {
+            return nil
+        }
+        guard hello.supportedVersion >= clusterVersion else { return nil }
         var earlier = link(from: peer, caller: hello.worker)
         if let serial = Self.serial(ofTwin: hello, own: own), let number = outgoing[peer], let present = links[number] {
             if case .reached = present.stage, own.node < hello.node { return nil }
@@ -207,6 +230,8 @@ package struct LinkRules: Sendable {
     ) -> (greeting: Hello, changes: [Change]) {
         let serial = Self.serial(ofTwin: hello, own: own)
         links[link] = Link(peer: peer, life: hello.life, caller: hello.worker, stage: .works, serial: serial ?? 0)
+        links[link]?.supported = hello.supportedVersion
+        let own = restricted(own)
         guard serial != nil else { return (own, changes(of: link, isUp: true)) }
         precondition(outgoing[peer] == nil, "two connections with a twin")
         outgoing[peer] = link

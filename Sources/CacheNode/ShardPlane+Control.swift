@@ -101,14 +101,10 @@ extension ShardPlane {
         return wantsLease
     }
 
-    /// The log goes on in another branch: what is written from now on is written there.
-    package mutating func beginBranch() { branchVersions = slices.map { store.row($0).pointee.newest } }
-
-    /// Visits slices that were written, here or on their way here, since the log went on in this branch.
-    package func writtenInBranch(_ visit: (Int) -> Void) {
+    /// Visits each slice with the version of its newest write, and whether a write still waits for replicas.
+    package func newestWrites(_ visit: (_ slice: Int, _ version: UInt64, _ isPending: Bool) -> Void) {
         for slice in slices {
-            let before = branchVersions.isEmpty ? 0 : branchVersions[slice - slices.lowerBound]
-            if store.row(slice).pointee.newest > before { visit(slice) }
+            visit(slice, store.row(slice).pointee.newest, underWay[slice - slices.lowerBound] != .max)
         }
     }
 

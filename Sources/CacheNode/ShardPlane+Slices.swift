@@ -20,7 +20,7 @@ extension ShardPlane {
         state.pointee.view = view
         revision += 1
         if isEmptied {
-            empty(slice)
+            empty(slice, now: turn.now.instant)
             // It may serve again at once: that is a new beginning, or its writes would not count as any.
             refreshService(slice - slices.lowerBound)
         }
@@ -38,7 +38,11 @@ extension ShardPlane {
     }
 
     /// The slice began with nothing: what was here before may never be seen again.
-    private mutating func empty(_ slice: Int) {
+    private mutating func empty(_ slice: Int, now: Instant) {
+        // A write that was sent before may have been executed by a primary that is gone. A retry must not repeat it.
+        if !configuration.clusterAblations.contains(.unknownWritesFail) {
+            states[slice - slices.lowerBound].requestsKnownSince = now
+        }
         leaveStream(slice)
         if store.row(slice).pointee.count > 0 { counters.emptied += 1 }
         while !store.drop(slice: slice, limit: 4096) {}
@@ -183,8 +187,27 @@ extension ShardPlane {
                 return SlotList(first: own, copies)
             }
         }
+        let isTaken = owners.contains { $0 == own ? !isStopping : peers[slot: $0].canLearn }
+        if !isTaken, mayGo, isStopping, let substitute = substitute(for: slice) {
+            return SlotList(first: substitute, CopySet())
+        }
         return owners.isEmpty ? SlotList(first: own, copies) : owners
     }
+
+    /// The next live member of the ring, for a slice whose owners are all gone or stopping.
+    private func substitute(for slice: Int) -> NodeSlot? {
+        guard let wish, !configuration.clusterAblations.contains(.substituteOwners) else { return nil }
+        // The owners of the following slices are a sample of the ring, so the search is short and spreads the load.
+        let start = (slice + 1) * wish.copies
+        for place in start..<(start + Self.substituteSearchMax) {
+            guard let slot = peers.slot(of: wish.owners[place % wish.owners.count]) else { continue }
+            if peers[slot: slot].canLearn { return slot }
+        }
+        return nil
+    }
+
+    /// With a tenth of the ring alive, a search of this length fails for fewer than one slice in 100 billion.
+    private static let substituteSearchMax = 256
 
     /// Whether the slice has waited for copies for too long.
     private mutating func noteLateness(

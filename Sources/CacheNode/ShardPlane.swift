@@ -80,8 +80,6 @@ package struct ShardPlane: ~Copyable {
     var advancedAt = Instant(nanoseconds: 0)
     /// Whether the node had a lease whenever a slice was looked at since the clock's last turn.
     var couldServe = false
-    /// For each slice the newest version from before the log went on in this branch; empty where it is the first one.
-    var branchVersions: [UInt64] = []
     /// When reads that copies were not told of yet are told, however few.
     var accessesDueAt = Instant(nanoseconds: 0)
     /// Rises with all that a census would show.

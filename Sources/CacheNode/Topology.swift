@@ -47,6 +47,10 @@ package final class Topology: Sendable {
     /// The owners that each slice should have, `copies` a slice, primary first; nobody where a member is missing.
     package let wanted: [PeerNumber]
     package let clients: Clients
+    /// Links to programs that do not support it are refused.
+    package let clusterVersion: ClusterVersion
+    /// The cluster's setting; `copies` is lower if there are too few nodes.
+    package let replicas: Int
 
     package init(
         version: UInt64,
@@ -57,7 +61,9 @@ package final class Topology: Sendable {
         epochs: [UInt32],
         copies: Int,
         wanted: [PeerNumber],
-        clients: Clients = Clients()
+        clients: Clients = Clients(),
+        clusterVersion: ClusterVersion = .first,
+        replicas: Int = 1
     ) {
         self.version = version
         self.own = own
@@ -68,6 +74,8 @@ package final class Topology: Sendable {
         self.copies = copies
         self.wanted = wanted
         self.clients = clients
+        self.clusterVersion = clusterVersion
+        self.replicas = replicas
     }
 
     package func peer(_ number: PeerNumber) -> Peer? {

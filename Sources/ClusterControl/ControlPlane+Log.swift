@@ -10,7 +10,7 @@ import SliceTable
 // The cluster log at this node: what it hears of the members, what it wants done, and what follows for the slices.
 
 extension ControlPlane {
-    /// Begins with a log. What cannot be read is another version's, or damaged: the node comes like a new one then.
+    /// Begins with a log. The shell has checked with `ClusterLog.checkFormat` that a stored one is readable.
     static func log(
         _ life: Life,
         _ stored: StoredLog,
@@ -29,18 +29,21 @@ extension ControlPlane {
                 randomSeed: randomSeed
             )
         } catch {
-            return log(life, StoredLog(), nil, configuration, now, randomSeed)
+            preconditionFailure("the snapshot at entry \(stored.snapshot.index) of the cluster log is unreadable")
         }
     }
 
     /// Calls the log, and does what it wants done.
-    private mutating func withLog(
+    mutating func withLog(
         _ call: inout ControlCall,
         _ body: (inout ClusterLog, Instant, inout [ClusterLogEffect]) -> Void
     ) {
         guard nextLog == nil else { return }
         var effects: [ClusterLogEffect] = []
+        let wasReadable = log.unreadable == nil
         body(&log, call.now.instant, &effects)
+        if wasReadable, let text = log.unreadable { call.effects.append(.log(.logUnreadable(text))) }
+        followProfile(log.newestProfile, &call)
         refreshLease(&call)
         for effect in effects where nextLog == nil { carryOut(effect, &call) }
     }
@@ -52,19 +55,19 @@ extension ControlPlane {
             else { return }
             var buffer = ByteBuffer()
             message.encode(into: &buffer)
-            call.turn.send(.log(buffer.array()), to: PeerNumber(UInt32(index)))
+            var stamp = message.stamp
+            stamp?.time = clock.stamp
+            call.turn.send(.log(buffer.array(), stamp: stamp?.encoded ?? []), to: PeerNumber(UInt32(index)))
         case .store(let write): call.effects.append(.storeLog(write, number: logNumber))
         case .news(let news): follow(news, &call)
         case .ended: endLife(&call)
         case .separate: separate(&call)
-        case .leave(let node, let branch, let index):
-            call.effects.append(.log(.rejoins))
-            let emptied = index.map { writtenSlices(after: $0) }
-            let present = presentLives
-            let lost = index.map { log.table.losses(after: $0, isThere: present.contains) } ?? []
-            if emptied != nil { withShards(&call) { $0.forgetSlices(&$1) } }
-            let arrival = Arrival(contact: node, branch: branch, emptied: emptied, lost: lost)
-            replaceLog(StoredLog(), arrival, &call)
+        case .leave(let departure): leave(departure, &call)
+        case .recover: recover(&call)
+        case .weigh(let other, let shared):
+            sampleWrites()
+            let written = writes.slices(writtenAfter: shared).reduce(0) { $0 + $1.count }
+            withLog(&call) { $0.weigh(against: other, after: shared, written: written, now: $1, effects: &$2) }
         }
     }
 
@@ -75,9 +78,13 @@ extension ControlPlane {
         replaceLog(log.separated(emptied: doubtfulSlices(call.now.instant), now: call.now.instant), nil, &call)
     }
 
-    mutating func receiveLog(_ bytes: [UInt8], from index: Int, _ call: inout ControlCall) {
-        guard let message = try? bytes.withUnsafeBytes({ try ClusterLogMessage(decoding: $0) }) else { return }
+    mutating func receiveLog(_ bytes: [UInt8], stamp: [UInt8], from index: Int, _ call: inout ControlCall) {
+        guard var message = try? bytes.withUnsafeBytes({ try ClusterLogMessage(decoding: $0) }) else { return }
+        message.stamp = stamp.withUnsafeBytes { try? LogStamp(decoding: $0) }
         let life = peers[index].life
+        if let stamp = message.stamp {
+            hearTime(stamp.time, from: life.node, isVoter: log.appliedVoters.contains(life.node), &call)
+        }
         withLog(&call) { log, now, effects in log.receive(message, from: life, now: now, effects: &effects) }
     }
 
@@ -105,7 +112,7 @@ extension ControlPlane {
         withLog(&call) { log, now, effects in log.storageFailed(now: now, effects: &effects) }
     }
 
-    private mutating func replaceLog(_ stored: StoredLog, _ arrival: Arrival?, _ call: inout ControlCall) {
+    mutating func replaceLog(_ stored: StoredLog, _ arrival: Arrival?, _ call: inout ControlCall) {
         nextLog = (stored, arrival)
         logNumber += 1
         refreshLease(&call)
@@ -119,8 +126,9 @@ extension ControlPlane {
         let life = peers[Int(Self.own.value)].life
         log = Self.log(life, stored, arrival, configuration.log, call.now.instant, random.next())
         proposals = ProposalBook(configuration.log)
+        log.mayBranch = !isSafe
+        followProfile(log.newestProfile, &call)
         refreshLogMembers(&call)
-        shards.withEach { $0.beginBranch() }
         followAll(&call)
     }
 
@@ -195,6 +203,8 @@ extension ControlPlane {
     /// Rows of the table are others now: the shards follow.
     private mutating func follow(_ news: TableNews, _ call: inout ControlCall) {
         hasten(call.now.instant)
+        sampleWrites()
+        writes.advance(to: log.appliedIndex)
         // An entry that gives slices to a life has it take part.
         for index in peers.indices where index > 1 { tellShards(of: index, &call) }
         call.turn.context.leaseUntil = leaseUntil
@@ -237,23 +247,6 @@ extension ControlPlane {
         return result
     }
 
-    /// This node's life, and those at the other end of a connection.
-    private var presentLives: Set<Life> {
-        Set([peers[Int(Self.own.value)].life] + peers.compactMap { $0.isControlConnected ? $0.life : nil })
-    }
-
-    /// Slices that were written since the log parted after an index, as far as this node can tell.
-    private func writtenSlices(after index: UInt64) -> [Range<Int>] {
-        // Shards know what was written since this branch began, or since this process did: what earlier ones had is gone.
-        // Where the logs parted before that, or share nothing, all may be.
-        guard index > 0, let branch = log.table.branches.all.last, branch.sharedIndex <= index else {
-            return [0..<Slice.count]
-        }
-        var result: [Range<Int>] = []
-        shards.withEach { shard in shard.writtenInBranch { result.add($0) } }
-        return result
-    }
-
     // MARK: - Members
 
     /// Whether all vote who should.
@@ -285,29 +278,5 @@ extension ControlPlane {
         guard members != log.members || wish != log.wish else { return }
         log.update(members: members, wish: wish, now: now)
         refreshLease(&call)
-    }
-
-    /// How many times as long a founder waits while others are joining.
-    private static let foundPatience: UInt64 = 20
-
-    /// Of those who formed the cluster, the first by id begins its log, once it is known that nobody has one.
-    mutating func foundLog(_ call: inout ControlCall) {
-        guard hasFormed, log.appliedIndex == 0, nextLog == nil, !log.hasHeardOfOthers, case .joined = membership.phase
-        else { return }
-        let own = membership.ownRecord.id
-        let everybody = membership.members.filter(\.isLiving)
-        let living = everybody.filter { $0.lifecycle == .up }
-        // All slices go to whom the ring has when the log begins. Were somebody left out who is there, they would have fewer
-        // copies than they can, until they have moved.
-        guard ring.isCurrent else { return }
-        // One that seems to be joining may have formed the cluster too, and not have said so yet: two would begin a log.
-        let patience = living.count == everybody.count ? 1 : Self.foundPatience
-        guard living.first?.id == own,
-            call.now.instant.milliseconds(since: membersChangedAt) >= configuration.foundMilliseconds * patience,
-            living.allSatisfy({ record in
-                record.id == own || peers.contains { $0.life.node == record.id && $0.isControlConnected }
-            })
-        else { return }
-        replaceLog(ClusterLog.founding([own], configuration.log), nil, &call)
     }
 }

@@ -108,7 +108,7 @@ extension ControlPlane {
 
     /// Whether a side of a split without a majority serves nothing.
     var isSafe: Bool {
-        switch configuration.replication.partition {
+        switch partition {
         case .safe: true
         case .available: false
         case .auto: membership.sawThree
@@ -132,7 +132,7 @@ extension ControlPlane {
         let change = ring.follow(
             fresh,
             freshNumbers,
-            replicas: configuration.replication.replicas,
+            replicas: replicas,
             now: call.now.instant
         )
         switch change {
@@ -230,7 +230,9 @@ extension ControlPlane {
             epochs: epochs,
             copies: ring.copies,
             wanted: ring.owners,
-            clients: clients
+            clients: clients,
+            clusterVersion: clusterVersion,
+            replicas: replicas
         )
         isTopologyDirty = false
         // Changes come in bursts while slices move; workers lose at most a hop by being a little behind.

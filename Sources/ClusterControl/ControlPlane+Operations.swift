@@ -66,6 +66,13 @@ package struct ClusterSnapshot: Sendable {
     /// Of all nodes, the newest last; and the last one of this node.
     package var drains: [DrainTask]
     package var ownDrain: DrainTask?
+    /// Nil until the node has had a log.
+    package var clusterID: UInt64?
+    package var upgrade: UpgradeView
+    /// The cluster's settings, and the members whose own differ.
+    package var replicas: Int
+    package var partition: PartitionPolicy
+    package var settingsDifferences: [(name: String, replicas: Int, partition: PartitionPolicy)]
     package var isSafe: Bool
     package var hasLease: Bool
     /// The names of the members that keep the cluster log; their ids where they have none.
@@ -231,13 +238,12 @@ extension ControlPlane {
         guard case .running = phase, let own = members.first(where: \.isOwn) else {
             return "the node is shutting down and cannot be drained"
         }
-        let replicas = configuration.replication.replicas
         if let refusal = DrainPlan.refusal(of: own, among: members, replicas: replicas, isForced: isForced) {
             return refusal
         }
         let stamp = DrainStamp(
             number: UInt32(random.next() >> 32),
-            unixMilliseconds: call.now.unixMilliseconds,
+            unixMilliseconds: clock.wall.unixMilliseconds,
             by: caller
         )
         let slices = census().engaged
@@ -460,8 +466,9 @@ extension ControlPlane {
         let outcome = outcomeOfForming(now: call.now)
         guard outcome == .accepted else { return outcome }
         if case .joined = membership.phase {
-            separate(&call)
+            forceBootstrap(&call)
         } else {
+            bootstrapForcedAt = call.now.instant
             withMembership(&call) { $0.formWithoutMajority(now: $1, effects: &$2) }
         }
         return .accepted
@@ -471,7 +478,14 @@ extension ControlPlane {
     package func outcomeOfForming(now: Now) -> OrderOutcome {
         switch membership.phase {
         case .joined:
-            guard leaseUntil <= now.instant, log.appliedIndex > 0, nextLog == nil else {
+            if let text = log.unreadable { return .refused(text + ": upgrade this node") }
+            if let member = log.membersWithQuorum(now: now.instant).first {
+                return .refused(
+                    "\(name(of: member)) is reachable and has a quorum: wait until \(membership.ownRecord.name) has joined it"
+                )
+            }
+            let isStarting = log.appliedIndex == 0 && !log.isSurveying(now.instant)
+            guard leaseUntil <= now.instant, !isStarting, nextLog == nil else {
                 return .refused(
                     "\(membership.ownRecord.name) is already part of a cluster: there is nothing to bootstrap"
                 )
@@ -541,6 +555,11 @@ extension ControlPlane {
         report.items = UInt64(statistics.items)
         report.bytes = UInt64(statistics.bytes)
         report.hasDiskFailed = log.hasStorageFailed
+        if configuration.newestVersion > .first {
+            report.settings = ownSettings
+            report.hold = memory.hold
+            report.syncMilliseconds = UInt16(clamping: log.syncMilliseconds)
+        }
         report.readsCopies = configuration.replication.reads == .nearest
         if let drain = drains.own {
             report.drainTotal = UInt32(drain.total)
@@ -612,6 +631,11 @@ extension ControlPlane {
             members: members,
             drains: drains.all,
             ownDrain: drains.own,
+            clusterID: clusterID,
+            upgrade: upgradeView(now: now.instant),
+            replicas: replicas,
+            partition: partition,
+            settingsDifferences: settingsDifferences,
             isSafe: isSafe,
             hasLease: leaseUntil > now.instant,
             voters: log.appliedVoters.all.map { name(of: $0) }.sorted(),
@@ -632,10 +656,11 @@ extension ControlPlane {
         )
     }
 
-    private func name(of id: NodeID) -> String { membership.record(of: id)?.name ?? id.description }
+    func name(of id: NodeID) -> String { membership.record(of: id)?.name ?? id.description }
 
     /// Which seeds a node waits for, in words.
     static func text(of seeking: MembershipSeeking) -> String {
+        if let delay = seeking.delay { return delay.description }
         var unresolved: [String] = []
         var silent: [String] = []
         var foreign: [String] = []

@@ -9,6 +9,7 @@ package import PeerProtocol
 package import Raft
 package import Replication
 package import Sealing
+import SliceTable
 
 // The control plane of a node: one thread, one value.
 //
@@ -29,6 +30,11 @@ package struct ChangeableSettings: Hashable, Sendable {
     package var compared = ""
     /// All settings, as lines `key = value`, for other nodes to show.
     package var all = ""
+    /// For how long all members must support a new cluster version before the leader raises it.
+    package var finalizeDelayMilliseconds: UInt64 = 24 * 3600 * 1000
+    /// This node's own values, if they were reloaded. The cluster adopts them when all members agree.
+    package var replicas: Int?
+    package var partition: PartitionPolicy?
 
     package init() {}
 }
@@ -72,6 +78,12 @@ package struct ControlConfiguration: Sendable {
     package var examinationRoundMilliseconds: UInt64 = 200
     /// Wall clocks that are further apart are worth a finding.
     package var clockDistanceMaxMilliseconds: UInt64 = 1000
+    /// How long a blank node listens for members of an existing cluster before it bootstraps a new one.
+    package var listenMilliseconds: UInt64 = 1000
+    /// The simulator lowers it to play an older program.
+    package var newestVersion = ClusterVersion.newest
+    /// Rules that are switched off; empty in every node.
+    package var ablations: ClusterAblations = []
 
     package init() {}
 }
@@ -89,9 +101,17 @@ package enum ControlEffect {
     case publish(Topology)
     /// Until when this node may serve.
     case lease(until: Instant)
+    /// Workers keep the cluster's time by this from now on.
+    case adjustClock(ClockSetting)
     case log(ControlEvent)
     /// Keep for the next start.
     case remember(sawThree: Bool, peers: [Endpoint])
+    /// Keep this for the next start too.
+    case keep(ClusterMemory)
+    /// Record the data directory's version. It must be on disk before any later write of the cluster log.
+    case storeVersion(ClusterVersion)
+    /// This node's id belongs to another process. Reset the data directory, and start again as a new node.
+    case restartAsNewNode(NewIdentity)
     /// The node cannot go on; the text says why and what to do.
     case fail(String)
     /// Take no more clients, and close connections between requests; `clientsClosed` says that it is done.
@@ -113,6 +133,14 @@ package enum ControlEffect {
     case question(id: UInt64, target: String, from: PeerNumber)
 }
 
+/// Why a node takes a new id, and so what it discards.
+package enum NewIdentity: Hashable, Sendable {
+    /// Its directory is a copy of a running node's. It discards its id, log, keys and remembered peers.
+    case clone(of: Endpoint)
+    /// The cluster knows a higher generation of its id. It discards its id and log.
+    case superseded
+}
+
 /// What is worth a line in the log.
 package enum ControlEvent: Sendable {
     case membership(MembershipEvent)
@@ -132,6 +160,19 @@ package enum ControlEvent: Sendable {
     case separated
     /// It leaves its side of a split for the other.
     case rejoins
+    /// It has met another cluster of the same name and key, and discards everything to join it.
+    case joinsOlderCluster
+    /// Its log differs from that of this member, which has a quorum. It discards its log and items.
+    case forkDetected(name: String)
+    /// The quorum is lost for good, and the cluster continues with all slices empty.
+    case recovered
+    /// It cannot read what is committed, and neither serves nor votes.
+    case logUnreadable(String)
+    case finalized(ClusterVersion)
+    /// The cluster's settings are these now.
+    case settingsChanged(replicas: Int, partition: PartitionPolicy)
+    /// Its own settings differ from the cluster's.
+    case settingsDiffer(String)
     /// Its disk does not keep the cluster log any more.
     case logFailed
     case drainStarted(slices: Int)
@@ -155,6 +196,8 @@ package struct ControlPlane: ~Copyable {
         var isGone = false
         /// It said that it stops: it is given nothing any more.
         var isStopping = false
+        /// The newest cluster version that its program supports; nil until it has called.
+        var supported: ClusterVersion?
         var isControlConnected = false
         /// Since when it is not, where it has been.
         var disconnectedSince: Instant?
@@ -206,6 +249,21 @@ package struct ControlPlane: ~Copyable {
     var readsRequestedAt = Instant(nanoseconds: 0)
     /// Whether this node formed the cluster, with others or alone.
     var hasFormed = false
+    /// When the operator forced a bootstrap that has not happened yet.
+    var bootstrapForcedAt: Instant?
+    var memory: ClusterMemory
+    var memoryBasis: MemoryBasis?
+    var writes = WriteHistory()
+    var clock = ClusterClock()
+
+    /// The version of the data directory, which is the newest that the log has named.
+    package internal(set) var clusterVersion: ClusterVersion
+    /// The cluster's settings: the log's, or at cluster version 1 those of this node's start.
+    var settings: ClusterSettings
+    /// The differing own settings that were last warned about.
+    var warnedSettings: ClusterSettings?
+    var upgrades = UpgradeWatch()
+    var nextProfileProposal = Instant(nanoseconds: 0)
 
     var ring: WantedRing
     /// The ring as the log reads it.
@@ -247,6 +305,9 @@ package struct ControlPlane: ~Copyable {
         package var livesEnded: UInt64 = 0
         /// How often it went on without a majority.
         package var separations: UInt64 = 0
+        /// How often it continued the cluster empty, and how often it discarded a forked log.
+        package var recoveries: UInt64 = 0
+        package var forksDetected: UInt64 = 0
         package var ringChanges: UInt64 = 0
         /// Changes of the ring's members that became one with a later change.
         package var ringChangesCoalesced: UInt64 = 0
@@ -263,24 +324,40 @@ package struct ControlPlane: ~Copyable {
         seeds: [HostAndPort],
         remembered: [Endpoint],
         stored: StoredLog = StoredLog(),
+        memory: ClusterMemory = ClusterMemory(),
+        version: ClusterVersion = .first,
         shards: ShardTable,
         now: Instant,
         randomSeed: UInt64
     ) {
         var configuration = configuration
-        let mayBranch =
-            switch configuration.replication.partition {
-            case .safe: false
-            case .available: true
-            case .auto: !own.sawThree
-            }
-        configuration.log.branchMilliseconds = mayBranch ? configuration.branchMilliseconds : nil
+        configuration.log.branchMilliseconds = configuration.branchMilliseconds
+        configuration.log.newestVersion = configuration.newestVersion
+        configuration.log.clusterAblations = configuration.ablations
         configuration.log.leases.leaseMilliseconds = configuration.replication.leaseMilliseconds
+        if configuration.ablations.contains(.slewAllowance) { configuration.log.leases.driftPermille = 2 }
         self.configuration = configuration
         self.shards = shards
         journal = MembershipJournal(entriesMax: configuration.membershipEventsMax)
         ring = WantedRing(brakeMilliseconds: configuration.brakeMilliseconds, now: now)
+        self.memory = memory
+        clusterVersion = version
+        let life = Life(node: own.id, generation: own.generation)
+        let log = Self.log(life, stored, nil, configuration.log, now, randomSeed)
+        let replication = configuration.replication
+        settings =
+            log.newestProfile?.settings
+            ?? ClusterSettings(replicas: replication.replicas, partition: replication.partition)
+        var own = own
+        own.protocolVersion = version.peerProtocol
         var membership = membership
+        membership.supportedVersion = configuration.newestVersion
+        membership.clusterAblations = configuration.ablations
+        if configuration.newestVersion > .first {
+            membership.listenMilliseconds = configuration.listenMilliseconds
+            membership.wasMember = memory.members != nil || log.appliedIndex > 0
+            membership.hasQuorumAlone = log.raft.newestVoters.all == [own.id]
+        }
         membership.ringAbsenceMilliseconds = configuration.changeable.fillDelayMilliseconds
         self.membership = Membership(
             configuration: membership,
@@ -291,10 +368,9 @@ package struct ControlPlane: ~Copyable {
             randomSeed: randomSeed
         )
         random = Xoshiro256(seed: randomSeed ^ 0x636f_6e74_726f_6c00)
-        let life = Life(node: own.id, generation: own.generation)
         peers = [Peer(life: Life(node: NodeID(high: 0, low: 0), generation: 0)), Peer(life: life, record: own)]
         numbers[life] = Self.own
-        log = Self.log(life, stored, nil, configuration.log, now, randomSeed)
+        self.log = consume log
         proposals = ProposalBook(configuration.log)
         startedAt = now
         membersChangedAt = now
@@ -309,8 +385,16 @@ package struct ControlPlane: ~Copyable {
             holders: holders,
             epochs: epochs,
             copies: 1,
-            wanted: Array(repeating: .none, count: Slice.count)
+            wanted: Array(repeating: .none, count: Slice.count),
+            clusterVersion: version,
+            replicas: Int(settings.replicas)
         )
+        self.log.mayBranch = !isSafe
+        if version > .first {
+            // A node that has not started seeking sends nothing.
+            var effects: [MembershipEffect] = []
+            self.membership.setClusterVersion(version, now: now, effects: &effects)
+        }
         shards.withEach { $0.begin(life) }
     }
 
@@ -434,15 +518,16 @@ package struct ControlPlane: ~Copyable {
     ) {
         guard peer != .none, peer != Self.own, Int(peer.value) < peers.count else { return }
         let index = Int(peer.value)
-        guard !peers[index].isGone else { return }
+        guard !peers[index].isGone, peers[index].supported ?? clusterVersion >= clusterVersion else { return }
         switch message {
         case .report(let report):
             let isNews = peers[index].report.readsCopies != report.readsCopies
             peers[index].report = report
+            if configuration.newestVersion > .first { adopt(report.hold, &call) }
             drains.hear(report, from: peers[index].name)
             noteDrains(&call)
             if isNews { tellShards(of: index, &call) }
-        case .log(let bytes): receiveLog(bytes, from: index, &call)
+        case .log(let bytes, let stamp): receiveLog(bytes, stamp: stamp, from: index, &call)
         case .stopping:
             peers[index].isStopping = true
             hasten(call.now.instant)
@@ -455,21 +540,13 @@ package struct ControlPlane: ~Copyable {
         case .keyRing(let ring): receive(ring, from: peer, &call)
         case .examine(let number, let round):
             answerExamination(number, round, from: peer, link: link, &call)
-        case .examined(let reply): examiner?.receive(reply, from: peer, call.now)
+        case .examined(let reply): examiner?.receive(reply, from: peer, clock.wall)
         case .readRequest(let request): receive(request, from: index, &call)
         case .readPermit(let permit): receive(permit, from: index, &call)
         case .question(let id, let target): call.effects.append(.question(id: id, target: target, from: peer))
         case .answer(let id, let answer): questions.receive(id, answer, from: peer)
         }
         publishIfDue(&call)
-    }
-
-    /// The number of the member that a connection's first frame names; nobody where it is not known yet.
-    package func number(of hello: Hello) -> PeerNumber {
-        guard let number = numbers[Life(node: hello.node, generation: hello.generation)],
-            !peers[Int(number.value)].isGone, peers[Int(number.value)].record != nil
-        else { return .none }
-        return number
     }
 
     /// Calls every shard in this turn.
@@ -561,7 +638,8 @@ package struct ControlPlane: ~Copyable {
             refreshLogMembers(&call)
             areMembersSettled = areAllWell
         }
-        foundLog(&call)
+        advanceRecovery(&call)
+        advanceProfile(&call)
         requestReads(&call)
         noteSeeking(&call)
         advanceLifecycle(&call)
@@ -616,7 +694,11 @@ package struct ControlPlane: ~Copyable {
             case .stop(let reason):
                 guard !isStopped else { continue }
                 isStopped = true
-                call.effects.append(.fail(reason.description))
+                switch reason {
+                case .clone(let endpoint): call.effects.append(.restartAsNewNode(.clone(of: endpoint)))
+                case .superseded: call.effects.append(.restartAsNewNode(.superseded))
+                default: call.effects.append(.fail(reason.description))
+                }
             case .formed:
                 hasFormed = true
                 call.effects.append(.log(.formed))
@@ -627,7 +709,7 @@ package struct ControlPlane: ~Copyable {
 
     /// Keeps an event for operators, and logs it.
     mutating func note(_ event: MembershipEvent, _ call: inout ControlCall) {
-        journal.append(event, unixMilliseconds: call.now.unixMilliseconds)
+        journal.append(event, unixMilliseconds: clock.wall.unixMilliseconds)
         call.effects.append(.log(.membership(event)))
     }
 }

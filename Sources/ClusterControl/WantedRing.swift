@@ -74,7 +74,7 @@ struct WantedRing: Sendable {
 
     /// Follows the members, by id, if it is time.
     mutating func follow(_ members: [RingMember], _ numbers: [PeerNumber], replicas: Int, now: Instant) -> Change {
-        if members == ring.members {
+        if members == ring.members, replicas == ring.replicas || members.isEmpty {
             pace.settle()
             if numbers == self.numbers { return .none }
             adopt(ring, numbers)

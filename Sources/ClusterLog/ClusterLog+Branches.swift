@@ -72,7 +72,7 @@ extension ClusterLog {
     var mark: UInt64 { table.branches.mark != 0 ? table.branches.mark : arrival?.branch ?? 0 }
 
     func send(_ content: ClusterLogContent, to receiver: NodeID, _ effects: inout [ClusterLogEffect]) {
-        effects.append(.send(ClusterLogMessage(branch: mark, content), to: receiver))
+        effects.append(.send(ClusterLogMessage(branch: mark, content, stamp: stamp(for: receiver)), to: receiver))
     }
 
     /// Whether a majority of the voters answers.
@@ -97,6 +97,7 @@ extension ClusterLog {
         }
         guard mayBranch, let branchMilliseconds = configuration.branchMilliseconds else {
             branching.inquiry = nil
+            branching.lastTurn = now
             return
         }
         if now.milliseconds(since: branching.lastTurn) >= configuration.leases.leaseMilliseconds {
@@ -165,9 +166,15 @@ extension ClusterLog {
             emptied += (0..<table.sliceCount).filter { table[$0].holder == own }.map { $0..<($0 + 1) }
         }
         let present = branching.lonely.filter { now.milliseconds(since: $0.heard) < 1000 }.map(\.life)
-        let branched = table.branched(by: life, at: appliedIndex, present: present, emptied: emptied)
+        return stored(beginning: table.branched(by: life, at: appliedIndex, present: present, emptied: emptied))
+    }
+
+    /// The log of a new branch with that table and this node as the only voter.
+    func stored(beginning table: SliceTable) -> StoredLog {
+        var table = table
+        if let newestProfile { table.adopt(newestProfile) }
         let voters = VoterLists([id])
-        let state = Self.state(of: branched)
+        let state = Self.state(of: table)
         return StoredLog(LogSnapshot(index: appliedIndex + 1, term: raft.term + 1, voters: voters, state: state))
     }
 
@@ -184,7 +191,7 @@ extension ClusterLog {
         _ effects: inout [ClusterLogEffect]
     ) {
         switch message.content {
-        case .lineage(let lineage): receive(lineage, from: sender, now, &effects)
+        case .lineage(let lineage): receive(lineage, from: sender, stamp: message.stamp, now, &effects)
         case .inquiry(let number): tellLineage(number, to: sender.node, of: message.branch, &effects)
         default:
             if appliedIndex > 0 {
@@ -203,9 +210,15 @@ extension ClusterLog {
         if (index, life.node) > (appliedIndex, sender.node) { branching.betterHeard = now }
     }
 
-    mutating func receive(_ lineage: Lineage, from sender: Life, _ now: Instant, _ effects: inout [ClusterLogEffect]) {
+    mutating func receive(
+        _ lineage: Lineage,
+        from sender: Life,
+        stamp: LogStamp?,
+        _ now: Instant,
+        _ effects: inout [ClusterLogEffect]
+    ) {
         guard lineage.branches == table.branches.all || lineage.branches.isEmpty else {
-            meet(lineage, from: sender, now, &effects)
+            meet(lineage, from: sender, stamp: stamp, now, &effects)
             return
         }
         if lineage.number != 0, lineage.number == branching.inquiry?.number {
@@ -227,36 +240,70 @@ extension ClusterLog {
     private mutating func meet(
         _ lineage: Lineage,
         from sender: Life,
+        stamp: LogStamp?,
         _ now: Instant,
         _ effects: inout [ClusterLogEffect]
     ) {
         // Who hears no majority comes by itself.
-        guard lineage.isLed, let other = lineage.branches.last, !branching.isOver else { return }
+        guard lineage.isLed, let other = lineage.branches.last, mark != 0, other.mark != mark, !branching.isOver
+        else { return }
+        let isLonely = now.milliseconds(since: branching.majorityHeard) >= Self.lonelyMilliseconds
+        var departure = Departure(cause: .split, contact: sender.node, branch: other.mark, version: stamp?.version)
         if appliedIndex == 0 {
-            guard contactedVoters.isEmpty,
-                now.milliseconds(since: branching.majorityHeard) >= Self.lonelyMilliseconds
-            else { return }
+            guard contactedVoters.isEmpty, isLonely else { return }
             // The branch that it was coming to is gone as well. What was written since these two parted is not known.
-            branching.isOver = true
-            effects.append(.leave(to: sender.node, branch: other.mark, after: 0))
-            return
+            departure.writes = .all
+            return leave(departure, &effects)
         }
         let parting = table.branches.parting(from: lineage.branches)
         let shared = parting.sharedIndex
-        if isLed {
-            guard let weight = table.branches.weight(against: other.mark) else {
-                _ = record([.weigh(other.mark, slices: self.weight(since: shared))], now, &effects)
-                return
-            }
-            guard let otherWeight = lineage.weight else { return }
-            let isOlder = parting.own.map { own in parting.other.map { own < $0 } ?? false } ?? true
-            if weight == otherWeight ? isOlder : weight > otherWeight { return }
-        } else if now.milliseconds(since: branching.majorityHeard) < Self.lonelyMilliseconds {
-            // It has just come, or a voter has.
-            return
+        guard isLed ? yields(to: lineage, parting, &effects) : isLonely else { return }
+        if shared == 0 { departure.cause = .otherCluster }
+        if shared == 0, !mayHaveServed(beside: stamp) {
+            departure.writes = .nothing
+        } else if appliedIndex > shared {
+            // The table knows which writers are gone only for its last branch. Another cluster has none of them.
+            let isKnown = table.branches.all.last?.sharedIndex ?? 0 <= shared && (shared > 0 || !table.hasEnds)
+            departure.writes = isKnown ? .after(shared) : .all
         }
-        branching.isOver = true
-        effects.append(.leave(to: sender.node, branch: other.mark, after: appliedIndex > shared ? shared : nil))
+        leave(departure, &effects)
+    }
+
+    /// Whether this side ends, of two that both have a quorum. Both sides must come to the same result.
+    private func yields(
+        to lineage: Lineage,
+        _ parting: BranchTable.Parting,
+        _ effects: inout [ClusterLogEffect]
+    ) -> Bool {
+        if parting.sharedIndex == 0, let own = parting.own?.bootstrapTime, let other = parting.other?.bootstrapTime,
+            own != other, !configuration.clusterAblations.contains(.olderClusterWins)
+        {
+            return own > other
+        }
+        let other = lineage.branches.last?.mark ?? 0
+        guard let weight = table.branches.weight(against: other) else {
+            effects.append(.weigh(against: other, after: parting.sharedIndex))
+            return false
+        }
+        guard let otherWeight = lineage.weight else { return false }
+        let isOlder = parting.own.map { own in parting.other.map { own < $0 } ?? false } ?? true
+        return weight == otherWeight ? !isOlder : weight < otherWeight
+    }
+
+    /// Records this side's weight against another branch; the heavier side continues.
+    ///
+    /// The slices that the other side wrote are emptied here, so a side gains by its own writes. Any write counts for half
+    /// of all slices: a side that took none continues only if the writing side has lost most of its items.
+    package mutating func weigh(
+        against other: UInt64,
+        after shared: UInt64,
+        written: Int,
+        now: Instant,
+        effects: inout [ClusterLogEffect]
+    ) {
+        let counts = written > 0 && shared > 0 && !configuration.clusterAblations.contains(.writingSideWins)
+        let bonus = counts ? UInt32(table.sliceCount / 2 + written) : 0
+        propose([.weigh(other, slices: weight(since: shared) + bonus)], now: now, effects: &effects)
     }
 
     /// How many slices living members of this branch have copies of, but for those that began empty after an entry.

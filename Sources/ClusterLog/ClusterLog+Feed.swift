@@ -17,8 +17,15 @@ extension ClusterLog {
     /// node is still there, and what it sent and got lost is sent anew.
     mutating func pull(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
         // Without a log there is nobody who would tell of it by himself.
-        let wait = appliedIndex > 0 ? configuration.pullMilliseconds : configuration.lookMilliseconds
+        let informed = isSurveying(now) && feed.incoming == nil ? survey.withQuorum(now: now) : []
+        let wait =
+            appliedIndex > 0 && informed.isEmpty ? configuration.pullMilliseconds : configuration.lookMilliseconds
         feed.nextPull = now.advanced(byMilliseconds: wait)
+        // The voters that this node remembers may all be gone. A member with a quorum is a voter or can name them.
+        let named = informed.filter(feed.hearsay.contains)
+        if let member = (named.isEmpty ? informed : named).randomElement(using: &random), !isInContact(with: member) {
+            send(.pull(after: appliedIndex, snapshotIndex: 0, snapshotBytes: 0), to: member, &effects)
+        }
         if feed.source.map({ !isInContact(with: $0) }) ?? true {
             feed.source = contactedVoters.randomElement(using: &random) ?? strangers.randomElement(using: &random)
             feed.incoming = nil

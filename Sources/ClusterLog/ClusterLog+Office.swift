@@ -76,13 +76,14 @@ extension ClusterLog {
     mutating func lead(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
         guard let office, raft.isSettledLeader, !members.isEmpty, branching.inquiry == nil else { return }
         lookAfterVoters(now, &effects)
-        guard appliedIndex >= office.awaitedIndex else { return }
+        guard appliedIndex >= office.awaitedIndex, !mayOverlapEarlierLeases(now) else { return }
+        // Each is a command of its own, since together they could be longer than a message. They are committed together,
+        // which matters on slow disks.
         var entries: [TableEntry] = []
         for life in table.unfinishedEnds {
             if let over = office.watch.isOver(life, raft.newestVoters), over <= now { entries.append(.over(life)) }
         }
-        // Each names heirs, and all must fit into a message; the rest comes with the next look.
-        for life in table.lastingLives where entries.count < 4 {
+        for life in table.lastingLives where entries.count < Self.endsMax {
             let latest = members.last { $0.life.node == life.node }?.life
             if let latest, latest.generation > life.generation {
                 // Nobody hears of a life before the one before it has ended.
@@ -91,27 +92,40 @@ extension ClusterLog {
                 entries.append(.end(life, isOver: false, heirs: heirs(of: life)))
             }
         }
-        // The two apart: together they could be longer than a message.
         if entries.isEmpty, mayLackCopies {
             let gifts = emptyStarts()
             mayLackCopies = !gifts.isEmpty
-            if !gifts.isEmpty { entries = [.startEmpty(gifts, knownIndex: appliedIndex)] }
+            entries = stride(from: 0, to: gifts.count, by: configuration.giftsMax).map { start in
+                .startEmpty(Array(gifts[start...].prefix(configuration.giftsMax)), knownIndex: appliedIndex)
+            }
         }
-        if entries.isEmpty { return }
-        if let index = record(entries, now, &effects) { self.office?.awaitedIndex = index }
+        for entry in entries {
+            if let index = record([entry], now, &effects) { self.office?.awaitedIndex = index }
+        }
+    }
+
+    /// Generations that the leader ends at a time.
+    private static let endsMax = 16
+
+    /// Whether this process is so new that a lease from before its start may still last. If its directory was restored,
+    /// its table does not know which slices that lease covers.
+    private func mayOverlapEarlierLeases(_ now: Instant) -> Bool {
+        now.milliseconds(since: started) < configuration.leases.expiryMilliseconds && !isBegunHere
+            && (members.count > 1 || raft.newestVoters.all != [id])
+            && !configuration.clusterAblations.contains(.forkDetection)
     }
 
     // MARK: Slices
 
     /// Joins neighbours that the same owners get.
-    private func gifts(_ count: Int, _ owners: (Int) -> [Life]) -> [SliceGift] {
+    private func gifts(max countMax: Int, _ owners: (Int) -> [Life]) -> [SliceGift] {
         var gifts: [SliceGift] = []
-        for slice in 0..<count {
+        for slice in 0..<table.sliceCount {
             let owners = owners(slice)
             if owners.isEmpty { continue }
             if let last = gifts.last, last.slices.upperBound == slice, last.owners == owners {
                 gifts[gifts.count - 1].slices = last.slices.lowerBound..<(slice + 1)
-            } else if gifts.count == configuration.giftsMax {
+            } else if gifts.count == countMax {
                 break
             } else {
                 gifts.append(SliceGift(slice..<(slice + 1), to: owners))
@@ -123,7 +137,7 @@ extension ClusterLog {
     /// Who is to serve what a life holds, as the ring wishes. Where one copy is left there is no choice.
     private func heirs(of life: Life) -> [SliceGift] {
         guard let slot = table.slot(of: life) else { return [] }
-        return gifts(table.sliceCount) { slice in
+        return gifts(max: configuration.giftsMax) { slice in
             let row = table[slice]
             guard row.holder == slot, row.copies.count > 2 else { return [] }
             let heir = wish.owners(of: slice).first { owner in
@@ -136,10 +150,20 @@ extension ClusterLog {
     /// Slices that nobody has, or that only a node had which will not come back with them, and who is to begin them.
     private func emptyStarts() -> [SliceGift] {
         if wish.width == 0 { return [] }
-        return gifts(table.sliceCount) { slice in
+        let live = wish.owners.filter { owner in
+            !table.hasEnded(owner) && members.contains { $0.life == owner && !$0.isDown && !$0.isGone }
+        }
+        let isLive = Set(live)
+        return gifts(max: .max) { slice in
             let row = table[slice]
             guard row.copies.isEmpty, row.holder.map({ isLost($0) }) ?? true else { return [] }
-            return wish.owners(of: slice).filter { !table.hasEnded($0) }
+            let owners = wish.owners(of: slice)
+            if live.isEmpty || configuration.clusterAblations.contains(.substituteOwners) {
+                return owners.filter { !table.hasEnded($0) }
+            }
+            let present = owners.filter(isLive.contains)
+            // The re-replication delay keeps absent owners in the ring. It postpones copying, never serving.
+            return present.isEmpty ? (0..<min(wish.width, live.count)).map { live[(slice + $0) % live.count] } : present
         }
     }
 

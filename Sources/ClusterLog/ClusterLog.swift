@@ -35,9 +35,13 @@ package enum ClusterLogEffect: Hashable, Sendable {
     /// there, and start the log anew from it.
     case separate
     /// Another branch of the log goes on, and this node leaves its own. It must serve nothing more. Clear the disk, and
-    /// start the log anew with an `Arrival`, which names the slices that were written under entries after an index: the
-    /// other branch does not know of them. Nil: there are no such entries; 0: all slices must be named.
-    case leave(to: NodeID, branch: UInt64, after: UInt64?)
+    /// start the log anew with an `Arrival` that names the written slices.
+    case leave(Departure)
+    /// Another branch was met. Call `weigh` with the number of slices written while an entry after that index was applied.
+    case weigh(against: UInt64, after: UInt64)
+    /// The quorum is lost for good. Discard all items, and start the log anew from `recovered`, or from `founding` if this
+    /// node has no log.
+    case recover
 }
 
 /// What is new in the table.
@@ -98,6 +102,8 @@ package struct ClusterLog: ~Copyable, Sendable {
     private var lease: ServingLease
     /// A lease that was given lasts, also where the voters change meanwhile: they wait for it.
     private(set) var leaseGiven = Instant(nanoseconds: 0)
+    /// A lease that ends by then rests on a ping from before `voidLease`.
+    private var voidedUntil = Instant(nanoseconds: 0)
     /// Voters that answered a ping lately.
     private var contacts: [Contact] = []
     private var leaderByHearsay: NodeID?
@@ -115,6 +121,26 @@ package struct ClusterLog: ~Copyable, Sendable {
     package var mayBranch = true
     /// How this node came to the log, until it is part of it.
     package internal(set) var arrival: Arrival?
+
+    /// When this log was started, and the time of the latest call.
+    let started: Instant
+    private(set) var present: Instant
+    /// Until when a quorum has granted this process a lease, in any generation.
+    private(set) var quorumUntil = Instant(nanoseconds: 0)
+    /// For how long this log's nodes had been serving at some instant; nil if they are not known to have served.
+    var serving: (milliseconds: UInt64, at: Instant)?
+    var forks: ForkDetector
+    var survey = QuorumSurvey()
+    /// Whether every member that this node remembers is alive or has been replaced.
+    package var areMembersAccountedFor = false
+    /// See `LogStamp.isStuck`.
+    var isStuck = false
+    /// The last `configure` entry that was stored.
+    var pendingProfile: (profile: ClusterProfile, index: UInt64)?
+    /// What this node cannot read; from then on it does nothing.
+    package internal(set) var unreadable: String?
+    /// Whether this log is a new branch, or a new cluster's, that this process has begun.
+    let isBegunHere: Bool
 
     private var ping: Routine
     private var look: Routine
@@ -159,22 +185,35 @@ package struct ClusterLog: ~Copyable, Sendable {
         nextOwnProposal = now
         branching = Branching(now: now)
         self.arrival = arrival
-        if arrival != nil { raft.forget() }
+        started = now
+        present = now
+        isBegunHere = isFounding || table.branches.all.last?.founder == life
+        forks = ForkDetector(at: Self.point(stored.snapshot.index, table, stored.snapshot.voters))
+        raft.ablations = configuration.raftAblations
+        noteProfiles(in: stored.segment)
+        // An empty log may have been cleared or lost while this node was a voter.
+        if stored.snapshot.index == 0 { raft.forget() }
         if let contact = arrival?.contact { feed.hearsay = [contact] }
         // The others may have gone on without it.
         if stored.snapshot.index > 0, table.branches.all.last?.founder != life { inquire(now) }
     }
 
     /// What the disk of a founder holds before its first start: the same at all founders.
+    ///
+    /// - Parameter start: nil for a cluster of version 1.
     package static func founding(
         _ founders: [NodeID],
-        _ configuration: ClusterLogConfiguration = ClusterLogConfiguration()
+        _ configuration: ClusterLogConfiguration = ClusterLogConfiguration(),
+        start: (version: ClusterVersion, settings: ClusterSettings, unixMilliseconds: UInt64)? = nil
     ) -> StoredLog {
         let voters = VoterChoice.founding(founders)
         precondition(!voters.isEmpty, "a log without founders")
-        let founder = Life(node: voters[0], generation: 0)
-        let table = SliceTable(sliceCount: configuration.sliceCount)
+        let founder = Life(node: voters[0], generation: start?.unixMilliseconds ?? 0)
+        var table = SliceTable(sliceCount: configuration.sliceCount)
             .branched(by: founder, at: 0, present: [], emptied: [])
+        if let start {
+            table.adopt(ClusterProfile(version: start.version, id: table.branches.mark, settings: start.settings))
+        }
         return StoredLog(.founding(voters: voters, state: state(of: table)))
     }
 
@@ -184,7 +223,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         return buffer.array()
     }
 
-    private static func table(
+    static func table(
         of snapshot: LogSnapshot,
         _ configuration: ClusterLogConfiguration
     ) throws(MalformedBytes) -> SliceTable {
@@ -199,7 +238,9 @@ package struct ClusterLog: ~Copyable, Sendable {
             }
         }
         table = try read.get()
-        guard table.sliceCount == configuration.sliceCount else { throw MalformedBytes() }
+        guard table.sliceCount == configuration.sliceCount,
+            table.profile?.version ?? .first <= configuration.newestVersion
+        else { throw MalformedBytes() }
         table.ablations = configuration.ablations
         return table
     }
@@ -214,9 +255,12 @@ package struct ClusterLog: ~Copyable, Sendable {
     /// Whether this node's disk does not keep the log any more.
     package var hasStorageFailed: Bool { raft.hasStorageFailed }
 
+    /// How long a recent sync of the log took, or the one in flight has taken so far.
+    package var syncMilliseconds: UInt64 { raft.syncMilliseconds(now: present) }
+
     /// Until when this node may serve; the beginning of time where it may not.
     package var leaseUntil: Instant {
-        let mayServe = branching.inquiry == nil && !branching.isOver && table.slot(of: life) != nil
+        let mayServe = branching.inquiry == nil && !branching.isOver && unreadable == nil && table.slot(of: life) != nil
         return mayServe ? leaseGiven : Instant(nanoseconds: 0)
     }
 
@@ -232,7 +276,10 @@ package struct ClusterLog: ~Copyable, Sendable {
     /// Whether the others have no majority of the voters without this node, and others are to vote: it must not end before
     /// they do. Where nobody can take its place, waiting is in vain.
     package var hasVoteToPassOn: Bool {
-        isVoter && !hasItsVoters && !raft.newestVoters.isQuorum { $0 != id && isInContact(with: $0) }
+        func stays(_ voter: NodeID) -> Bool {
+            voter != id && isInContact(with: voter) && !members.contains { $0.life.node == voter && $0.isGone }
+        }
+        return isVoter && !hasItsVoters && !raft.newestVoters.isQuorum(stays)
     }
 
     /// The members as the choice of voters sees them. Who has not come to this branch of the log could not vote in it.
@@ -248,6 +295,7 @@ package struct ClusterLog: ~Copyable, Sendable {
     package var isVoter: Bool { raft.newestVoters.contains(id) }
 
     package var nextDeadline: Instant {
+        if unreadable != nil { return .distantFuture }
         var next = min(raft.nextDeadline, ping.due, look.due)
         if isFed { next = min(next, feed.nextPull) }
         return next
@@ -255,7 +303,7 @@ package struct ClusterLog: ~Copyable, Sendable {
 
     /// Whether `advance` has something to do, for a node that is awake anyway.
     package func mayAdvance(to now: Instant) -> Bool {
-        ping.mayRun(at: now) || look.mayRun(at: now) || nextDeadline <= now
+        unreadable == nil && (ping.mayRun(at: now) || look.mayRun(at: now) || nextDeadline <= now)
     }
 
     /// What a node needs to know of a slice to decide about it.
@@ -264,14 +312,18 @@ package struct ClusterLog: ~Copyable, Sendable {
     // MARK: Events
 
     package mutating func advance(to now: Instant, effects: inout [ClusterLogEffect]) {
+        guard unreadable == nil else { return }
+        present = now
         advanceRaft(now, &effects)
         if ping.mayRun(at: now) {
             ping.repeats(after: configuration.leases.pingMilliseconds, from: now)
             pingVoters(now, &effects)
+            askMembers(now, &effects)
         }
         if look.mayRun(at: now) {
             look.repeats(after: configuration.lookMilliseconds, from: now)
             lookAfterBranch(now, &effects)
+            lookAfterQuorum(now, &effects)
             reportSilences(now, &effects)
             lookAfterOwnLife(now, &effects)
             lead(now, &effects)
@@ -293,6 +345,8 @@ package struct ClusterLog: ~Copyable, Sendable {
         now: Instant,
         effects: inout [ClusterLogEffect]
     ) {
+        present = now
+        guard unreadable == nil, accept(message, from: sender, &effects) else { return }
         if message.branch != mark, message.branch != 0, mark != 0 {
             branching.strangers.insert(sender.node)
             receiveStranger(message, from: sender, now, &effects)
@@ -302,13 +356,17 @@ package struct ClusterLog: ~Copyable, Sendable {
         branching.strangers.remove(sender.node)
         switch message.content {
         case .raft(let message):
+            guard isAcceptable(message) else { break }
             withRaft(now, &effects) { $0.receive(message, from: sender.node, now: now, effects: &$1) }
         case .ping(let number, let isVoting, let isStranded):
             office?.note(sender.node, isVoting: isVoting, now: now)
             if let pong = answer(number, from: sender, isStranded: isStranded, now) {
                 send(.pong(pong), to: sender.node, &effects)
             }
-        case .pong(let pong): receive(pong, from: sender.node, now)
+        case .pong(let pong):
+            let isChecked = configuration.clusterAblations.contains(.forkDetection) ? nil : message.stamp
+            let counts = isChecked.map { forks.mayCount(answerTo: pong.number, $0) } ?? true
+            receive(pong, from: sender.node, counts: counts, now)
         case .silences(let report):
             if raft.isLeader, report.term == raft.term { office?.receive(report, from: sender.node, now: now) }
         case .pull(let after, let index, let bytes):
@@ -321,9 +379,21 @@ package struct ClusterLog: ~Copyable, Sendable {
         case .snapshot(let part): take(part, from: sender.node, now)
         case .lonely(let index): receiveLonely(index, from: sender, now)
         case .inquiry(let number): tellLineage(number, to: sender.node, of: message.branch, &effects)
-        case .lineage(let lineage): receive(lineage, from: sender, now, &effects)
+        case .lineage(let lineage): receive(lineage, from: sender, stamp: message.stamp, now, &effects)
         }
         finish(now, &effects)
+    }
+
+    /// Whether Raft may see a message, or send it.
+    private func isAcceptable(_ message: RaftMessage) -> Bool {
+        switch message.content {
+        // Committed, it would halt every node.
+        case .proposal(let command, _): entries(of: command) != nil
+        // Only after a restore can a candidate that lacks committed entries find a quorum, and it would fork the log.
+        case .voteRequest(let request):
+            request.lastIndex >= appliedIndex || configuration.clusterAblations.contains(.forkDetection)
+        default: true
+        }
     }
 
     /// The write under way is on disk and synced.
@@ -346,6 +416,13 @@ package struct ClusterLog: ~Copyable, Sendable {
     /// Asks for the lease now: somebody wants to know whether the voters still answer.
     package mutating func renewLease() { ping.hasten(to: Instant(nanoseconds: 0)) }
 
+    /// Drops the lease and the pings in flight, since more time may have passed than the clock shows.
+    package mutating func voidLease(now: Instant) {
+        voidedUntil = now.advanced(byMilliseconds: configuration.leases.leaseMilliseconds)
+        leaseGiven = min(leaseGiven, now)
+        renewLease()
+    }
+
     /// What gossip tells changed: who the members are, this node among them, and who should have each slice.
     package mutating func update(members: [LogMember], wish: SliceWish, now: Instant) {
         let returned = members.filter { member in
@@ -354,6 +431,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         self.members = members.sorted { $0.life < $1.life }
         noteMembers(returned: returned.map(\.life.node), now)
         branching.strangers.formIntersection(members.map(\.life.node))
+        survey.keep(only: members)
         self.wish = wish
         mayLackCopies = true
     }
@@ -406,20 +484,26 @@ package struct ClusterLog: ~Copyable, Sendable {
         _ effects: inout [ClusterLogEffect],
         _ work: (inout Raft, inout [RaftEffect]) -> Result
     ) -> Result {
+        present = now
         var words: [RaftEffect] = []
         let result = work(&raft, &words)
-        follow(words, now, &effects)
+        if unreadable == nil { follow(words, now, &effects) }
         return result
     }
 
     private mutating func follow(_ words: [RaftEffect], _ now: Instant, _ effects: inout [ClusterLogEffect]) {
         refreshOffice(now)
-        for word in words {
+        for word in words where unreadable == nil {
             switch word {
-            case .send(let message, let receiver): send(.raft(message), to: receiver, &effects)
+            case .send(let message, let receiver):
+                if case .voteRequest = message.content, !isAcceptable(message) { continue }
+                send(.raft(message), to: receiver, &effects)
             case .store(let write):
                 // From here on the lives that end in these entries get no answer.
-                if let segment = write.segment { leaseVoter.note(segment) }
+                if let segment = write.segment {
+                    leaseVoter.note(segment)
+                    noteProfiles(in: segment)
+                }
                 effects.append(.store(write))
             case .apply(let entry, let index): apply(entry, at: index, now)
             case .restore(let snapshot): restore(snapshot)
@@ -429,17 +513,17 @@ package struct ClusterLog: ~Copyable, Sendable {
 
     /// Applies a committed entry, if it is the next one: it may have come on another way already.
     mutating func apply(_ entry: LogEntry, at index: UInt64, _ now: Instant) {
-        guard index == appliedIndex + 1 else { return }
-        appliedIndex = index
+        guard index == appliedIndex + 1, unreadable == nil else { return }
         switch entry.content {
         case .leaderStart: break
         case .voters(let lists): appliedVoters = lists
         case .command(let command):
+            guard let entries = entries(of: command) else { return halt(cannotRead: "entry \(index)") }
             appliedBytes += command.count
-            // One that cannot be read does nothing, here as everywhere.
-            let entries = command.withUnsafeBytes { try? TableEntry.entries(decoding: $0) } ?? []
             for entry in entries { apply(entry, at: index, now) }
         }
+        appliedIndex = index
+        forks.note(point)
         leaseVoter.forgetEnds(through: index)
     }
 
@@ -450,7 +534,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         // there proves that the one before it is over, for which others may have waited.
         if table.slot(of: life) != slot || table.unfinishedEndCount < endCount { news.concernsAll = true }
         switch entry {
-        case .change, .startEmpty, .weigh: break
+        case .change, .startEmpty, .weigh, .configure: break
         case .comeBack: news.concernsAll = true
         case .begin, .resume: news.concernsAll = true
         case .end(let life, let isOver, _):
@@ -465,17 +549,21 @@ package struct ClusterLog: ~Copyable, Sendable {
     /// Puts a snapshot in the place of the table, if that has not gone further.
     mutating func restore(_ snapshot: LogSnapshot) {
         guard snapshot.index > appliedIndex else { return }
-        // What a voter has committed can be read, unless the voter is of a later version: then this node stays behind.
-        guard let table = try? Self.table(of: snapshot, configuration) else { return }
+        guard let table = try? Self.table(of: snapshot, configuration) else {
+            return halt(cannotRead: "the snapshot at entry \(snapshot.index)")
+        }
         self.table = table
         appliedIndex = snapshot.index
         appliedVoters = snapshot.voters
+        forks.note(point)
         leaseVoter.forgetEnds(through: snapshot.index)
         news.concernsAll = true
     }
 
     /// What is due at the end of each call.
     private mutating func finish(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
+        guard unreadable == nil else { return }
+        present = now
         refreshOffice(now)
         tellWaiters(now, &effects)
         if appliedBytes >= configuration.snapshotBytes, appliedIndex <= raft.commitIndex {
@@ -501,6 +589,7 @@ package struct ClusterLog: ~Copyable, Sendable {
     private mutating func pingVoters(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
         contacts.removeAll { now.milliseconds(since: $0.heard) > configuration.pullMilliseconds * 2 }
         let number = lease.ping(now: now)
+        forks.notePing(number)
         let isVoting = isVoter
         let isStranded = leaseGiven.nanoseconds > 0 && leaseGiven <= now
         for voter in VoterLists(appliedVoters.all + lease.namedVoters + (isVoting ? raft.newestVoters.all : [])).current
@@ -520,7 +609,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         isStranded: Bool,
         _ now: Instant
     ) -> LeasePong? {
-        guard isVoter else { return nil }
+        guard isVoter, !raft.isCatchingUp else { return nil }
         let voters = namedVoters(now)
         guard leaseVoter.answer(sender, table, isStranded: isStranded, naming: voters, now: now) else { return nil }
         return LeasePong(number: number, voters: voters, leader: raft.leader)
@@ -539,9 +628,13 @@ package struct ClusterLog: ~Copyable, Sendable {
         return voters
     }
 
-    private mutating func receive(_ pong: LeasePong, from voter: NodeID, _ now: Instant) {
-        lease.receive(pong.number, from: voter, naming: pong.voters)
-        if let until = lease.validUntil(appliedVoters) { leaseGiven = max(leaseGiven, until) }
+    private mutating func receive(_ pong: LeasePong, from voter: NodeID, counts: Bool = true, _ now: Instant) {
+        if counts { lease.receive(pong.number, from: voter, naming: pong.voters) }
+        if let until = lease.validUntil(appliedVoters), until > voidedUntil {
+            leaseGiven = max(leaseGiven, until)
+            quorumUntil = max(quorumUntil, until)
+            if serving == nil, table.slot(of: life) != nil { serving = (0, now) }
+        }
         if voter == id { return }
         noteContact(voter, now)
         leaderByHearsay = pong.leader ?? leaderByHearsay

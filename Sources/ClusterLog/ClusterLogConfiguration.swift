@@ -1,4 +1,4 @@
-import ClusterCore
+package import ClusterCore
 package import Leases
 package import Raft
 package import SliceTable
@@ -26,6 +26,11 @@ package struct ClusterLogConfiguration: Hashable, Sendable {
 
     /// Rules that are switched off; empty in every node.
     package var ablations: SliceAblations = []
+    package var clusterAblations: ClusterAblations = []
+    /// The simulator lowers it to play an older program.
+    package var newestVersion = ClusterVersion.newest
+    /// Rules of Raft that are switched off; empty in every node.
+    package var raftAblations: RaftAblations = []
 
     package init() {}
 

@@ -252,7 +252,9 @@ package final class LogWorld {
             case .send(let message, let receiver):
                 var buffer = ByteBuffer()
                 message.encode(into: &buffer)
-                guard (try? ClusterLogMessage(decoding: buffer.bytes)) == message else {
+                var read = try? ClusterLogMessage(decoding: buffer.bytes)
+                read?.stamp = message.stamp?.encoded.withUnsafeBytes { try? LogStamp(decoding: $0) }
+                guard read == message else {
                     fail("not read as it was written: \(message)")
                     return
                 }
@@ -276,17 +278,30 @@ package final class LogWorld {
                 node.generation += 1
                 node.log?.beginNextLife(generation: node.generation, now: now)
             case .separate: separate(node)
-            case .leave(let contact, let branch, let index):
-                let emptied = index.map { index in
-                    (0..<sliceCount).filter { index == 0 || node.slices[$0].writtenAt > index }.map { $0..<($0 + 1) }
-                }
-                let lost = index.flatMap { node.log?.table.losses(after: $0) { isThere($0, for: node) } } ?? []
-                tell("n\(node.index) leaves its branch; written there: \(emptied ?? []), lost: \(lost)")
-                // What it has from there is worthless, and its epochs mean nothing elsewhere.
-                if emptied != nil { node.slices = Array(repeating: ModelSlice(), count: sliceCount) }
-                begin(node, StoredLog(), Arrival(contact: contact, branch: branch, emptied: emptied, lost: lost))
+            case .leave(let departure): leave(node, departure)
+            case .weigh(let other, let index):
+                let written = node.slices.count { $0.writtenAt > index }
+                act(node) { $0.weigh(against: other, after: index, written: written, now: $1, effects: &$2) }
+            case .recover: fail("n\(node.index) discards all items, although no disk was lost")
             }
         }
+    }
+
+    private func leave(_ node: LogNode, _ departure: Departure) {
+        if departure.cause == .fork { fail("n\(node.index) sees a forked log, although no disk was restored") }
+        var arrival = Arrival(contact: departure.contact, branch: departure.branch, emptied: nil)
+        switch departure.writes {
+        case nil: break
+        case .nothing: arrival.emptied = []
+        case .all: arrival.emptied = [0..<sliceCount]
+        case .after(let index):
+            arrival.emptied = (0..<sliceCount).filter { node.slices[$0].writtenAt > index }.map { $0..<($0 + 1) }
+            arrival.lost = node.log?.table.losses(after: index) { isThere($0, for: node) } ?? []
+        }
+        tell("n\(node.index) leaves its branch; written there: \(arrival.emptied ?? []), lost: \(arrival.lost)")
+        // What it has from there is worthless, and its epochs mean nothing elsewhere.
+        if arrival.emptied != nil { node.slices = Array(repeating: ModelSlice(), count: sliceCount) }
+        begin(node, StoredLog(), arrival)
     }
 
     /// Sends a message, if the network lets it.

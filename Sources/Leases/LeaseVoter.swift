@@ -37,7 +37,7 @@ package struct LeaseVoter: Sendable {
         ends.removeAll { $0.index > segment.previousIndex }
         for (offset, entry) in segment.entries.enumerated() {
             guard case .command(let command) = entry.content else { continue }
-            // A command that cannot be read does nothing when it is applied, either.
+            // A command that cannot be read halts the node when it is committed.
             let read = command.withUnsafeBytes { try? TableEntry.entries(decoding: $0) } ?? []
             for case .end(let life, _, _) in read {
                 ends.append((segment.previousIndex + UInt64(offset) + 1, life))

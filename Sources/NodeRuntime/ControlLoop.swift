@@ -345,6 +345,7 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
         case .pull(let endpoint): pull(from: endpoint)
         case .publish(let topology):
             linkTable.adopt(topology)
+            shared.replicas.store(topology.replicas, ordering: .relaxed)
             for worker in shared.workers { worker.post(.topology(topology)) }
         case .lease(let until): shared.leaseUntil.store(until.nanoseconds, ordering: .releasing)
         case .adjustClock(let setting): shared.clock.store(setting)

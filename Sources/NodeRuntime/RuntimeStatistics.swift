@@ -88,7 +88,7 @@ final class RuntimeStatistics: StatisticsSource {
         return [
             ("cluster_name", shared.configuration.clusterName),
             ("node_name", shared.configuration.name),
-            ("replicas", "\(shared.configuration.control.replication.replicas)"),
+            ("replicas", "\(shared.replicas.load(ordering: .relaxed))"),
             ("serving_lease", until > SystemClock.monotonic() ? "1" : "0"),
             ("slices_handed_over", "\(census.handedOver)"),
             ("slices_begun", "\(census.begun)"),

@@ -22,6 +22,8 @@ package final class SharedState: Sendable {
     let connections = Atomic<Int>(0)
     /// How many there may be.
     let connectionsMax: Atomic<Int>
+    /// The cluster's setting, which may differ from this node's.
+    let replicas: Atomic<Int>
     /// After how many seconds of silence a client is disconnected; 0 is never.
     let idleTimeoutSeconds: Atomic<Int>
     let connectionsTotal = Atomic<UInt64>(0)
@@ -91,6 +93,7 @@ package final class SharedState: Sendable {
         self.logins = logins
         access = Mutex(Access(users: configuration.live.users, certificates: configuration.live.certificates))
         connectionsMax = Atomic(configuration.live.connectionsMax)
+        replicas = Atomic(configuration.control.replication.replicas)
         idleTimeoutSeconds = Atomic(configuration.live.idleTimeoutSeconds)
         self.configuration = configuration
         self.shards = shards

@@ -5,8 +5,8 @@ package import Sealing
 package enum ControlMessage: Hashable, Sendable {
     /// What the sender tells of itself, now and then.
     case report(NodeReport)
-    /// A message of the cluster log.
-    case log([UInt8])
+    /// A message of the cluster log. The stamp is in the frame's fields, which programs of cluster version 1 skip.
+    case log([UInt8], stamp: [UInt8] = [])
     /// The sender is about to stop: nothing is given to it any more.
     case stopping
     /// An operator's word for the receiver, given at another node, and whose it is; earlier programs do not say.
@@ -184,6 +184,12 @@ package struct NodeReport: Hashable, Sendable {
     package var blocked = ""
     /// Its last drain; nil where it has had none, and from earlier programs.
     package var drain: DrainStamp?
+    /// The node's own settings, which may differ from the cluster's. Nil before protocol version 15; the two fields
+    /// below travel only with it.
+    package var settings: ClusterSettings?
+    /// How long a recent sync of its cluster log took.
+    package var syncMilliseconds: UInt16 = 0
+    package var hold = UpgradeHold()
 
     /// Bytes of `blocked` that travel; what is longer is cut.
     package static let blockedBytesMax = 200
@@ -196,6 +202,11 @@ package struct NodeReport: Hashable, Sendable {
         buffer.append((hasDiskFailed ? 1 : 0) | (readsCopies ? 2 : 0))
         buffer.append(drain == nil ? 0 : 1)
         drain?.appendFields(to: &buffer)
+        guard let settings else { return }
+        settings.append(to: &buffer)
+        buffer.appendInteger(syncMilliseconds)
+        buffer.appendInteger(hold.serial)
+        buffer.appendInteger(hold.version)
     }
 
     func appendText(to buffer: inout ByteBuffer) {
@@ -218,6 +229,12 @@ package struct NodeReport: Hashable, Sendable {
         hasDiskFailed = flags & 1 != 0
         readsCopies = flags & 2 != 0
         if fields.remaining > 0, try fields.integer(UInt8.self) != 0 { drain = try DrainStamp(&fields) }
+        if fields.remaining > 0 {
+            settings = try ClusterSettings(&fields)
+            syncMilliseconds = try fields.integer()
+            hold.serial = try fields.integer()
+            hold.version = try fields.integer()
+        }
         blocked = try text.shortText()
     }
 }
@@ -314,7 +331,8 @@ extension ControlMessage {
         case .answer(let id, let answer):
             buffer.appendInteger(id)
             buffer.appendInteger(answer.status)
-        case .log, .stopping, .keyRing: break
+        case .log(_, let stamp): buffer.append(stamp)
+        case .stopping, .keyRing: break
         }
     }
 
@@ -322,7 +340,7 @@ extension ControlMessage {
     private func appendRest(to buffer: inout ByteBuffer) {
         switch self {
         case .report(let report): report.appendText(to: &buffer)
-        case .log(let message): buffer.append(message)
+        case .log(let message, _): buffer.append(message)
         case .orderReply(_, let refusal): buffer.append(refusal)
         case .keyRing(let ring): buffer.append(ring.encoded)
         case .question(_, let target): buffer.append(target)
@@ -343,7 +361,7 @@ extension ControlMessage {
         var fields = try reader.fields()
         switch kind {
         case .report: self = .report(try NodeReport(&fields, text: &reader))
-        case .log: self = .log(Array(try reader.rest()))
+        case .log: self = .log(Array(try reader.rest()), stamp: Array(try fields.rest()))
         case .order:
             let id = try fields.integer(UInt64.self)
             guard let order = NodeOrder(rawValue: try fields.integer()) else { throw MalformedBytes() }

@@ -24,7 +24,7 @@ public enum Frame {
     /// The longest body, in bytes: an item of the largest size with room for its key and fields.
     @inlinable public static var bodyBytesMax: Int { 129 * 1024 * 1024 }
     /// The newest version of this protocol that a node speaks, said in `hello`; and the oldest.
-    package static let version: UInt16 = 14
+    package static let version: UInt16 = ClusterVersion.newest.peerProtocol
     package static let oldestVersion: UInt16 = 13
 
     /// The type of a frame.
@@ -140,8 +140,17 @@ package struct Hello: Hashable, Sendable {
     /// Which of the caller's threads this is, from 0 for each kind of lane.
     package var lane: Lane
     package var worker: UInt8
-    /// The last of the fields. A node that does not know it passes over it, and so does not consent.
+    /// A node that does not know this field passes over it, and so does not consent.
     package var sharing: Sharing?
+    /// The protocol versions that the sender accepts.
+    package var versions = Frame.oldestVersion...Frame.version
+    /// The node that the sender means to call. Nil in replies, in gossip lanes, and before protocol version 15.
+    package var addressee: NodeID?
+    /// The caller's cluster address, so that a blank node can join the cluster that calls it. Nil without `addressee`.
+    package var origin: Endpoint?
+
+    /// The newest cluster version that the sender supports.
+    package var supportedVersion: ClusterVersion { ClusterVersion(peerProtocol: versions.upperBound) }
 
     /// Who says it.
     package var life: Life { Life(node: node, generation: generation) }
@@ -155,10 +164,6 @@ package struct Hello: Hashable, Sendable {
     }
 
     package func append(to buffer: inout ByteBuffer) {
-        append(to: &buffer, versions: Frame.oldestVersion...Frame.version)
-    }
-
-    func append(to buffer: inout ByteBuffer, versions: ClosedRange<UInt16>) {
         let start = Frame.begin(.hello, in: &buffer)
         buffer.appendInteger(versions.upperBound)
         buffer.appendInteger(versions.lowerBound)
@@ -168,6 +173,10 @@ package struct Hello: Hashable, Sendable {
         buffer.append(worker)
         buffer.appendInteger(sharing?.serial ?? 0)
         if let sharing { buffer.append(sharing.addressee) }
+        if let addressee {
+            buffer.append(addressee)
+            buffer.appendShortText(origin?.description ?? "")
+        }
         Frame.endFields(start, in: &buffer)
         buffer.appendShortText(clusterName)
         Frame.end(start, in: &buffer)
@@ -179,7 +188,8 @@ package struct Hello: Hashable, Sendable {
         var fields = try reader.fields()
         let newest = try fields.integer(UInt16.self)
         let oldest = try fields.integer(UInt16.self)
-        guard newest >= Frame.oldestVersion, oldest <= Frame.version else { throw MalformedBytes() }
+        guard oldest <= newest, newest >= Frame.oldestVersion, oldest <= Frame.version else { throw MalformedBytes() }
+        versions = oldest...newest
         node = try fields.nodeID()
         generation = try fields.integer()
         guard let lane = Lane(rawValue: try fields.integer()) else { throw MalformedBytes() }
@@ -187,6 +197,10 @@ package struct Hello: Hashable, Sendable {
         worker = try fields.integer()
         let serial: UInt64 = fields.remaining > 0 ? try fields.integer() : 0
         if serial > 0 { sharing = Sharing(serial: serial, addressee: try fields.life()) }
+        if fields.remaining > 0 {
+            addressee = try fields.nodeID()
+            origin = Endpoint(try fields.shortText())
+        }
         clusterName = try reader.shortText()
         guard reader.remaining == 0 else { throw MalformedBytes() }
     }

@@ -11,6 +11,8 @@
 // The rules follow the family of primary-backup protocols with leases (Gray and Cheriton, "Leases", 1989; Lin et al.,
 // "PacificA", 2008).
 
+package import ClusterCore
+
 /// A node's own short number for one life (id and generation) of a member; 0 is nobody. Never reused in a process.
 ///
 /// Public, since comparing two of a `package` type is a call through a witness table in another module.
@@ -43,6 +45,20 @@ package enum PartitionPolicy: String, CaseIterable, Sendable {
     case available
 }
 
+extension ClusterSettings {
+    package init(replicas: Int, partition: PartitionPolicy) {
+        let code: UInt8 =
+            switch partition {
+            case .auto: 0
+            case .safe: 1
+            case .available: 2
+            }
+        self.init(replicas: UInt8(replicas), partitionCode: code)
+    }
+
+    package var partition: PartitionPolicy { [.auto, .safe, .available][Int(partitionCode)] }
+}
+
 /// Where a node answers reads from.
 package enum ReadPlace: String, Sendable, CaseIterable {
     /// Whoever serves the slice is asked.
@@ -57,7 +73,7 @@ package struct ReplicationConfiguration: Hashable, Sendable {
     package var replicas = 1
     package var partition = PartitionPolicy.auto
     /// How long a node may serve after it sent a ping that a majority of the voters answered. Longer: takeovers wait longer.
-    package var leaseMilliseconds: UInt64 = 750
+    package var leaseMilliseconds: UInt64 = 700
     /// How long an answer, or the beginning of a holder, waits for a copy before it is to go on without.
     package var writeDeadlineMilliseconds: UInt64 = 100
     package var reads = ReadPlace.primary
@@ -65,7 +81,7 @@ package struct ReplicationConfiguration: Hashable, Sendable {
     /// longer.
     package var readMilliseconds: UInt64 = 250
     /// How much later the holder takes that time for over: clocks differ.
-    package var readMarginMilliseconds: UInt64 = 10
+    package var readMarginMilliseconds: UInt64 = 50
     /// How often a copy asks while clients read there. Longer: a value that was just written is asked of the holder for longer.
     package var readRequestMilliseconds: UInt64 = 50
     /// How long a node that was late for one slice is waited for no longer than a moment, and given no slices.
@@ -91,6 +107,7 @@ package struct ReplicationConfiguration: Hashable, Sendable {
     package var inventoryMax = 4096
     /// Rules that are switched off; none in a node.
     package var ablations: ReplicationAblations = []
+    package var clusterAblations: ClusterAblations = []
 
     package init() {}
 }

@@ -18,7 +18,7 @@ struct DataDirectory {
 
     /// Follows the wall clock as in a real node, so that a restored directory does not repeat a generation.
     mutating func raiseGeneration(unixMilliseconds: UInt64) {
-        generation = max(generation + 1, unixMilliseconds)
+        generation = Generation.next(after: generation, unixMilliseconds: unixMilliseconds)
     }
 
     /// Resets the directory for a node that restarts under another id.

@@ -113,6 +113,8 @@ final class Process {
     var generation: UInt64
     let shards: ShardTable
     var control: ControlPlane
+    /// What the control plane last passed to the workers. Its first iteration sets it.
+    var clockSetting = ClockSetting(origin: 0)
     var workers: [WorkerBox] = []
     var threads: [SimulatedThread] = []
     /// The present turn of the workers, which have theirs together, in virtual time, where turns take some.

@@ -245,16 +245,18 @@ package final class World {
     @discardableResult
     func tell<Result>(_ process: Process, _ body: (inout ControlPlane, inout ControlCall) -> Result) -> Result {
         let thread = process.threads[0]
-        thread.call.now = now(process)
+        process.control.readClocks(process.node.now(at: time), &thread.call)
         return body(&process.control, &thread.call)
     }
 
     /// What the control thread takes for the present: it reads its clock for every call.
-    func now(_ process: Process) -> Now { process.node.now(at: time) }
+    func now(_ process: Process) -> Now { process.clockSetting.now(at: process.node.instant(at: time)) }
 
     /// What a worker takes for the present: it reads its clock once a turn.
     func context(_ process: Process) -> Context {
-        Context(now: process.node.now(at: turnBegin(process)), leaseUntil: process.control.leaseUntil)
+        var clock = WorkerClock(process.clockSetting)
+        clock.check(process.node.now(at: time), process.clockSetting)
+        return clock.context(at: process.node.instant(at: turnBegin(process)), leaseUntil: process.control.leaseUntil)
     }
 
     /// Calls a worker's data plane in its present turn.
@@ -272,7 +274,7 @@ package final class World {
         LinkRules.areAnswersOutdated(
             turnBegan: context(process).now.instant,
             now: process.node.instant(at: time),
-            leaseUntil: process.control.leaseUntil,
+            leaseUntil: WorkerClock.leaseOfAnswers(leaseUntil: process.control.leaseUntil, process.clockSetting),
             permittedUntil: process.threads.map { $0.turn.permittedUntil }.min() ?? .distantFuture
         )
     }
@@ -338,6 +340,7 @@ package final class World {
     /// Carries out what a turn wants done, and sets the next wake.
     func finishTurn(_ process: Process, _ thread: SimulatedThread) {
         if thread.index == 0 {
+            tell(process) { _, _ in }
             if process.control.mayAdvance(to: now(process).instant) {
                 thread.turn.congested = congested(thread)
                 tell(process) { $0.advance(&$1) }
@@ -345,6 +348,11 @@ package final class World {
             deliverControl(process, thread)
         } else {
             deliverWorker(process, thread)
+            // A worker that suspects a pause wakes the control thread.
+            if process.node.now(at: time).origin > process.clockSetting.wallOriginMax {
+                process.threads[0].wakeAt = time + 1000
+                queue.schedule(.wake(process, thread: 0), at: time + 1000)
+            }
         }
         guard process.isAlive else { return }
         flush(process, thread)
@@ -464,6 +472,7 @@ package final class World {
             adopt(topology, process, thread)
             for index in process.workers.indices { post(.topology(topology), to: index + 1, of: process) }
         case .lease: break
+        case .adjustClock(let setting): process.clockSetting = setting
         case .log(let event):
             log("\(process.node.name) \(describe(event))")
             observe(event, process)

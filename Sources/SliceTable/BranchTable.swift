@@ -4,7 +4,7 @@ package import ClusterCore
 package struct Branch: Hashable, Comparable, Sendable {
     /// Index of the last entry that it shares with the branch before; 0 for the first one of a cluster.
     package var sharedIndex: UInt64
-    /// Who began it.
+    /// Who began it. In the first branch of a cluster, the generation is the time of the bootstrap instead.
     package var founder: Life
 
     package init(founder: Life, sharedIndex: UInt64) {
@@ -16,6 +16,10 @@ package struct Branch: Hashable, Comparable, Sendable {
     package static func < (left: Branch, right: Branch) -> Bool {
         (left.sharedIndex, left.founder) < (right.sharedIndex, right.founder)
     }
+
+    /// When the cluster was bootstrapped, in milliseconds since 1970. It is 0, and so older than any other, for a
+    /// bootstrap at cluster version 1 and for later branches.
+    package var bootstrapTime: UInt64 { sharedIndex == 0 ? founder.generation : 0 }
 
     /// Names the branch in messages; above 0.
     package var mark: UInt64 {

@@ -1,3 +1,5 @@
+import ClusterCore
+
 /// Who has a slice, by the log.
 package struct SliceRow: Hashable, Sendable {
     /// Index of the last entry that was current for the slice.
@@ -26,6 +28,15 @@ package struct SliceRow: Hashable, Sendable {
     /// Whether somebody who had applied the log up to an index knows the row.
     func isUnchanged(since knownIndex: UInt64, _ ablations: SliceAblations) -> Bool {
         revision <= knownIndex || ablations.contains(.revision)
+    }
+
+    /// The row's part of the table's digest; 0 for a row that no entry has changed.
+    func digest(slice: Int) -> UInt64 {
+        if revision == 0 { return 0 }
+        let primaries = UInt64(holder ?? .max) << 16 | UInt64(previous ?? .max)
+        var digest = KeyHash.mix(KeyHash.mix(revision << 16 ^ UInt64(slice)) ^ (UInt64(epoch) << 32 | primaries))
+        for copy in copies { digest = KeyHash.mix(digest &+ UInt64(copy) &+ 1) }
+        return digest
     }
 
     private mutating func hand(to next: NodeSlot, from last: NodeSlot? = nil) {
@@ -102,6 +113,11 @@ package struct SliceRow: Hashable, Sendable {
         epoch += 1
         emptyEpoch = epoch
         emptyIndex = index
+    }
+
+    /// Nobody has the slice, and it waits for nobody.
+    mutating func abandon() {
+        (holder, previous, copies) = (nil, nil, CopySet())
     }
 
     /// No copy is left, and the node that had the last one has it still, in its next life.

@@ -4,15 +4,18 @@ package import ClusterCore
 // there, since later entries rely on it.
 
 extension SliceTable {
-    /// Of the layout that is written; another one is not read.
-    private static let version: UInt8 = 2
+    /// The first byte: the layout of a table without a profile, which programs of cluster version 1 can read.
+    private static let plainLayout: UInt8 = 2
+    /// The same with the profile after that byte.
+    package static let newestLayout: UInt8 = 3
     /// Stands for no node.
     private static let nobody = NodeSlot.max
     /// Epochs and numbers of ends above this come from no honest node, and could overflow when they rise.
     private static let epochMax = UInt32.max >> 1
 
     package func encode(into buffer: inout ByteBuffer) {
-        buffer.append(Self.version)
+        buffer.append(profile == nil ? Self.plainLayout : Self.newestLayout)
+        profile?.append(to: &buffer)
         buffer.appendInteger(appliedIndex)
         buffer.appendInteger(UInt32(lives.nodes.count))
         for node in lives.nodes {
@@ -47,7 +50,9 @@ extension SliceTable {
     /// Reads a table; all bytes must belong to it.
     package init(decoding bytes: UnsafeRawBufferPointer) throws(MalformedBytes) {
         var reader = ByteReader(bytes)
-        guard try reader.integer(UInt8.self) == Self.version else { throw MalformedBytes() }
+        let layout: UInt8 = try reader.integer()
+        guard layout == Self.plainLayout || layout == Self.newestLayout else { throw MalformedBytes() }
+        let profile = layout == Self.plainLayout ? nil : try ClusterProfile(&reader)
         let appliedIndex: UInt64 = try reader.integer()
         let lives = try Self.lives(&reader)
         let branches = try reader.branches()
@@ -61,7 +66,7 @@ extension SliceTable {
             rows.append(row)
         }
         guard reader.remaining == 0 else { throw MalformedBytes() }
-        self.init(appliedIndex: appliedIndex, lives: lives, branches: branches, rows: rows)
+        self.init(appliedIndex: appliedIndex, lives: lives, branches: branches, profile: profile, rows: rows)
     }
 
     private static func lives(_ reader: inout ByteReader) throws(MalformedBytes) -> LifeTable {

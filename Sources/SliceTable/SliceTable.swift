@@ -25,6 +25,10 @@ package struct SliceTable: Hashable, Sendable {
     private var blocks: [[SliceRow]]
     private(set) var lives = LifeTable()
     package private(set) var branches = BranchTable()
+    /// Nil at cluster version 1.
+    package private(set) var profile: ClusterProfile?
+    /// The sum of the rows' digests.
+    private var rowsDigest: UInt64 = 0
     package let sliceCount: Int
     /// Index of the last entry that was applied.
     package private(set) var appliedIndex: UInt64 = 0
@@ -41,17 +45,43 @@ package struct SliceTable: Hashable, Sendable {
     }
 
     /// What a snapshot says.
-    init(appliedIndex: UInt64, lives: LifeTable, branches: BranchTable, rows: [SliceRow]) {
+    init(
+        appliedIndex: UInt64,
+        lives: LifeTable,
+        branches: BranchTable,
+        profile: ClusterProfile? = nil,
+        rows: [SliceRow]
+    ) {
         self.init(sliceCount: rows.count)
         self.appliedIndex = appliedIndex
         self.lives = lives
         self.branches = branches
-        for (slice, row) in rows.enumerated() { blocks[slice / Self.blockSize][slice % Self.blockSize] = row }
+        self.profile = profile
+        for (slice, row) in rows.enumerated() {
+            blocks[slice / Self.blockSize][slice % Self.blockSize] = row
+            rowsDigest &+= row.digest(slice: slice)
+        }
     }
 
     // MARK: What there is to know
 
     package subscript(slice: Int) -> SliceRow { blocks[slice / Self.blockSize][slice % Self.blockSize] }
+
+    /// A hash of the rows and generations: equal on all nodes that have applied the same entries.
+    package var digest: UInt64 {
+        lives.nodes.reduce(rowsDigest) { digest, node in
+            KeyHash.mix(KeyHash.mix(digest ^ node.id.low &+ node.generation) &+ node.endedGeneration)
+        }
+    }
+
+    /// The cluster's id; nil without a log. At cluster version 1 it is derived from the bootstrap.
+    package var clusterID: UInt64? { profile?.id ?? branches.all.first?.mark }
+
+    /// The newest generation of a node that any entry has named; 0 if none has. It never falls along one log.
+    package func newestGeneration(of node: NodeID) -> UInt64 { slot(of: node).map { life(in: $0).generation } ?? 0 }
+
+    /// Whether any generation of any node has ended.
+    package var hasEnds: Bool { lives.endCount > 0 }
 
     /// How the slices' rows name a life; nil where it has ended or no entry has named it.
     package func slot(of life: Life) -> NodeSlot? { lives.slot(of: life) }
@@ -129,7 +159,21 @@ package struct SliceTable: Hashable, Sendable {
         return table
     }
 
+    /// The same table with every slice unassigned, so that all of them start empty.
+    package func abandoningSlices() -> SliceTable {
+        var table = self
+        var changed: [Int] = []
+        table.update(0..<sliceCount, at: appliedIndex, changed: &changed) { $0.abandon() }
+        return table
+    }
+
     // MARK: Entries
+
+    /// Applies a `configure` entry.
+    package mutating func adopt(_ new: ClusterProfile) {
+        guard new.version >= profile?.version ?? .first else { return }
+        profile = ClusterProfile(version: new.version, id: profile?.id ?? new.id, settings: new.settings)
+    }
 
     /// Applies the next entry that concerns the table.
     ///
@@ -158,6 +202,7 @@ package struct SliceTable: Hashable, Sendable {
             for loss in lost where !loss.lives.contains(where: { slot(of: $0) != nil }) { emptied += loss.slices }
             for slices in emptied { update(slices, at: index, changed: &changed) { $0.empty(at: index) } }
         case .resume(let life, let last): resume(life, after: last, at: index, changed: &changed)
+        case .configure(let profile): adopt(profile)
         }
     }
 
@@ -191,6 +236,7 @@ package struct SliceTable: Hashable, Sendable {
             change(&row)
             if row == old { continue }
             row.revision = index
+            rowsDigest &+= row.digest(slice: slice) &- old.digest(slice: slice)
             blocks[slice / Self.blockSize][slice % Self.blockSize] = row
             changed.append(slice)
         }

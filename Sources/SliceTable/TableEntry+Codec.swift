@@ -119,6 +119,7 @@ extension TableEntry {
         case begin
         case weigh
         case comeBack
+        case configure
     }
 
     private var kind: Kind {
@@ -137,6 +138,7 @@ extension TableEntry {
         case .begin: .begin
         case .weigh: .weigh
         case .comeBack: .comeBack
+        case .configure: .configure
         }
     }
 
@@ -164,6 +166,7 @@ extension TableEntry {
         case .resume(let life, let last):
             buffer.append(life)
             buffer.appendInteger(last)
+        case .configure(let profile): profile.append(to: &buffer)
         }
     }
 
@@ -195,6 +198,7 @@ extension TableEntry {
             case .resume:
                 let life = try reader.life()
                 result.append(.resume(life, after: try reader.generation()))
+            case .configure: result.append(.configure(try ClusterProfile(&reader)))
             }
         }
         return result

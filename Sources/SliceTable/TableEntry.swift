@@ -24,6 +24,9 @@ package enum TableEntry: Hashable, Sendable {
     /// The next life of a node, in the same process, goes on with the slices of which the one that ended had the last
     /// copy.
     case resume(Life, after: UInt64)
+    /// Raises the cluster version or changes the cluster's settings. The version never falls, and the id never changes.
+    /// Programs of cluster version 1 skip this entry, so it is proposed only when all members support it.
+    case configure(ClusterProfile)
 }
 
 /// What the holder of slices wants, or the one before that has not let go.

@@ -23,19 +23,21 @@ struct ItemClient: Sendable {
             // It blocks, and the admin port's connections bound how many do.
             DispatchQueue.global().async {
                 continuation.resume(
-                    returning: Result { () throws(AdministrationError) in try exchange(Self.packet(request)) }
+                    returning: Result { () throws(AdministrationError) in
+                        try exchange(Self.packet(request, now: node.shared.now))
+                    }
                 )
             }
         }.get()
     }
 
-    private static func packet(_ request: ItemRequest) -> [UInt8] {
+    private static func packet(_ request: ItemRequest, now: Now) -> [UInt8] {
         switch request {
         case .get(let key): return packet(.get, key: key.key)
         case .delete(let key): return packet(.delete, key: key.key)
         case .flush: return packet(.flush)
         case .set(let key, let value, let flags, let seconds):
-            let moment = UInt32(clamping: SystemClock.read().unixMilliseconds / 1000 + UInt64(seconds))
+            let moment = UInt32(clamping: now.unixMilliseconds / 1000 + UInt64(seconds))
             return packet(
                 .set,
                 extras: [flags, seconds > relativeSecondsMax ? moment : seconds],

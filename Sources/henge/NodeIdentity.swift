@@ -42,7 +42,7 @@ struct NodeIdentity: Equatable {
     /// Picks the next generation. It must be on disk before the node uses it, so that it outranks every earlier one.
     mutating func raiseGeneration() {
         let milliseconds = UInt64(max(0, Date().timeIntervalSince1970 * 1000))
-        generation = max(generation + 1, milliseconds)
+        generation = Generation.next(after: generation, unixMilliseconds: milliseconds)
     }
 
     /// Takes a new id, to which the present log does not belong. The node still remembers its cluster.

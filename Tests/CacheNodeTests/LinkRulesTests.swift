@@ -15,7 +15,12 @@ import Testing
         Life(node: NodeID(high: 0, low: UInt64(number)), generation: generation)
     }
 
-    private func topology(_ numbers: [UInt32], own: UInt32 = 1, more: [Topology.Peer] = []) -> Topology {
+    private func topology(
+        _ numbers: [UInt32],
+        own: UInt32 = 1,
+        more: [Topology.Peer] = [],
+        version: ClusterVersion = .first
+    ) -> Topology {
         Topology(
             version: 1,
             own: PeerNumber(own),
@@ -31,7 +36,8 @@ import Testing
             holders: [],
             epochs: [],
             copies: 1,
-            wanted: []
+            wanted: [],
+            clusterVersion: version
         )
     }
 
@@ -65,6 +71,31 @@ import Testing
         let earlier = rules.displaced(by: said, from: PeerNumber(number), own: hello(1))
         _ = rules.accepted(said, from: PeerNumber(number), as: link, own: hello(1))
         return earlier
+    }
+
+    @Test func `a call names its addressee and the caller's address, and another node refuses it`() {
+        var rules = calling([2])
+        let call = rules.reached(20, own: hello(1))
+        #expect(call.addressee == life(2).node && call.origin == Endpoint(.v4(1), port: 1))
+        let receiver = LinkRules(clusterName: "c")
+        #expect(receiver.displaced(by: call, from: PeerNumber(1), own: hello(2)) == [])
+        #expect(receiver.displaced(by: call, from: PeerNumber(1), own: hello(3)) == nil)
+    }
+
+    @Test func `finalization closes the links to an older program, and admits no new one`() {
+        var old = hello(2)
+        old.versions = 13...14
+        var rules = calling([2, 3])
+        #expect(rules.reached(20, own: hello(1)).versions == 13...15)
+        _ = rules.reached(30, own: hello(1))
+        #expect(rules.greeted(20, by: old) != nil)
+        #expect(rules.greeted(30, by: hello(3)) != nil)
+        #expect(rules.adopt(topology([1, 2, 3], version: .second), now: at(1)) == [20])
+        #expect(rules.displaced(by: old, from: PeerNumber(2), own: hello(1)) == nil)
+        _ = rules.ended(20, now: at(1))
+        for peer in rules.due(at(100)) { rules.called(peer, as: 21, now: at(100)) }
+        #expect(rules.reached(21, own: hello(1)).versions == 15...15)
+        #expect(rules.greeted(21, by: old) == nil)
     }
 
     @Test func `every member is called once, but not this node`() {

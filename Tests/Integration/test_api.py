@@ -90,6 +90,8 @@ class ApiTest(ClusterTest):
             step()
         for name in ("access", "status", "settings", "figures", "doctor", "settings/compare", "reload", "brake/release"):
             self.ask(name)
+        for name in ("upgrade", "upgrade/hold", "upgrade/resume", "upgrade/finalize"):
+            self.assertFalse(self.ask(name)["pending"])
         self.ask("ring", key="a")
         self.assertEqual(self.ask("log", node="n2")["node"], "n2")
         self.assertNotIn("secret", json.dumps([self.ask("log"), self.ask("events"), self.ask("figures")]))

@@ -53,6 +53,11 @@ enum FrameSamples {
         report.hasDiskFailed = Bool.random(using: &random)
         report.blocked = text(90, &random)
         if Bool.random(using: &random) {
+            report.settings = ClusterSettings(replicas: 2, partitionCode: 1)
+            report.syncMilliseconds = UInt16(truncatingIfNeeded: random.next())
+            report.hold = UpgradeHold(serial: UInt32(truncatingIfNeeded: random.next()), version: 1)
+        }
+        if Bool.random(using: &random) {
             report.drain = DrainStamp(
                 number: .random(in: 0 ... .max, using: &random),
                 unixMilliseconds: random.next(),
@@ -82,7 +87,7 @@ enum FrameSamples {
         let orders: [NodeOrder] = [.drain, .drainByForce, .undrain, .releaseBrake]
         return [
             .report(report(&random)),
-            .log(bytes(0...90, &random)),
+            .log(bytes(0...90, &random), stamp: bytes(0...90, &random)),
             .stopping,
             .orderReply(id: random.next(), refusal: text(90, &random)),
             .keyRing(keyRing(&random)),
@@ -149,6 +154,10 @@ enum FrameSamples {
         if Bool.random(using: &random) {
             let addressee = Life(node: NodeID(using: &random), generation: random.next())
             hello.sharing = Hello.Sharing(serial: random.next() | 1, addressee: addressee)
+        }
+        if Bool.random(using: &random) {
+            hello.addressee = NodeID(using: &random)
+            hello.origin = Endpoint(.v4(UInt32(truncatingIfNeeded: random.next())), port: 11_212)
         }
         return hello
     }

@@ -267,12 +267,16 @@ import Testing
         let hello = FrameSamples.hello(&random)
         func copy(_ versions: ClosedRange<UInt16>) -> Hello? {
             var buffer = ByteBuffer()
-            hello.append(to: &buffer, versions: versions)
+            var sent = hello
+            sent.versions = versions
+            sent.append(to: &buffer)
             return body(buffer.array()).withUnsafeBytes { try? Hello($0) }
         }
         let (oldest, newest) = (Frame.oldestVersion, Frame.version)
         for versions in [oldest...newest, newest...(newest + 5), 1...oldest, 0...UInt16.max] {
-            #expect(copy(versions) == hello, "\(versions)")
+            var expected = hello
+            expected.versions = versions
+            #expect(copy(versions) == expected, "\(versions)")
         }
         for versions in [0...0, 1...(oldest - 1), (newest + 1)...UInt16.max] {
             #expect(copy(versions) == nil, "\(versions)")

@@ -1,0 +1,54 @@
+package import ClusterCore
+import Membership
+package import PeerProtocol
+
+/// A member as a node remembers it across restarts.
+package struct RememberedMember: Hashable, Sendable {
+    /// The id and the name are nil if they were stored by a program that kept only addresses.
+    package var id: NodeID?
+    package var name: String?
+    package var endpoint: Endpoint
+
+    package init(id: NodeID?, name: String?, endpoint: Endpoint) {
+        self.id = id
+        self.name = name
+        self.endpoint = endpoint
+    }
+
+    var label: String { name ?? endpoint.description }
+
+    /// Whether this member cannot be running out of reach: it is alive here, was drained, or another process has both
+    /// its name and its address.
+    func isAccounted(for records: [MemberRecord]) -> Bool {
+        records.contains { record in
+            if record.id == id { return record.isLiving || record.lifecycle == .left }
+            return record.isLiving && record.cluster == endpoint && record.name == name ?? record.name
+        }
+    }
+}
+
+/// What a node persists about its cluster, beside the log. Nodes without a vote store no log.
+package struct ClusterMemory: Hashable, Sendable {
+    /// The other members when the node last had a lease; nil if it has never had one.
+    package var members: [RememberedMember]?
+    package var clusterID: UInt64?
+    package var hold = UpgradeHold()
+
+    package init() {}
+
+    /// The remembered members that may be running out of reach.
+    ///
+    /// - Parameter records: all that gossip knows, including this node and tombstones.
+    func missing(from records: [MemberRecord]) -> [RememberedMember] {
+        (members ?? []).filter { !$0.isAccounted(for: records) }
+    }
+
+    /// Remembers the present members. Call it only with a lease: without one, gossip may know just a part of the cluster.
+    /// A member that has left gossip is kept for as long as it is a voter.
+    mutating func remember(_ others: [MemberRecord], isVoter: (NodeID) -> Bool) {
+        let absentVoters = (members ?? []).filter { member in
+            member.id.map { id in isVoter(id) && !others.contains { $0.id == id } } ?? false
+        }
+        members = others.map { RememberedMember(id: $0.id, name: $0.name, endpoint: $0.cluster) } + absentVoters
+    }
+}

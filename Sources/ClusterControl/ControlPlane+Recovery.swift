@@ -1,0 +1,179 @@
+import CacheNode
+package import ClusterCore
+import ClusterLog
+import Membership
+import Raft
+import Replication
+import SliceTable
+
+// How a log begins: by a bootstrap, by recovery from a lost quorum, by an operator's command, or by joining another log.
+
+/// Why a node that is part of a cluster has no lease.
+package enum QuorumTrouble: Hashable, Sendable {
+    /// A committed entry or snapshot has a newer format. The node neither serves nor votes.
+    case unreadable(String)
+    /// There is no quorum, and these members are silent. Addresses stand for unknown names.
+    case missing(names: [String])
+    /// The quorum is lost for good and all members are accounted for. The cluster is about to continue empty.
+    case recovering
+    /// A quorum of voters is reachable, but has no leader yet or has not admitted this node yet.
+    case electing
+    /// A reachable member's log differs from this node's.
+    case forked
+    /// These members run a program that does not support the cluster version.
+    case outdatedPeers(names: [String])
+}
+
+extension ControlPlane {
+    package var clusterID: UInt64? { log.table.clusterID ?? memory.clusterID }
+
+    /// Equal on nodes that follow one log; 0 without a log.
+    package var logIdentity: UInt64 { log.table.branches.mark }
+
+    package func quorumTrouble(now: Instant) -> QuorumTrouble? {
+        if let text = log.unreadable { return .unreadable(text) }
+        guard leaseUntil <= now, case .joined = membership.phase else { return nil }
+        switch log.obstacle(now: now) {
+        case .forked: return .forked
+        case .lost: return .recovering
+        case .electing: return .electing
+        case nil: break
+        }
+        let outdated = presentMembers.filter { supportedVersion($0.index).map { $0 < clusterVersion } ?? false }
+        if !outdated.isEmpty { return .outdatedPeers(names: outdated.map(\.record.name).sorted()) }
+        let silent = presentMembers.filter { $0.index > 1 && !peers[$0.index].isControlConnected }.map(\.record.name)
+        let names = Set(missingMembers + silent).sorted()
+        return names.isEmpty ? nil : .missing(names: names)
+    }
+
+    /// The names of members that may be running out of this node's reach.
+    private var missingMembers: [String] {
+        let members = membership.members
+        return memory.missing(from: members + membership.tombstones).map(\.label)
+            + members.filter { !$0.isLiving }.map(\.name)
+    }
+
+    /// With a lease, persists the members; without one, tells the log whether all of them are accounted for.
+    mutating func advanceRecovery(_ call: inout ControlCall) {
+        guard case .joined = membership.phase, nextLog == nil else { return }
+        guard leaseUntil > call.now.instant else {
+            // A blank node that is about to bootstrap must not find that another has recovered at the same time.
+            log.areMembersAccountedFor = !isFounder && missingMembers.isEmpty
+            foundLog(&call)
+            forceBootstrapIfDue(&call)
+            return
+        }
+        log.areMembersAccountedFor = false
+        bootstrapForcedAt = nil
+        let basis = MemoryBasis(membersHash: membership.hash, voters: log.appliedVoters, clusterID: log.table.clusterID)
+        guard basis != memoryBasis else { return }
+        memoryBasis = basis
+        let before = memory
+        memory.remember(membership.members.filter { $0.id != log.id }, isVoter: basis.voters.contains)
+        memory.clusterID = basis.clusterID
+        if memory != before { call.effects.append(.keep(memory)) }
+    }
+
+    /// What `memory` was last derived from.
+    struct MemoryBasis: Equatable {
+        var membersHash: UInt64
+        var voters: VoterLists
+        var clusterID: UInt64?
+    }
+
+    // MARK: - Bootstrap
+
+    /// How many times as long a founder waits while others are joining.
+    private static let foundPatience: UInt64 = 20
+
+    /// Whether this node is to begin a new cluster's log: it has the lowest id of the blank nodes that formed the cluster.
+    private var isFounder: Bool {
+        hasFormed && membership.mayFound && log.appliedIndex == 0 && !log.hasHeardOfOthers
+            && membership.members.first { $0.isLiving && $0.lifecycle == .up }?.id == log.id
+    }
+
+    private mutating func foundLog(_ call: inout ControlCall) {
+        // All slices go to the ring's members at the start. A member that is left out would have to be rebalanced to.
+        guard isFounder, ring.isCurrent else { return }
+        let everybody = presentMembers.filter(\.record.isLiving)
+        let founders = everybody.filter { $0.record.lifecycle == .up }
+        // A node that seems to be joining may have formed the cluster too, and two would begin a log.
+        let patience = founders.count == everybody.count ? 1 : Self.foundPatience
+        guard call.now.instant.milliseconds(since: membersChangedAt) >= configuration.foundMilliseconds * patience,
+            founders.allSatisfy({ index, _ in
+                index == Int(Self.own.value) || (peers[index].isControlConnected && peers[index].supported != nil)
+            })
+        else { return }
+        bootstrap(&call)
+    }
+
+    /// Begins a new log at the lowest version that a live member supports.
+    private mutating func bootstrap(_ call: inout ControlCall) {
+        let supported = presentMembers.filter(\.record.isLiving).compactMap { supportedVersion($0.index) }
+        let version = max(supported.min() ?? .first, clusterVersion)
+        let start = version > .first ? (version, ownSettings, call.now.unixMilliseconds) : nil
+        if version > clusterVersion { setVersion(version, &call) }
+        replaceLog(ClusterLog.founding([log.id], configuration.log, start: start), nil, &call)
+    }
+
+    /// How long after `henge form` at a seeking node the nodes that it has found may show that a quorum exists.
+    private static let forcedPatienceMilliseconds: UInt64 = 1500
+
+    private mutating func forceBootstrapIfDue(_ call: inout ControlCall) {
+        guard let since = bootstrapForcedAt, nextLog == nil,
+            call.now.instant.milliseconds(since: since) >= Self.forcedPatienceMilliseconds
+        else { return }
+        bootstrapForcedAt = nil
+        if log.obstacle(now: call.now.instant) != .electing, log.unreadable == nil { forceBootstrap(&call) }
+    }
+
+    /// Continues without the voters.
+    mutating func forceBootstrap(_ call: inout ControlCall) {
+        if log.appliedIndex > 0 { separate(&call) } else { bootstrap(&call) }
+    }
+
+    // MARK: - Other logs
+
+    /// The quorum is lost for good, and what the lost voters had committed is unknown: no item here can be trusted.
+    mutating func recover(_ call: inout ControlCall) {
+        outcome.recoveries += 1
+        call.effects.append(.log(.recovered))
+        withShards(&call) { $0.forgetSlices(&$1) }
+        if log.appliedIndex > 0 { replaceLog(log.recovered(), nil, &call) } else { bootstrap(&call) }
+    }
+
+    mutating func leave(_ departure: Departure, _ call: inout ControlCall) {
+        switch departure.cause {
+        case .split: call.effects.append(.log(.rejoins))
+        case .otherCluster: call.effects.append(.log(.joinsOlderCluster))
+        case .fork:
+            outcome.forksDetected += 1
+            call.effects.append(.log(.forkDetected(name: name(of: departure.contact))))
+        }
+        sampleWrites()
+        var arrival = Arrival(contact: departure.contact, branch: departure.branch, emptied: nil)
+        switch departure.writes {
+        case nil: break
+        case .nothing: arrival.emptied = []
+        case .all: arrival.emptied = [0..<Slice.count]
+        case .after(let index):
+            let present = Set([log.life] + peers.compactMap { $0.isControlConnected ? $0.life : nil })
+            arrival.emptied = writes.slices(writtenAfter: index)
+            arrival.lost = log.table.losses(after: index, isThere: present.contains)
+        }
+        if arrival.emptied != nil {
+            withShards(&call) { $0.forgetSlices(&$1) }
+            sampleWrites()
+            writes.reset()
+        }
+        replaceLog(StoredLog(), arrival, &call)
+        // After the log is cleared: an older cluster may still be at an earlier version.
+        if departure.cause == .otherCluster, let version = departure.version, version < clusterVersion {
+            setVersion(version, &call)
+        }
+    }
+
+    mutating func sampleWrites() {
+        shards.withEach { shard in shard.newestWrites { writes.note($0, newest: $1, isPending: $2) } }
+    }
+}

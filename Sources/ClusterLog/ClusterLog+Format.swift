@@ -1,0 +1,58 @@
+import ClusterCore
+package import Raft
+package import SliceTable
+
+// The cluster version in the log, and what a node does with entries that it cannot read.
+
+/// Whether this program can read the snapshot of a stored log.
+package enum StoredFormat: Hashable, Sendable {
+    case readable
+    case damaged
+    case newer(found: Int, supported: Int)
+}
+
+extension ClusterLog {
+    package static func checkFormat(of stored: StoredLog, sliceCount: Int = Slice.count) -> StoredFormat {
+        if let layout = stored.snapshot.state.first, layout > SliceTable.newestLayout {
+            return .newer(found: Int(layout), supported: Int(SliceTable.newestLayout))
+        }
+        var configuration = ClusterLogConfiguration()
+        configuration.sliceCount = sliceCount
+        return (try? table(of: stored.snapshot, configuration)) == nil ? .damaged : .readable
+    }
+
+    /// The newest profile in the log, committed or not; nil at cluster version 1.
+    ///
+    /// A restarted node has applied only its snapshot, and must not fall back to what that says.
+    package var newestProfile: ClusterProfile? {
+        guard let pending = pendingProfile, pending.index > appliedIndex,
+            pending.profile.version >= table.profile?.version ?? .first
+        else { return table.profile }
+        return pending.profile
+    }
+
+    /// The entries of a command; nil if this program cannot read them.
+    func entries(of command: [UInt8]) -> [TableEntry]? {
+        guard let entries = command.withUnsafeBytes({ try? TableEntry.entries(decoding: $0) }) else { return nil }
+        for case .configure(let profile) in entries where profile.version > configuration.newestVersion { return nil }
+        return entries
+    }
+
+    /// Entries are about to be stored, or were found on disk.
+    mutating func noteProfiles(in segment: LogSegment) {
+        for (offset, entry) in segment.entries.enumerated() {
+            guard case .command(let command) = entry.content else { continue }
+            for case .configure(let profile) in entries(of: command) ?? [] {
+                pendingProfile = (profile, segment.previousIndex + UInt64(offset) + 1)
+            }
+        }
+    }
+
+    /// Stops serving and voting until the process restarts. Skipping what is committed would make the tables diverge.
+    mutating func halt(cannotRead what: String) {
+        guard unreadable == nil else { return }
+        unreadable =
+            "cannot read \(what) of the cluster log; this program supports cluster version "
+            + "\(configuration.newestVersion) at most"
+    }
+}

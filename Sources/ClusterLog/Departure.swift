@@ -1,0 +1,31 @@
+package import ClusterCore
+
+/// Why and how a node leaves its log for another one.
+package struct Departure: Hashable, Sendable {
+    package enum Cause: Hashable, Sendable {
+        /// The other side of a split continues.
+        case split
+        /// The other log belongs to an unrelated cluster, which is older or has a quorum.
+        case otherCluster
+        /// A restore has forked the log, and the other side has the quorum.
+        case fork
+    }
+
+    /// The slices that this side has written and that the other side must therefore empty.
+    package enum Writes: Hashable, Sendable {
+        /// None that the other side could have an older value for.
+        case nothing
+        /// Those written while a later entry than this one was applied.
+        case after(UInt64)
+        case all
+    }
+
+    package var cause: Cause
+    /// A member that has the other log.
+    package var contact: NodeID
+    package var branch: UInt64
+    /// The cluster version there; nil if unknown.
+    package var version: ClusterVersion?
+    /// Nil if this node's table is an earlier state of the other one, so that its items stay a base for a resync.
+    package var writes: Writes?
+}

@@ -1,0 +1,87 @@
+// A node without a quorum cannot tell from its own log what happened: the voters may have changed, be cut off, or have
+// lost their data directories. So it asks all live members, and their stamps answer.
+//
+// If a member has a quorum, the node follows that member's log. If every member that anybody remembers answers or has been
+// replaced, and none can win an election, then no quorum exists anywhere and none can arise. The member with the newest
+// table then continues the cluster with all slices empty. Silence proves nothing and is left to the operator.
+
+import ClusterCore
+import Raft
+
+/// What a node without a quorum has recently heard from the other members.
+struct QuorumSurvey: Sendable {
+    private struct Answer: Sendable {
+        var life: Life
+        var stamp: LogStamp
+        /// Whether that node follows the same log as this one.
+        var isSameLog: Bool
+        var isForked: Bool
+        var heard: Instant
+    }
+
+    /// A node starts asking when it has had no quorum for this long.
+    static let patienceMilliseconds: UInt64 = 500
+    /// How long an answer counts.
+    static let freshMilliseconds: UInt64 = 700
+
+    private var answers: [NodeID: Answer] = [:]
+    /// Since when all members have been stuck.
+    private var stuckSince: Instant?
+
+    mutating func note(_ stamp: LogStamp, from life: Life, isSameLog: Bool, isForked: Bool, now: Instant) {
+        answers[life.node] = Answer(life: life, stamp: stamp, isSameLog: isSameLog, isForked: isForked, heard: now)
+        if !stamp.isStuck { stuckSince = nil }
+    }
+
+    /// Forgets the answers of nodes that are not members.
+    mutating func keep(only members: [LogMember]) {
+        let nodes = Set(members.map(\.life.node))
+        answers = answers.filter { nodes.contains($0.key) }
+    }
+
+    private func answer(of node: NodeID, _ now: Instant) -> Answer? {
+        answers[node].flatMap { now.milliseconds(since: $0.heard) < Self.freshMilliseconds ? $0 : nil }
+    }
+
+    /// The nodes that have a quorum, sorted.
+    func withQuorum(now: Instant) -> [NodeID] {
+        answers.keys.filter { answer(of: $0, now)?.stamp.hasQuorum == true }.sorted()
+    }
+
+    func hasFork(now: Instant) -> Bool { answers.keys.contains { answer(of: $0, now)?.isForked == true } }
+
+    /// Whether all of these generations have answered, and none has a quorum.
+    func lackQuorum(_ others: [Life], now: Instant) -> Bool {
+        others.allSatisfy { life in answer(of: life.node, now).map { $0.life == life && !$0.stamp.hasQuorum } ?? false }
+    }
+
+    /// Whether a node would vote for a candidate whose log ends with that entry.
+    func wouldVote(_ node: NodeID, for last: (index: UInt64, term: UInt64), now: Instant) -> Bool {
+        guard let answer = answer(of: node, now), answer.isSameLog, answer.stamp.isIntact else { return false }
+        return (answer.stamp.lastTerm, answer.stamp.lastIndex) <= (last.term, last.index)
+            && answer.stamp.applied.index <= last.index
+    }
+
+    /// Whether this node is to continue the cluster now.
+    ///
+    /// - Parameters:
+    ///   - others: the other members; nil if this node is not stuck itself.
+    ///   - waitMilliseconds: for how long all must be stuck, so that the last leases have expired.
+    mutating func isRecoveryDue(
+        own: NodeID,
+        appliedIndex: UInt64,
+        others: [Life]?,
+        waitMilliseconds: UInt64,
+        now: Instant
+    ) -> Bool {
+        guard let others, others.allSatisfy({ answer(of: $0.node, now)?.stamp.isStuck == true }) else {
+            stuckSince = nil
+            return false
+        }
+        let since = stuckSince ?? now
+        stuckSince = since
+        guard now.milliseconds(since: since) >= waitMilliseconds else { return false }
+        // The newest table, and of equal ones the lowest id.
+        return others.allSatisfy { (answers[$0.node]?.stamp.applied.index ?? 0, own) < (appliedIndex, $0.node) }
+    }
+}

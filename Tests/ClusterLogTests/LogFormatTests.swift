@@ -1,0 +1,77 @@
+import ClusterCore
+import SliceTable
+import Testing
+
+@testable import ClusterLog
+@testable import Raft
+
+@Suite struct LogFormatTests {
+    private let lives = (1...3).map { Life(node: NodeID(high: 0, low: $0), generation: 1) }
+    private let now = Instant(nanoseconds: 1)
+    private let settings = ClusterSettings(replicas: 2, partitionCode: 1)
+
+    private func follower() throws -> ClusterLog {
+        try ClusterLog(life: lives[0], stored: ClusterLog.founding(lives.map(\.node)), now: now, randomSeed: 1)
+    }
+
+    /// What the log sends in reply to a message of the second node.
+    private func replies(to content: ClusterLogContent, _ log: inout ClusterLog) -> Int {
+        var effects: [ClusterLogEffect] = []
+        log.receive(ClusterLogMessage(branch: log.mark, content), from: lives[1], now: now, effects: &effects)
+        return effects.count { if case .send = $0 { true } else { false } }
+    }
+
+    private func append(_ command: [UInt8], isCommitted: Bool) -> ClusterLogContent {
+        let segment = LogSegment(
+            previousIndex: 1,
+            previousTerm: 1,
+            entries: [.init(term: 2, content: .command(command))]
+        )
+        return .raft(RaftMessage(term: 2, content: .append(segment, commitIndex: isCommitted ? 2 : 1)))
+    }
+
+    private func configure(_ version: ClusterVersion) -> [UInt8] {
+        var buffer = ByteBuffer()
+        TableEntry.configure(ClusterProfile(version: version, id: 7, settings: settings)).encode(into: &buffer)
+        return buffer.array()
+    }
+
+    @Test(arguments: [false, true])
+    func `a committed entry that cannot be read stops serving and voting`(isKnownKind: Bool) throws {
+        var log = try follower()
+        let ping = ClusterLogContent.ping(number: 1, isVoting: true, isStranded: false)
+        let before = replies(to: ping, &log)
+        _ = replies(to: append(isKnownKind ? configure(ClusterVersion(3)) : [200], isCommitted: true), &log)
+        let request = VoteRequest(isPreVote: true, isHandOver: true, lastIndex: 9, lastTerm: 9)
+        let after = replies(to: ping, &log) + replies(to: .raft(.init(term: 2, content: .voteRequest(request))), &log)
+        let (reason, index, deadline) = (log.unreadable, log.appliedIndex, log.nextDeadline)
+        #expect(before == 1 && after == 0)
+        #expect(reason?.contains("entry 2") == true && reason?.contains("cluster version 2") == true)
+        #expect(index == 1 && deadline == .distantFuture)
+    }
+
+    @Test func `a snapshot that cannot be read stops the node too`() throws {
+        var log = try follower()
+        let part = SnapshotPart(index: 5, lastTerm: 1, voters: VoterLists([]), offset: 0, bytes: [4], isLast: true)
+        _ = replies(to: .snapshot(part), &log)
+        let reason = log.unreadable
+        #expect(reason?.contains("snapshot at entry 5") == true)
+    }
+
+    @Test func `a stored entry raises the newest profile before it is committed`() throws {
+        var log = try follower()
+        _ = replies(to: append(configure(.second), isCommitted: false), &log)
+        let (newest, applied) = (log.newestProfile, log.table.profile)
+        #expect(newest?.version == .second && applied == nil)
+    }
+
+    @Test func `a log of version 1 keeps the released layout, and a newer layout is told from damage`() {
+        let nodes = [lives[0].node]
+        let (first, second) = (ClusterLog.founding(nodes), ClusterLog.founding(nodes, start: (.second, settings, 5)))
+        #expect(first.snapshot.state.first == 2 && second.snapshot.state.first == 3)
+        #expect(ClusterLog.checkFormat(of: first) == .readable && ClusterLog.checkFormat(of: second) == .readable)
+        #expect(ClusterLog.checkFormat(of: StoredLog(.founding(voters: nodes, state: [3, 0]))) == .damaged)
+        let newer = StoredLog(.founding(voters: nodes, state: [4]))
+        #expect(ClusterLog.checkFormat(of: newer) == .newer(found: 4, supported: 3))
+    }
+}
