@@ -506,6 +506,9 @@ extension Membership {
         let record = hello.record
         let isJoiner = !hello.joined
         if isReply, !isJoiner { contacts.noteMember(nonce: hello.nonce, name: record.name) }
+        if isReply, contacts.isOwn(nonce: hello.nonce) {
+            retireMembers(replacedBy: record, at: endpoint, now: now, effects: &effects)
+        }
         if isReply && isJoiner {
             // It seeks: it is told where the cluster is, and comes by itself.
             sendHello(to: endpoint, nonce: 0, seesReceiver: true, effects: &effects)
@@ -547,7 +550,11 @@ extension Membership {
             )
             return
         }
-        retireMembers(replacedBy: record, at: endpoint, now: now, effects: &effects)
+        guard members(replacedBy: record, at: endpoint).isEmpty else {
+            // The hello may be a delayed one from an earlier user of the address. A reply shows who is there now.
+            call(endpoint, now: now, effects: &effects)
+            return
+        }
         merge(record, from: record.id, now: now, effects: &effects)
         guard stage == .joined else { return }
         if !isReply && hello.nonce != 0 {

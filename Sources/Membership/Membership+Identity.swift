@@ -97,16 +97,25 @@ extension Membership {
         }
     }
 
-    /// Forgets the members at whose address a new node speaks. One that has only moved returns in a higher generation.
+    /// The members that had the address from which a new node speaks.
+    func members(replacedBy newcomer: MemberRecord, at endpoint: Endpoint) -> [NodeID] {
+        guard configuration.follows(.addressReuse) else { return [] }
+        if let known = table[newcomer.id]?.record, !known.isTombstone || known.generation >= newcomer.generation {
+            return []
+        }
+        return table.indices { $0.record.cluster == endpoint && !$0.record.isTombstone }
+            .map { table.peers[$0].record.id }
+    }
+
+    /// Forgets the members at whose address a new node has answered. One that has only moved returns in a higher
+    /// generation.
     mutating func retireMembers(
         replacedBy newcomer: MemberRecord,
         at endpoint: Endpoint,
         now: Instant,
         effects: inout [MembershipEffect]
     ) {
-        guard configuration.follows(.addressReuse), table[newcomer.id]?.record.isTombstone ?? true else { return }
-        let replaced = table.indices { $0.record.cluster == endpoint && !$0.record.isTombstone }
-        for id in replaced.map({ table.peers[$0].record.id }) {
+        for id in members(replacedBy: newcomer, at: endpoint) {
             if let index = table.index(of: id) { markForgotten(index, now: now, effects: &effects) }
         }
     }

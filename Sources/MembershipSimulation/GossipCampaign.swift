@@ -122,7 +122,7 @@ package struct GossipCampaign {
     var highest: [UInt64]
     /// Nodes that run from a restored disk: the cluster will tell them so.
     var restored: Set<Int> = []
-    /// Nodes of which there were two; the older one stops.
+    /// Nodes of which there were two; one of the two stops.
     var twinned: Set<Int> = []
     var twinOf: Int?
     var goneForGood: Set<Int> = []

@@ -85,19 +85,35 @@ import Testing
 
     @Test func `a delayed hello from its previous run does not stop a node`() throws {
         var simulator = GossipSimulator.running(3)
-        let previous = try #require(simulator.nodes[2].membership)
-        let datagram = GossipDatagram(
-            clusterTag: previous.clusterTag,
-            sender: previous.own.id,
-            senderGeneration: previous.own.generation,
-            target: nil,
-            message: .hello(previous.makeHello(nonce: 7, seesReceiver: true))
-        )
+        let hello = try hello(from: 2, in: simulator)
         simulator.edit(2) { $0.record.cluster = GossipSimulator.endpoint(9) }
         simulator.restart(2, peers: 0..<2)
-        simulator.deliver(datagram.encoded(), to: 2, from: previous.own.cluster)
+        simulator.deliver(hello, to: 2, from: GossipSimulator.endpoint(2))
         simulator.run(milliseconds: 5000)
         #expect(simulator.nodes[2].isRunning && simulator.agrees(up: 3))
+    }
+
+    @Test func `a delayed hello from an address's earlier user retires nobody`() throws {
+        var simulator = GossipSimulator.running(3)
+        let stranger = simulator.add(seeds: [])
+        simulator.edit(stranger) { $0.record.cluster = GossipSimulator.endpoint(2) }
+        simulator.start(stranger)
+        let hello = try hello(from: stranger, in: simulator)
+        simulator.crash(stranger)
+        simulator.deliver(hello, to: 0, from: GossipSimulator.endpoint(2))
+        simulator.run(milliseconds: 1000)
+        #expect(simulator.nodes[2].isRunning && simulator.agrees(up: 3))
+    }
+
+    private func hello(from index: Int, in simulator: GossipSimulator) throws -> [UInt8] {
+        let sender = try #require(simulator.nodes[index].membership)
+        return GossipDatagram(
+            clusterTag: sender.clusterTag,
+            sender: sender.own.id,
+            senderGeneration: sender.own.generation,
+            target: nil,
+            message: .hello(sender.makeHello(nonce: 7, seesReceiver: true))
+        ).encoded()
     }
 
     @Test func `exactly one of two claims wins`() {
