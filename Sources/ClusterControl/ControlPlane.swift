@@ -344,10 +344,10 @@ package struct ControlPlane: ~Copyable {
         clusterVersion = version
         let life = Life(node: own.id, generation: own.generation)
         let log = Self.log(life, stored, nil, configuration.log, now, randomSeed)
-        let replication = configuration.replication
+        let (profile, voters, replication) = (log.newestProfile, log.raft.newestVoters.all, configuration.replication)
+        self.log = consume log
         settings =
-            log.newestProfile?.settings
-            ?? ClusterSettings(replicas: replication.replicas, partition: replication.partition)
+            profile?.settings ?? ClusterSettings(replicas: replication.replicas, partition: replication.partition)
         var own = own
         own.protocolVersion = version.peerProtocol
         var membership = membership
@@ -355,8 +355,8 @@ package struct ControlPlane: ~Copyable {
         membership.clusterAblations = configuration.ablations
         if configuration.newestVersion > .first {
             membership.listenMilliseconds = configuration.listenMilliseconds
-            membership.wasMember = memory.members != nil || log.appliedIndex > 0
-            membership.hasQuorumAlone = log.raft.newestVoters.all == [own.id]
+            membership.wasMember = memory.members != nil || stored.snapshot.index > 0
+            membership.hasQuorumAlone = voters == [own.id]
         }
         membership.ringAbsenceMilliseconds = configuration.changeable.fillDelayMilliseconds
         self.membership = Membership(
@@ -370,7 +370,6 @@ package struct ControlPlane: ~Copyable {
         random = Xoshiro256(seed: randomSeed ^ 0x636f_6e74_726f_6c00)
         peers = [Peer(life: Life(node: NodeID(high: 0, low: 0), generation: 0)), Peer(life: life, record: own)]
         numbers[life] = Self.own
-        self.log = consume log
         proposals = ProposalBook(configuration.log)
         startedAt = now
         membersChangedAt = now

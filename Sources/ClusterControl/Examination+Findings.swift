@@ -265,8 +265,8 @@ extension Examination {
                 text:
                     """
                     \(member.record.name)'s clock is \(seconds) \(distance > 0 ? "ahead of" : "behind") \
-                    \(own.name)'s: synchronize both with NTP; until then, items expire early or late after a \
-                    failover between them
+                    \(own.name)'s: synchronize both with NTP; the cluster time is wrong if most voters start with \
+                    a wrong clock
                     """
             )
         )

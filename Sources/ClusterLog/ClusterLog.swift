@@ -148,7 +148,7 @@ package struct ClusterLog: ~Copyable, Sendable {
 
     /// Starts from what is on disk.
     ///
-    /// - Throws: where the snapshot there cannot be read; the node must start as a new one then.
+    /// - Throws: where the snapshot there cannot be read.
     package init(
         life: Life,
         stored: StoredLog,
@@ -158,7 +158,9 @@ package struct ClusterLog: ~Copyable, Sendable {
         randomSeed: UInt64
     ) throws(MalformedBytes) {
         if let contradiction = configuration.contradiction() { preconditionFailure(contradiction) }
-        table = try Self.table(of: stored.snapshot, configuration)
+        // A local value: Swift 6.3 miscompiles a closure that captures `self` before a noncopyable value is initialized.
+        let table = try Self.table(of: stored.snapshot, configuration)
+        self.table = table
         self.configuration = configuration
         self.life = life
         random = Xoshiro256(seed: randomSeed)
