@@ -1,5 +1,5 @@
-// A wall clock of its own for one process: preloaded, adds what a file says to every answer of the kernel's real-time
-// clocks. The file is mapped, so that a write to it is a jump of the clock of the running process.
+// Clocks of its own for one process: preloaded, changes the kernel's answers as a file says. The file is mapped, so a
+// write to it changes the clocks of the running process.
 
 #define _GNU_SOURCE
 #include <fcntl.h>
@@ -11,24 +11,48 @@
 #include <time.h>
 #include <unistd.h>
 
-static const volatile int64_t *offset_nanoseconds;
+// In nanoseconds, except for the rate.
+static const volatile struct settings {
+    // Added to the wall clock.
+    int64_t offset;
+    // Subtracted from the monotonic clocks: the time during which they stood still.
+    int64_t frozen;
+    // From these readings of CLOCK_REALTIME, CLOCK_BOOTTIME and CLOCK_MONOTONIC on, they gain so many parts per million.
+    int64_t slew_start[3], slew_ppm;
+} *settings;
 
-__attribute__((constructor)) static void map_offset(void) {
+__attribute__((constructor)) static void map_settings(void) {
     const char *path = getenv("CLOCK_OFFSET_FILE");
     int descriptor = path ? open(path, O_RDONLY | O_CLOEXEC) : -1;
-    void *mapped = descriptor < 0 ? MAP_FAILED : mmap(NULL, sizeof(int64_t), PROT_READ, MAP_SHARED, descriptor, 0);
+    void *mapped = descriptor < 0 ? MAP_FAILED : mmap(NULL, sizeof *settings, PROT_READ, MAP_SHARED, descriptor, 0);
     // A test that believes in a clock which is not there would pass for nothing.
     if (mapped == MAP_FAILED) abort();
     close(descriptor);
-    offset_nanoseconds = mapped;
+    settings = mapped;
+}
+
+static int64_t nanoseconds(const struct timespec *time) { return time->tv_sec * INT64_C(1000000000) + time->tv_nsec; }
+
+// Computed from the clock's own reading, so that a slowed clock never runs backwards.
+static int64_t slew(int64_t reading, int64_t start) {
+    return reading > start ? (int64_t)((double)(reading - start) * (double)settings->slew_ppm / 1e6) : 0;
 }
 
 int clock_gettime(clockid_t clock, struct timespec *time) {
-    int result = syscall(SYS_clock_gettime, clock, time);
-    if (result != 0 || !offset_nanoseconds || (clock != CLOCK_REALTIME && clock != CLOCK_REALTIME_COARSE)) {
-        return result;
-    }
-    int64_t total = time->tv_sec * INT64_C(1000000000) + time->tv_nsec + *offset_nanoseconds;
+    int is_wall = clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE;
+    int is_monotonic = clock == CLOCK_MONOTONIC || clock == CLOCK_MONOTONIC_COARSE || clock == CLOCK_MONOTONIC_RAW ||
+                       clock == CLOCK_BOOTTIME;
+    if (!settings || !(is_wall || is_monotonic)) return syscall(SYS_clock_gettime, clock, time);
+    int64_t frozen, total;
+    // Read again if the process was paused in between: the clock would run backwards otherwise.
+    do {
+        frozen = settings->frozen;
+        if (syscall(SYS_clock_gettime, clock, time) != 0) return -1;
+        int64_t reading = nanoseconds(time);
+        int64_t start = settings->slew_start[is_wall ? 0 : clock == CLOCK_BOOTTIME ? 1 : 2];
+        total = reading + (is_wall ? settings->offset : -frozen);
+        if (clock != CLOCK_MONOTONIC_RAW) total += slew(reading, start);
+    } while (frozen != settings->frozen);
     time->tv_sec = total / 1000000000;
     time->tv_nsec = total % 1000000000;
     return 0;

@@ -1,4 +1,4 @@
-"""A wall clock for each node: a library that is loaded into its process, and the file that says how far off it is.
+"""Clocks for each node: a library that is loaded into its process, and the file that says how far off they are.
 
 A setting of the tests alone; the nodes know nothing of it. Time namespaces would not do: they move the monotonic clock
 and leave the wall clock.
@@ -9,20 +9,26 @@ from __future__ import annotations
 import pathlib
 import struct
 import subprocess
+import time
 
 SOURCE = pathlib.Path(__file__).resolve().with_name("clock.c")
+# The positions of the 64-bit fields of `struct settings` in clock.c, and their number.
+_OFFSET, _FROZEN, _SLEW_START, _SLEW_PPM, _FIELDS = 0, 1, 2, 5, 6
 
 
-def build(directory: pathlib.Path) -> pathlib.Path:
-    library = directory / "clock.so"
-    subprocess.run(["cc", "-O1", "-Wall", "-Werror", "-shared", "-fPIC", "-o", str(library), str(SOURCE)], check=True)
+def build(directory: pathlib.Path, source: pathlib.Path = SOURCE) -> pathlib.Path:
+    """Compiles a library for LD_PRELOAD."""
+    library = directory / f"{source.stem}.so"
+    subprocess.run(["cc", "-O1", "-Wall", "-Werror", "-shared", "-fPIC", "-o", str(library), str(source)], check=True)
     return library
 
 
 class Clock:
     def __init__(self, library: pathlib.Path, file: pathlib.Path):
         self.library, self.file = library, file
+        file.write_bytes(bytes(8 * _FIELDS))
         self.offset = 0.0
+        self._frozen = 0.0
 
     @property
     def offset(self) -> float:
@@ -32,10 +38,25 @@ class Clock:
     @offset.setter
     def offset(self, seconds: float) -> None:
         self._offset = seconds
+        self._write(_OFFSET, int(seconds * 1e9))
+
+    def freeze(self, seconds: float) -> None:
+        """Hides so many seconds from the monotonic clocks. The process must have been paused for at least that long."""
+        self._frozen += seconds
+        self._write(_FROZEN, int(self._frozen * 1e9))
+
+    def slew(self, rate: float) -> None:
+        """From now on the clocks gain `rate` seconds a second, as under NTP; CLOCK_MONOTONIC_RAW does not. Call it once."""
+        clocks = (time.CLOCK_REALTIME, time.CLOCK_BOOTTIME, time.CLOCK_MONOTONIC)
+        # The start lies ahead, so that no clock jumps when the rate is written.
+        self._write(_SLEW_START, *(time.clock_gettime_ns(clock) + 100_000_000 for clock in clocks))
+        self._write(_SLEW_PPM, int(rate * 1e6))
+
+    def _write(self, field: int, *values: int) -> None:
         # Opened without truncation: the process has the file mapped.
-        mode = "r+b" if self.file.exists() else "xb"
-        with open(self.file, mode) as file:
-            file.write(struct.pack("=q", int(seconds * 1e9)))
+        with open(self.file, "r+b") as file:
+            file.seek(8 * field)
+            file.write(struct.pack(f"={len(values)}q", *values))
 
     def launcher(self) -> list[str]:
         """What a command is to be preceded by."""
