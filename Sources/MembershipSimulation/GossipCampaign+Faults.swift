@@ -251,10 +251,9 @@ extension GossipCampaign {
         for _ in 0..<most {
             guard let capture = captures.randomElement(using: &random), isAwake(capture.receiver) else { continue }
             let before = simulator.nodes[capture.receiver].hash
-            let wasHeldBack = isUnadmittedHello(capture)
             simulator.deliver(capture.bytes, to: capture.receiver, from: capture.from)
             let node = simulator.nodes[capture.receiver]
-            guard node.life == capture.life, capture.wasMember, !wasHeldBack else { continue }
+            guard node.life == capture.life, capture.wasMember, !capture.wasHeldBack else { continue }
             if node.hash == before {
                 outcome.reached.insert(.replayed)
             } else {
@@ -262,16 +261,6 @@ extension GossipCampaign {
             }
         }
         return true
-    }
-
-    /// Whether this is a hello from a new address of a known id, which the receiver may have held back the first time.
-    private func isUnadmittedHello(_ capture: GossipSimulator.Capture) -> Bool {
-        switch capture.bytes.withUnsafeBytes({ try? GossipDatagram(decoding: $0) })?.message {
-        case .hello(let hello), .helloReply(let hello):
-            let known = simulator.nodes[capture.receiver].membership?.record(of: hello.record.id)
-            return known.map { $0.generation < hello.record.generation && $0.cluster != hello.record.cluster } ?? false
-        default: return false
-        }
     }
 
     private mutating func garbage(_ index: Int, _ datagrams: Int, _ random: inout Xoshiro256) -> Bool {

@@ -45,6 +45,8 @@ package struct GossipSimulator {
         package var receiver: Int
         /// Whether the receiver was part of a cluster.
         package var wasMember: Bool
+        /// Whether it was a hello that a member does not merge yet; delivered again later, it may be merged.
+        package var wasHeldBack: Bool
         /// Which start of the receiver's took it.
         package var life: Int
         package var from: Endpoint
@@ -439,6 +441,7 @@ package struct GossipSimulator {
             let capture = Capture(
                 receiver: index,
                 wasMember: nodes[index].membership?.phase == .joined,
+                wasHeldBack: isContestedHello(bytes, to: index, from: from),
                 life: nodes[index].life,
                 from: from,
                 bytes: bytes
@@ -468,6 +471,19 @@ package struct GossipSimulator {
         }
         if isLookingAtDeliveries, mayTeach || nodes[index].hash != before {
             look(at: bytes, receivedBy: index, whoseHashWas: before, mayTeach: mayTeach)
+        }
+    }
+
+    /// Whether this is a hello whose id is living at another address, or that a new id sends from a member's address.
+    private func isContestedHello(_ bytes: [UInt8], to index: Int, from: Endpoint) -> Bool {
+        guard let membership = nodes[index].membership else { return false }
+        switch bytes.withUnsafeBytes({ try? GossipDatagram(decoding: $0) })?.message {
+        case .hello(let hello), .helloReply(let hello):
+            guard let known = membership.record(of: hello.record.id), !known.isTombstone else {
+                return membership.members.contains { $0.cluster == from }
+            }
+            return known.isLiving && known.generation < hello.record.generation && known.cluster != hello.record.cluster
+        default: return false
         }
     }
 
