@@ -62,7 +62,7 @@ package struct ClusterClock: Sendable {
     /// How long every stamp must show that this node is ahead.
     package static let confirmationMilliseconds: UInt64 = 2000
     /// The time stands still for at most this long. A larger correction sets it back.
-    package static let holdMillisecondsMax: Int64 = 5000
+    package static let holdMillisecondsMax: Int64 = 30_000
     /// Versions have 47 bits for the time.
     private static let timeMax: UInt64 = 1 << 46
 

@@ -17,12 +17,13 @@ package struct RememberedMember: Hashable, Sendable {
 
     var label: String { name ?? endpoint.description }
 
-    /// Whether this member cannot be running out of reach: it is alive here, was drained, or another process has both
-    /// its name and its address.
-    func isAccounted(for records: [MemberRecord]) -> Bool {
+    /// Whether this member is not running out of reach: it is alive here, was drained, or a new node has its address.
+    ///
+    /// - Parameter isNew: whether a record belongs to a node that is not a known member at a new address.
+    func isAccounted(for records: [MemberRecord], isNew: (MemberRecord) -> Bool) -> Bool {
         records.contains { record in
             if record.id == id { return record.isLiving || record.lifecycle == .left }
-            return record.isLiving && record.cluster == endpoint && record.name == name ?? record.name
+            return record.isLiving && record.cluster == endpoint && (record.name == name || isNew(record))
         }
     }
 }
@@ -39,8 +40,9 @@ package struct ClusterMemory: Hashable, Sendable {
     /// The remembered members that may be running out of reach.
     ///
     /// - Parameter records: all that gossip knows, including this node and tombstones.
-    func missing(from records: [MemberRecord]) -> [RememberedMember] {
-        (members ?? []).filter { !$0.isAccounted(for: records) }
+    func missing(from records: [MemberRecord], own: NodeID) -> [RememberedMember] {
+        let known = Set((members ?? []).compactMap(\.id) + [own])
+        return (members ?? []).filter { member in !member.isAccounted(for: records) { !known.contains($0.id) } }
     }
 
     /// Remembers the present members. Call it only with a lease: without one, gossip may know just a part of the cluster.

@@ -49,7 +49,7 @@ extension ControlPlane {
     /// The names of members that may be running out of this node's reach.
     private var missingMembers: [String] {
         let members = membership.members
-        return memory.missing(from: members + membership.tombstones).map(\.label)
+        return memory.missing(from: members + membership.tombstones, own: log.id).map(\.label)
             + members.filter { !$0.isLiving }.map(\.name)
     }
 

@@ -95,24 +95,27 @@ extension ClusterLog {
             branching.majorityHeard = now
             if isDue { askStrangers(&effects) }
         }
-        guard mayBranch, let branchMilliseconds = configuration.branchMilliseconds else {
-            branching.inquiry = nil
-            branching.lastTurn = now
-            return
-        }
-        if now.milliseconds(since: branching.lastTurn) >= configuration.leases.leaseMilliseconds {
+        guard let branchMilliseconds = configuration.branchMilliseconds else { return }
+        if mayBranch, now.milliseconds(since: branching.lastTurn) >= configuration.leases.leaseMilliseconds {
             branching.isForlorn = true
             inquire(now)
         }
         branching.lastTurn = now
         if leaseGiven > now { branching.isForlorn = false }
+        if !mayBranch {
+            // A silent member can have forked the log only by an operator's command, so it is not waited for.
+            let live = members.filter { !$0.isDown }.map(\.life.node)
+            branching.inquiry?.open.removeAll { !live.contains($0) }
+        }
         if let inquiry = branching.inquiry {
-            if inquiry.open.isEmpty || now.milliseconds(since: inquiry.since) >= branchMilliseconds {
+            let patience = mayBranch ? branchMilliseconds : Self.lonelyMilliseconds
+            if inquiry.open.isEmpty || now.milliseconds(since: inquiry.since) >= patience {
                 branching.inquiry = nil
-            } else if isDue {
+            } else if isDue || !mayBranch {
                 for node in inquiry.open { send(.inquiry(inquiry.number), to: node, &effects) }
             }
         }
+        guard mayBranch else { return }
         let silence = now.milliseconds(since: branching.majorityHeard)
         guard silence * 2 >= branchMilliseconds else { return }
         if isDue {
@@ -145,7 +148,9 @@ extension ClusterLog {
     ///
     /// - Parameter returned: nodes that were down, and whose lives go on.
     mutating func noteMembers(returned: [NodeID], _ now: Instant) {
-        guard mayBranch, configuration.branchMilliseconds != nil, appliedIndex > 0 else { return }
+        // After a restart, a quorum of the old voters may meet members that `henge form` has continued without them.
+        let hasRestarted = quorumUntil.nanoseconds == 0 && !isBegunHere && raft.newestVoters.contains(id)
+        guard mayBranch || hasRestarted, configuration.branchMilliseconds != nil, appliedIndex > 0 else { return }
         // Who serves already is not held up by everybody that comes.
         let nodes = returned + (leaseGiven.nanoseconds == 0 ? membersOutside : [])
         let open = branching.inquiry?.open ?? []

@@ -102,8 +102,6 @@ package struct ClusterLog: ~Copyable, Sendable {
     private var lease: ServingLease
     /// A lease that was given lasts, also where the voters change meanwhile: they wait for it.
     private(set) var leaseGiven = Instant(nanoseconds: 0)
-    /// A lease that ends by then rests on a ping from before `voidLease`.
-    private var voidedUntil = Instant(nanoseconds: 0)
     /// Voters that answered a ping lately.
     private var contacts: [Contact] = []
     private var leaderByHearsay: NodeID?
@@ -420,7 +418,7 @@ package struct ClusterLog: ~Copyable, Sendable {
 
     /// Drops the lease and the pings in flight, since more time may have passed than the clock shows.
     package mutating func voidLease(now: Instant) {
-        voidedUntil = now.advanced(byMilliseconds: configuration.leases.leaseMilliseconds)
+        lease.void()
         leaseGiven = min(leaseGiven, now)
         renewLease()
     }
@@ -632,7 +630,7 @@ package struct ClusterLog: ~Copyable, Sendable {
 
     private mutating func receive(_ pong: LeasePong, from voter: NodeID, counts: Bool = true, _ now: Instant) {
         if counts { lease.receive(pong.number, from: voter, naming: pong.voters) }
-        if let until = lease.validUntil(appliedVoters), until > voidedUntil {
+        if let until = lease.validUntil(appliedVoters) {
             leaseGiven = max(leaseGiven, until)
             quorumUntil = max(quorumUntil, until)
             if serving == nil, table.slot(of: life) != nil { serving = (0, now) }

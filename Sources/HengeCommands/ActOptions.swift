@@ -24,7 +24,8 @@ struct ActOptions: ParsableArguments {
         guard dryRun || asks(in: context) else { return true }
         do {
             if !dryRun { try await client.require(role) }
-        } catch  where error.isUnknownRoute {
+        } catch {
+            guard error.isUnknownRoute else { throw error }
             // The node predates roles and previews.
             try Confirmation.ask(question, in: context)
             return true

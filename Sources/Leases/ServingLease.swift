@@ -58,6 +58,9 @@ package struct ServingLease: Sendable {
         }
     }
 
+    /// Forgets all answers, and ignores later ones to the pings sent so far.
+    package mutating func void() { (pings, answers) = ([], []) }
+
     /// All whom the answers so far name as voters: the log may have lists that this node has not applied.
     package var namedVoters: [NodeID] { answers.flatMap(\.voters.all) }
 

@@ -17,8 +17,9 @@ extension ReplicationControl {
             RulesOff(cluster: .membersNeverBootstrap),
             breaks: .oneCluster,
             in:
-                "nodes=6 seeds=1 orderedIDs=true clients=2; drain n1; awaitEnd n1 60000; settle 60000; wipe n1; start n1;"
-                + " settle 60000; partition n1 | n2 n3 n4 n5 n6; crash n1; start n1; run 3000"
+                "nodes=7 orderedIDs=true clients=2; drain n1; awaitEnd n1 60000; settle 60000; drain n2;"
+                + " awaitEnd n2 60000; settle 60000; wipe n1; wipe n2; start n1; start n2; settle 60000;"
+                + " partition n1 n2 | n3 n4 n5 n6 n7; crash n1; crash n2; start n1; start n2; run 3000"
         ),
         ReplicationControl(
             "restartWithoutSeeds",
@@ -102,7 +103,7 @@ extension ReplicationControl {
             "pauseDetection",
             RulesOff(cluster: .pauseDetection),
             breaks: .oneHolder,
-            in: "nodes=3; freeze n1; partition n1 | n2 n3; run 3000; resume n1; run 1000"
+            in: "nodes=3; freeze n3; partition n3 | n1 n2; run 3000; resume n3; run 1000"
         ),
         ReplicationControl(
             "slewAllowance",

@@ -96,7 +96,7 @@ package struct ReplicationControl: Sendable {
             RulesOff(.lateWritesRefused),
             breaks: .nothingStale,
             in:
-                "nodes=4 replicas=1 clients=40; cut n3 n1; run 100; drain n1; run 1500; undrain n1; run 1500; heal; run 1000"
+                "nodes=4 replicas=1 clients=40 keys=24; cut n3 n1; run 100; drain n1; run 700; undrain n1; run 1200; heal; run 1000"
         ),
         ReplicationControl(
             "requestsOnce",

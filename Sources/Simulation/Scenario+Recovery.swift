@@ -47,8 +47,8 @@ extension Scenario {
         Scenario(
             "two seeds without a vote restart while cut off",
             nodes: 7,
-            steps: drained(0) + [.wipe(0), .start(0), settled],
-            drained(1) + [.wipe(1), .start(1), settled],
+            steps: drained(0) + drained(1),
+            [.wipe(0), .wipe(1), .start(0), .start(1), settled],
             [.partition([0, 1], [2, 3, 4, 5, 6])] + restarted([0, 1]),
             [.run(4000), .expectNoLease(0), .expectNoLease(1), .heal, served]
         ),

@@ -11,17 +11,17 @@ import Testing
         return MemberRecord(id: id, generation: 1, name: name, client: endpoint, cluster: endpoint, admin: endpoint)
     }
 
-    @Test func `a member is accounted for if it is alive, drained, or replaced under its name and address`() {
+    @Test func `a member is accounted for if it is alive, drained, or replaced at its address`() {
         let member = record(2, "n2", at: 2)
         var memory = ClusterMemory()
         memory.remember([member]) { _ in false }
         var (down, forgotten, left) = (member, member, member)
         (down.liveness, forgotten.liveness, left.lifecycle) = (.down, .forgotten, .left)
-        for records in [[member], [record(2, "n2", at: 9)], [left], [forgotten, record(7, "n2", at: 2)]] {
-            #expect(memory.missing(from: records).isEmpty, "\(records)")
+        for records in [[member], [record(2, "n2", at: 9)], [left], [forgotten, record(7, "other", at: 2)]] {
+            #expect(memory.missing(from: records, own: NodeID(high: 0, low: 1)).isEmpty, "\(records)")
         }
-        for records in [[], [down], [forgotten, record(7, "n2", at: 9)], [forgotten, record(7, "other", at: 2)]] {
-            #expect(memory.missing(from: records).map(\.label) == ["n2"], "\(records)")
+        for records in [[], [down], [forgotten, record(7, "n2", at: 9)], [record(1, "n1", at: 2)]] {
+            #expect(memory.missing(from: records, own: NodeID(high: 0, low: 1)).map(\.label) == ["n2"], "\(records)")
         }
     }
 

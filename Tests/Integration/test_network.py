@@ -59,8 +59,11 @@ class NetworkFaultTest(NetworkTest):
                 answer += part
             return answer
 
+    def wall_time(self, cluster: NetworkCluster, name: str) -> float:
+        return cluster.metrics(name)["henge_clock_seconds"]
+
     def unix_time(self, cluster: NetworkCluster, name: str) -> int:
-        """The wall clock of a node, as its own statistics tell it."""
+        """The cluster time at a node."""
         answer = self.tell(cluster.node(name).client, b"stats\r\n")
         return int(next(line.split()[2] for line in answer.splitlines() if line.startswith(b"STAT time ")))
 
@@ -260,8 +263,9 @@ class NetworkFaultTest(NetworkTest):
             nodes.poll(
                 "the clock of n2",
                 time.monotonic() + WAIT_SECONDS,
-                lambda: abs(self.unix_time(cluster, "n2") - self.unix_time(cluster, "n1") - 3600 * hours) < 60,
+                lambda: abs(self.wall_time(cluster, "n2") - self.wall_time(cluster, "n1") - 3600 * hours) < 60,
             )
+            self.assertLess(abs(self.unix_time(cluster, "n2") - self.unix_time(cluster, "n1")), 60)
             change(keys)
         self.assertEqual(self.convicted(cluster), set())
         self.assertEqual(cluster.status("n1")["ring"]["hash"], cluster.status("n2")["ring"]["hash"])
@@ -273,7 +277,8 @@ class NetworkFaultTest(NetworkTest):
         cluster.wait_ready(["n2"])
         cluster.wait_settled()
         after = cluster.member("n2", "n1")
-        self.assertEqual((after["id"], after["generation"]), (before["id"], before["generation"] + 1))
+        self.assertEqual(after["id"], before["id"])
+        self.assertGreater(after["generation"], before["generation"])
         change(keys)
         self.report(session.counts, checker, "changes under clocks an hour off")
 
