@@ -638,6 +638,12 @@ package struct ClusterLog: ~Copyable, Sendable {
         if voter == id { return }
         noteContact(voter, now)
         leaderByHearsay = pong.leader ?? leaderByHearsay
+        // A voter that is being removed never learns that its removal is committed, and answers no more pings. A node
+        // that kept waiting for it would lose its lease.
+        if let source = feed.source, feed.incoming == nil, !pong.voters.contains(source), pong.voters.contains(voter) {
+            feed.source = voter
+            feed.nextPull = now
+        }
     }
 
     func isInContact(with voter: NodeID) -> Bool { contacts.contains { $0.voter == voter } }

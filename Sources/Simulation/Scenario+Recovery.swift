@@ -129,6 +129,17 @@ extension Scenario {
             steps: drained(0),
             (1..<5).flatMap { restarted([$0]) + [served, settled] }
         ),
+        // The voters shrink to one while the new node joins, and it may be following the one that is removed.
+        Scenario(
+            "a rolling restart without directories",
+            nodes: 3,
+            steps: (0..<3).flatMap { index -> [Step] in
+                [
+                    .stop(index), .awaitEnd(index, 20_000), .wipe(index), .start(index), served, .keepLeases(2500),
+                    settled,
+                ]
+            }
+        ),
         Scenario("two of three are wiped", nodes: 3, steps: [.wipe(1), .wipe(2), .run(1000), .startAll, served]),
         Scenario(
             "two of three are wiped while the third is paused",

@@ -60,7 +60,8 @@ class NetworkFaultTest(NetworkTest):
             return answer
 
     def wall_time(self, cluster: NetworkCluster, name: str) -> float:
-        return cluster.metrics(name)["henge_clock_seconds"]
+        page = nodes.http_get(cluster.node(name).admin, "/metrics")[1]
+        return float(next(line.split()[1] for line in page.splitlines() if line.startswith("henge_clock_seconds ")))
 
     def unix_time(self, cluster: NetworkCluster, name: str) -> int:
         """The cluster time at a node."""
