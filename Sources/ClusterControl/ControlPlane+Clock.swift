@@ -24,6 +24,10 @@ extension ControlPlane {
         carryOut(clock.hear(stamp, from: node, voters: voters, leaseUntil: leaseUntil), &call)
     }
 
+    /// For health and readiness. A lease that a clock step has voided is renewed within a round trip, so it counts until
+    /// its original end.
+    func hasQuorum(now: Instant) -> Bool { max(leaseUntil, clock.setting.voidLeaseUntil) > now }
+
     private mutating func carryOut(_ action: ClusterClock.Action, _ call: inout ControlCall) {
         call.now = clock.now
         let now = call.now.instant

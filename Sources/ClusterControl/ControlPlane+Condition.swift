@@ -22,7 +22,7 @@ extension ControlPlane {
     package func condition(now: Now, gaveUpAt: Instant? = nil) -> ClusterCondition {
         let voters = log.appliedVoters
         var condition = ClusterCondition(members: [], votes: voters.current.count)
-        condition.hasLease = leaseUntil > now.instant
+        condition.hasLease = hasQuorum(now: now.instant)
         var places: [NodeSlot: Int] = [:]
         var isThere = [Bool](repeating: false, count: peers.count)
         var lostAt: Instant?

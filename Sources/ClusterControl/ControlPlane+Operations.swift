@@ -613,7 +613,7 @@ extension ControlPlane {
             case .left: reasons.append("left")
             case .up: break
             }
-            if leaseUntil <= now.instant { reasons.append("no serving lease: no quorum") }
+            if !hasQuorum(now: now.instant) { reasons.append("no serving lease: no quorum") }
             if unavailable > 0 { reasons.append(unheld) }
             if reasons.isEmpty, !hadCopies { reasons.append("replicas are resyncing") }
         }

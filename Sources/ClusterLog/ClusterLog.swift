@@ -192,7 +192,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         raft.ablations = configuration.raftAblations
         noteProfiles(in: stored.segment)
         // An empty log may have been cleared or lost while this node was a voter.
-        if stored.snapshot.index == 0 { raft.forget() }
+        if stored.snapshot.index == 0 || arrival != nil { raft.forget() }
         if let contact = arrival?.contact { feed.hearsay = [contact] }
         // The others may have gone on without it.
         if stored.snapshot.index > 0, table.branches.all.last?.founder != life { inquire(now) }

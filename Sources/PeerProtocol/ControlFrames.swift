@@ -202,6 +202,7 @@ package struct NodeReport: Hashable, Sendable {
         buffer.append((hasDiskFailed ? 1 : 0) | (readsCopies ? 2 : 0))
         buffer.append(drain == nil ? 0 : 1)
         drain?.appendFields(to: &buffer)
+        buffer.append(settings == nil ? 0 : 1)
         guard let settings else { return }
         settings.append(to: &buffer)
         buffer.appendInteger(syncMilliseconds)
@@ -229,7 +230,7 @@ package struct NodeReport: Hashable, Sendable {
         hasDiskFailed = flags & 1 != 0
         readsCopies = flags & 2 != 0
         if fields.remaining > 0, try fields.integer(UInt8.self) != 0 { drain = try DrainStamp(&fields) }
-        if fields.remaining > 0 {
+        if fields.remaining > 0, try fields.integer(UInt8.self) != 0 {
             settings = try ClusterSettings(&fields)
             syncMilliseconds = try fields.integer()
             hold.serial = try fields.integer()
@@ -331,7 +332,9 @@ extension ControlMessage {
         case .answer(let id, let answer):
             buffer.appendInteger(id)
             buffer.appendInteger(answer.status)
-        case .log(_, let stamp): buffer.append(stamp)
+        case .log(_, let stamp):
+            buffer.append(UInt8(stamp.count))
+            buffer.append(stamp)
         case .stopping, .keyRing: break
         }
     }
@@ -361,7 +364,9 @@ extension ControlMessage {
         var fields = try reader.fields()
         switch kind {
         case .report: self = .report(try NodeReport(&fields, text: &reader))
-        case .log: self = .log(Array(try reader.rest()), stamp: Array(try fields.rest()))
+        case .log:
+            let count = fields.remaining > 0 ? Int(try fields.integer(UInt8.self)) : 0
+            self = .log(Array(try reader.rest()), stamp: Array(try fields.bytes(count)))
         case .order:
             let id = try fields.integer(UInt64.self)
             guard let order = NodeOrder(rawValue: try fields.integer()) else { throw MalformedBytes() }

@@ -173,6 +173,7 @@ package struct Hello: Hashable, Sendable {
         buffer.append(worker)
         buffer.appendInteger(sharing?.serial ?? 0)
         if let sharing { buffer.append(sharing.addressee) }
+        buffer.append(addressee == nil ? 0 : 1)
         if let addressee {
             buffer.append(addressee)
             buffer.appendShortText(origin?.description ?? "")
@@ -197,7 +198,7 @@ package struct Hello: Hashable, Sendable {
         worker = try fields.integer()
         let serial: UInt64 = fields.remaining > 0 ? try fields.integer() : 0
         if serial > 0 { sharing = Sharing(serial: serial, addressee: try fields.life()) }
-        if fields.remaining > 0 {
+        if fields.remaining > 0, try fields.integer(UInt8.self) != 0 {
             addressee = try fields.nodeID()
             origin = Endpoint(try fields.shortText())
         }

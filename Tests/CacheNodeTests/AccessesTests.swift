@@ -184,7 +184,7 @@ import Testing
     /// of the stream read from both as they are. Returns the share of the old primary's hits that the new one serves.
     private func shareAfterTakeover(withHints: Bool, exponent: Double, onceShare: Double) throws -> Double {
         let stream = ReadStream(keys: 32_000)
-        let cluster = try stream.cluster(memoryBytes: 4 << 20)
+        let cluster = try stream.cluster(memoryBytes: (4 << 20) + (128 << 10))
         var draws = ReadStream.Draws(keys: 6000, exponent: exponent, onceShare: onceShare, seed: 11)
         let value = String(repeating: "v", count: 900)
         for turn in 1...60_000 {

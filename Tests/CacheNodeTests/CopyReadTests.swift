@@ -167,7 +167,7 @@ import Testing
         cluster.advance(0)
         #expect(cluster.answers(0).isEmpty != isOff)
         #expect(read(cluster) == holder)
-        cluster.pass(10)
+        cluster.pass(50)
         cluster.advance(0)
         #expect(cluster.answers(0).first == .stored)
     }
@@ -221,7 +221,7 @@ import Testing
         try cluster.run()
         #expect(cluster.look(1) { $0.serves(cluster.slice) })
         #expect(cluster.request(1, .set, keys[0], "b") == .pending)
-        cluster.pass(259)
+        cluster.pass(299)
         cluster.advance(1)
         #expect(cluster.answers(1).isEmpty)
         cluster.pass(1)

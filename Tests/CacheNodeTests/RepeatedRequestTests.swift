@@ -16,8 +16,17 @@ import Testing
 
     private func value(_ cluster: TestCluster, _ index: Int) -> Result { cluster.request(index, .get, key) }
 
+    @Test func `a retry from before its slice started empty is not executed`() throws {
+        let cluster = try TestCluster.inSync(2)
+        cluster.pass(10)
+        #expect(cluster.request(0, .set, key, "old", ticket: 7, ageMilliseconds: 20) == .pending)
+        #expect(last(cluster, 0)?.status == .forgotten)
+        #expect(value(cluster, 0) == .done(.miss, []))
+    }
+
     @Test func `a count goes up once, at its holder and at the next one`() throws {
         let cluster = try TestCluster.inSync(2)
+        cluster.pass(10)
         cluster.request(0, .set, key, "5")
         try cluster.run()
         #expect(cluster.request(0, .increment, key, delta: 1, ticket: 7) == .pending)

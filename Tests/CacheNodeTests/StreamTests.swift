@@ -438,14 +438,14 @@ import Testing
 
     @Test func `who is cut off itself drops nobody`() throws {
         let cluster = try TestCluster.inSync(2)
-        cluster.leaseUntil = cluster.now.instant.advanced(byMilliseconds: 700)
+        cluster.leaseUntil = cluster.now.instant.advanced(byMilliseconds: 650)
         cluster.request(0, .set, keys[0], "a")
         _ = cluster.take(to: 1)
         cluster.pass(200)
         cluster.advanceTwice(0)
         #expect(!cluster.recordProposals(), "no voter has answered since")
         #expect(cluster.change(0) { shard, _ in shard.takeWantsLease() })
-        cluster.leaseUntil = cluster.now.instant.advanced(byMilliseconds: 750)
+        cluster.leaseUntil = cluster.now.instant.advanced(byMilliseconds: 700)
         cluster.advance(0)
         #expect(cluster.recordProposals())
         #expect(cluster.answers(0) == [.stored])

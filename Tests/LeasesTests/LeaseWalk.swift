@@ -43,6 +43,8 @@ struct LeaseWalk {
         self.lack = lack
         random = Xoshiro256(seed: seed &+ 1000)
         configuration.leaseMilliseconds = 500
+        // All nodes share one clock here, so an allowance for drift would only hide a missing rule.
+        configuration.driftPermille = 0
         log = RaftSimulation(seed: seed, messageBytesMax: 40)
         applyPercent = [0, 1, 20].randomElement(using: &random) ?? 0
         log.hasSnapshots = false
