@@ -145,6 +145,8 @@ package enum NewIdentity: Hashable, Sendable {
 package enum ControlEvent: Sendable {
     case membership(MembershipEvent)
     case formed
+    /// Former members have found each other after a restart. Their log decides whether they serve.
+    case resumed
     case joinedExisting
     case up
     /// The seeds have not answered as they must; the text says which.
@@ -700,7 +702,7 @@ package struct ControlPlane: ~Copyable {
                 }
             case .formed:
                 hasFormed = true
-                call.effects.append(.log(.formed))
+                call.effects.append(.log(membership.mayFound ? .formed : .resumed))
             case .joinedExisting: call.effects.append(.log(.joinedExisting))
             }
         }

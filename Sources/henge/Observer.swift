@@ -205,6 +205,7 @@ final class Observer: NodeObserver {
         switch event {
         case .membership(let event): log(event)
         case .formed: logger.notice("bootstrapped a new cluster")
+        case .resumed: logger.notice("resumed an existing cluster")
         case .joinedExisting: logger.notice("joined a cluster")
         case .up: logger.notice("up: all slices resynced")
         case .seeking(let text): logger.notice("not part of a cluster yet", metadata: ["reason": "\(text)"])
