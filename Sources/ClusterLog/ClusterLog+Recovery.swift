@@ -94,11 +94,31 @@ extension ClusterLog {
         effects.append(.leave(departure))
     }
 
+    /// Whether this node has applied an entry from another voter that its own Raft log lacks. It must not be elected then.
+    var lacksAppliedEntry: Bool {
+        raft.commitIndex < appliedIndex && raft.term(at: appliedIndex) != appliedTerm
+            && !configuration.clusterAblations.contains(.forkDetection)
+    }
+
+    /// For how long a voter with a conflicting log waits for a leader to correct it.
+    private static let conflictMilliseconds: UInt64 = 1500
+
+    /// After a restore, a voter's Raft log may end in a newer term and yet lack committed entries. It then votes for no
+    /// complete log and must not be elected itself, so it discards its log.
+    mutating func lookAfterOwnLog(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
+        if raft.leader != nil { leaderKnownAt = now }
+        guard isVoter, lacksAppliedEntry, raft.last.term > appliedTerm, !branching.isOver, let source = feed.source,
+            now.milliseconds(since: leaderKnownAt) >= Self.conflictMilliseconds
+        else { return }
+        leave(Departure(cause: .fork, contact: source, branch: mark, version: nil, writes: .nothing), &effects)
+    }
+
     // MARK: Without a quorum
 
     /// Whether this node has been without a quorum for long enough to ask all members.
     package func isSurveying(_ now: Instant) -> Bool {
-        now.milliseconds(since: max(quorumUntil, started)) >= QuorumSurvey.patienceMilliseconds
+        now.milliseconds(since: started) >= QuorumSurvey.startMilliseconds
+            && now.milliseconds(since: quorumUntil) >= QuorumSurvey.patienceMilliseconds
             && configuration.newestVersion > .first && !configuration.clusterAblations.contains(.askAllMembers)
     }
 
@@ -115,7 +135,7 @@ extension ClusterLog {
 
     /// Whether the voters that answer could elect this node. A failed disk is no reason to discard all items.
     private func canWin(_ now: Instant) -> Bool {
-        guard raft.mayLead || (raft.hasStorageFailed && isVoter), raft.last.index >= appliedIndex else { return false }
+        guard raft.mayLead || (raft.hasStorageFailed && isVoter), !lacksAppliedEntry else { return false }
         return raft.newestVoters.isQuorum { $0 == id || survey.wouldVote($0, for: raft.last, now: now) }
     }
 
@@ -142,7 +162,9 @@ extension ClusterLog {
 
     /// What the disk holds from now on, when this node continues the cluster with all slices empty.
     package func recovered() -> StoredLog {
-        stored(beginning: table.branched(by: life, at: appliedIndex, present: [], emptied: []).abandoningSlices())
+        // The members keep their generations, so that they all get slices at once.
+        let branched = table.branched(by: life, at: appliedIndex, present: members.map(\.life), emptied: [])
+        return stored(beginning: branched.abandoningSlices())
     }
 
     /// Nil if the log knows of nothing but silent voters.

@@ -88,6 +88,9 @@ package struct ClusterLog: ~Copyable, Sendable {
     package internal(set) var table: SliceTable
     /// Index of the last entry that was applied; 0 where this node has heard of no log yet.
     package private(set) var appliedIndex: UInt64
+    private(set) var appliedTerm: UInt64
+    /// When this node last knew of a leader, by itself or from a voter.
+    var leaderKnownAt: Instant
     /// The newest voter lists among the applied entries.
     package private(set) var appliedVoters: VoterLists
     var appliedBytes = 0
@@ -170,6 +173,8 @@ package struct ClusterLog: ~Copyable, Sendable {
             randomSeed: random.next()
         )
         appliedIndex = stored.snapshot.index
+        appliedTerm = stored.snapshot.term
+        leaderKnownAt = now
         appliedVoters = stored.snapshot.voters
         let isFounding = stored == StoredLog(stored.snapshot) && stored.snapshot.isFounding
         leaseVoter = LeaseVoter(started: now, isNew: isFounding)
@@ -323,6 +328,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         if look.mayRun(at: now) {
             look.repeats(after: configuration.lookMilliseconds, from: now)
             lookAfterBranch(now, &effects)
+            lookAfterOwnLog(now, &effects)
             lookAfterQuorum(now, &effects)
             reportSilences(now, &effects)
             lookAfterOwnLife(now, &effects)
@@ -384,7 +390,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         finish(now, &effects)
     }
 
-    /// Whether Raft may see a message, or send it.
+    /// Whether Raft may see a message.
     private func isAcceptable(_ message: RaftMessage) -> Bool {
         switch message.content {
         // Committed, it would halt every node.
@@ -496,7 +502,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         for word in words where unreadable == nil {
             switch word {
             case .send(let message, let receiver):
-                if case .voteRequest = message.content, !isAcceptable(message) { continue }
+                if case .voteRequest = message.content, lacksAppliedEntry { continue }
                 send(.raft(message), to: receiver, &effects)
             case .store(let write):
                 // From here on the lives that end in these entries get no answer.
@@ -522,7 +528,7 @@ package struct ClusterLog: ~Copyable, Sendable {
             appliedBytes += command.count
             for entry in entries { apply(entry, at: index, now) }
         }
-        appliedIndex = index
+        (appliedIndex, appliedTerm) = (index, entry.term)
         forks.note(point)
         leaseVoter.forgetEnds(through: index)
     }
@@ -553,7 +559,7 @@ package struct ClusterLog: ~Copyable, Sendable {
             return halt(cannotRead: "the snapshot at entry \(snapshot.index)")
         }
         self.table = table
-        appliedIndex = snapshot.index
+        (appliedIndex, appliedTerm) = (snapshot.index, snapshot.term)
         appliedVoters = snapshot.voters
         forks.note(point)
         leaseVoter.forgetEnds(through: snapshot.index)
@@ -638,6 +644,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         if voter == id { return }
         noteContact(voter, now)
         leaderByHearsay = pong.leader ?? leaderByHearsay
+        if pong.leader != nil { leaderKnownAt = now }
         // A voter that is being removed never learns that its removal is committed, and answers no more pings. A node
         // that kept waiting for it would lose its lease.
         if let source = feed.source, feed.incoming == nil, !pong.voters.contains(source), pong.voters.contains(voter) {

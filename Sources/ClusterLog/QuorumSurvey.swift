@@ -19,8 +19,9 @@ struct QuorumSurvey: Sendable {
         var heard: Instant
     }
 
-    /// A node starts asking when it has had no quorum for this long.
-    static let patienceMilliseconds: UInt64 = 500
+    /// A node starts asking this long after its lease has expired, but no sooner than `startMilliseconds` after its start.
+    static let patienceMilliseconds: UInt64 = 100
+    static let startMilliseconds: UInt64 = 500
     /// How long an answer counts.
     static let freshMilliseconds: UInt64 = 700
 

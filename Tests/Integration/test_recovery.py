@@ -172,7 +172,7 @@ class PartitionTest(RecipeTest, NetworkTest):
         (leader,) = (node for node in cluster.nodes if node is not follower)
         writer, idle = (leader, follower) if leader_writes else (follower, leader)
         self.write(writer, "old")
-        # A read waits until the primary has the replica's acknowledgment. A write still pending counts as made in the split.
+        # A write that is still pending at its primary would count as made in the split. A read waits for it.
         self.assert_nothing_lost(cluster)
         cluster.network.split(["n1"], ["n2"])
         for node, other in ((writer, idle), (idle, writer)):
