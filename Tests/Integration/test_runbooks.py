@@ -28,7 +28,7 @@ from watched import WatchedTest, flood, repeating, settings_file, shoppers, traf
 ESSENTIALS = {
     "HengeDown": (r"down\W+no quorum: 1 of 3", r"^n2 .* down", r"down +n2"),
     "HengeSilent": (r"^henge: .*admin\.sock", r"Failed to connect", r"henge\.toml.*fill-dealy"),
-    "HengeDegraded": (r"degraded\W+[\d,]+ slices", r"^n4 .* down", r"down +n[45]"),
+    "HengeDegraded": (r"degraded\W+[\d,]+ slices", r"^n[23] .* failed", r"degraded.} 1"),
     "HengeAtRisk": (r"at risk\W+2 of 3 nodes left", r"^n2 .* alive +ok +ok", r"down +n3"),
     "HengeNodeMissing": (r"^n3 +down .*:11211", r"down +n3", r"^n3 .* down"),
     "HengeShortOfCopies": (r"under-replicated [1-9]", r"fill-delay.*3600s", r"^n3 .* down"),
@@ -122,12 +122,18 @@ class NetworkFaultTest(FaultTest, NetworkTest):
         self.assert_alerts_end()
 
     @support.long
-    def test_runbooks_of_slices_without_a_copy_and_of_a_drain_without_a_taker(self) -> None:
+    def test_runbook_of_a_blocked_path_between_two_nodes(self) -> None:
+        cluster = self.watch(3)
+        self.filled(cluster, 2000)
+        cluster.network.split(["n1"], ["n3" if cluster.status("n1")["leader"] == "n2" else "n2"])
+        self.follow("HengeDegraded")
+        cluster.network.heal()
+        self.assert_alerts_end()
+
+    @support.long
+    def test_runbook_of_a_drain_without_a_taker(self) -> None:
         cluster = self.watch(5)
         self.filled(cluster, 2000)
-        self.kill("n4", "n5")
-        self.follow("HengeDegraded")
-        self.start("n4", "n5")
         self.kill("n3")
         self.order("drain", "n1", "--detach")
         self.follow("HengeTaskStalled")

@@ -36,7 +36,7 @@ STATES = {
     "one of three dead": Row("at risk", 0, 3, "all", "AtRisk NodeMissing ShortOfCopies"),
     "split, the larger side": Row("at risk", 0, 3, "all", "AtRisk Down NodeMissing ShortOfCopies"),
     "no way between two of three": Row("degraded", 3, 3, "some", "AtRisk Degraded ShortOfCopies"),
-    "two of five dead at once": Row("degraded", 3, 3, "some", "Degraded NodeMissing ShortOfCopies"),
+    "two of five dead at once": Row("at risk", 0, 3, "all", "AtRisk NodeMissing ShortOfCopies"),
     "split, the smaller side": Row("down", 3, 3, "none", "AtRisk Down NodeMissing ShortOfCopies"),
     "two of three dead": Row("down", 3, 3, "none", "Down NodeMissing ShortOfCopies"),
 }
@@ -112,7 +112,7 @@ class StatesTest(WatchedTest, NetworkTest):
         cluster.wait_settled()
 
         self.kill("n4", "n5")
-        self.assert_state("two of five dead at once", "slices have no primary")
+        self.assert_state("two of five dead at once", "3 of 5 nodes left")
         cluster.start("n4")
         cluster.wait_ready(["n4"])
         for node in cluster.nodes:
