@@ -104,6 +104,10 @@ extension ClusterLog {
         }
     }
 
+    /// Commands that start slices empty at a time. Every member works on each, and a member that is too busy to ping is
+    /// fenced, so a large cluster gets one at a time. Slow disks need them together.
+    private var emptyStartsMax: Int { max(1, 24 / max(1, members.count), Int(clamping: syncMilliseconds / 10)) }
+
     /// Generations that the leader ends at a time.
     private static let endsMax = 16
 
@@ -154,7 +158,7 @@ extension ClusterLog {
             !table.hasEnded(owner) && members.contains { $0.life == owner && !$0.isDown && !$0.isGone }
         }
         let isLive = Set(live)
-        return gifts(max: .max) { slice in
+        return gifts(max: configuration.giftsMax * emptyStartsMax) { slice in
             let row = table[slice]
             guard row.copies.isEmpty, row.holder.map({ isLost($0) }) ?? true else { return [] }
             let owners = wish.owners(of: slice)
