@@ -86,6 +86,7 @@ class QuorumTest(RecipeTest):
             recipes.wipe(node)
         self.start(cluster, *targets)
 
+    @support.long
     def test_a_cluster_continues_empty_when_two_of_three_return_blank(self) -> None:
         cluster = self.cluster()
         n1, n2, n3 = cluster.nodes
