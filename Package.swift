@@ -35,12 +35,35 @@ let staticRuntime: [LinkerSetting] = [
     .unsafeFlags(["-static-stdlib"]), .linkedLibrary("_FoundationCollections"), .linkedLibrary("_FoundationCShims"),
 ]
 
-func pure(_ name: String, _ dependencies: [Target.Dependency] = [], _ more: [SwiftSetting] = []) -> Target {
-    .target(name: name, dependencies: dependencies, swiftSettings: settings + more)
+/// A target is declared by its place below Sources, "Folder/Target".
+func name(_ place: String) -> String {
+    String(place.drop { $0 != "/" }.dropFirst())
 }
 
-func shell(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target {
-    .target(name: name, dependencies: dependencies, swiftSettings: settings)
+func pure(_ place: String, _ dependencies: [Target.Dependency] = [], _ more: [SwiftSetting] = []) -> Target {
+    .target(name: name(place), dependencies: dependencies, path: "Sources/\(place)", swiftSettings: settings + more)
+}
+
+func shell(_ place: String, _ dependencies: [Target.Dependency] = []) -> Target {
+    .target(name: name(place), dependencies: dependencies, path: "Sources/\(place)", swiftSettings: settings)
+}
+
+func program(_ place: String, _ dependencies: [Target.Dependency], linkerSettings: [LinkerSetting] = []) -> Target {
+    .executableTarget(
+        name: name(place),
+        dependencies: dependencies,
+        path: "Sources/\(place)",
+        swiftSettings: settings,
+        linkerSettings: linkerSettings
+    )
+}
+
+func c(_ place: String) -> Target {
+    .target(name: name(place), path: "Sources/\(place)")
+}
+
+func library(_ place: String, pkgConfig: String, apt: String) -> Target {
+    .systemLibrary(name: name(place), path: "Sources/\(place)", pkgConfig: pkgConfig, providers: [.apt([apt])])
 }
 
 func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
@@ -61,40 +84,40 @@ let package = Package(
         .package(url: "https://github.com/LebJe/TOMLKit", from: "0.6.0"),
     ],
     targets: [
-        .target(name: "CSlices"),
-        .target(name: "CFewSlices"),
-        pure("ClusterCore", ["CSlices"]),
-        pure("MemcacheProtocol", ["ClusterCore"]),
-        .target(name: "CPrefetch"),
-        pure("CacheStore", ["CPrefetch", "ClusterCore"]),
-        pure("HashRing", ["ClusterCore"]),
-        pure("Membership", ["ClusterCore"]),
-        pure("Raft", ["ClusterCore"]),
-        .systemLibrary(name: "CSodium", pkgConfig: "libsodium", providers: [.apt(["libsodium-dev"])]),
-        .systemLibrary(name: "CGcrypt", pkgConfig: "libgcrypt", providers: [.apt(["libgcrypt20-dev"])]),
-        pure("Sealing", ["CGcrypt", "CSodium", "ClusterCore", "Membership"]),
-        pure("Accounts", ["CSodium", "ClusterCore", deque]),
-        pure("SliceTable", ["ClusterCore"]),
-        pure("Leases", ["ClusterCore", "Raft", "SliceTable"]),
-        pure("ClusterLog", ["ClusterCore", "Leases", "Raft", "SliceTable"]),
-        pure("PeerProtocol", ["ClusterCore", "Sealing", "SliceTable"]),
-        pure("Replication", ["ClusterCore"]),
+        c("Base/CSlices"),
+        c("Base/CFewSlices"),
+        pure("Base/ClusterCore", ["CSlices"]),
+        pure("Protocols/MemcacheProtocol", ["ClusterCore"]),
+        c("Base/CPrefetch"),
+        pure("Store/CacheStore", ["CPrefetch", "ClusterCore"]),
+        pure("Cluster/HashRing", ["ClusterCore"]),
+        pure("Cluster/Membership", ["ClusterCore"]),
+        pure("Cluster/Raft", ["ClusterCore"]),
+        library("Base/CSodium", pkgConfig: "libsodium", apt: "libsodium-dev"),
+        library("Base/CGcrypt", pkgConfig: "libgcrypt", apt: "libgcrypt20-dev"),
+        pure("Protocols/Sealing", ["CGcrypt", "CSodium", "ClusterCore", "Membership"]),
+        pure("Base/Accounts", ["CSodium", "ClusterCore", deque]),
+        pure("Cluster/SliceTable", ["ClusterCore"]),
+        pure("Cluster/Leases", ["ClusterCore", "Raft", "SliceTable"]),
+        pure("Cluster/ClusterLog", ["ClusterCore", "Leases", "Raft", "SliceTable"]),
+        pure("Protocols/PeerProtocol", ["ClusterCore", "Sealing", "SliceTable"]),
+        pure("Base/Replication", ["ClusterCore"]),
         pure(
-            "CacheNode",
+            "Data/CacheNode",
             [
                 "Accounts", "CacheStore", "ClusterCore", "MemcacheProtocol", "PeerProtocol", "Replication",
                 "SliceTable", deque,
             ]
         ),
         pure(
-            "ClusterControl",
+            "Control/ClusterControl",
             [
                 "CacheNode", "CacheStore", "ClusterCore", "ClusterLog", "HashRing", "Membership", "PeerProtocol",
                 "Raft", "Replication", "Sealing", "SliceTable",
             ]
         ),
         pure(
-            "Simulation",
+            "Tools/Simulation",
             [
                 "Accounts", "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "ClusterLog", "Membership",
                 "MemcacheProtocol", "PeerProtocol", "Raft", "Replication", "SliceTable", deque, heap,
@@ -102,70 +125,66 @@ let package = Package(
             // Its world is objects that know each other. To check each access at run time takes a twelfth of a run.
             [.unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))]
         ),
-        pure("MembershipSimulation", ["ClusterCore", "Membership"]),
-        pure("RaftSimulation", ["ClusterCore", "Raft"]),
-        pure("ClusterLogSimulation", ["ClusterCore", "ClusterLog", "Raft", "RaftSimulation", "SliceTable"]),
-        .executableTarget(
-            name: "henge-sim",
-            dependencies: [
+        pure("Tools/MembershipSimulation", ["ClusterCore", "Membership"]),
+        pure("Tools/RaftSimulation", ["ClusterCore", "Raft"]),
+        pure("Tools/ClusterLogSimulation", ["ClusterCore", "ClusterLog", "Raft", "RaftSimulation", "SliceTable"]),
+        program(
+            "Tools/henge-sim",
+            [
                 "CFewSlices", "ClusterCore", "ClusterLog", "ClusterLogSimulation", "Membership", "MembershipSimulation",
                 "PeerProtocol", "Simulation",
                 argumentParser,
-            ],
-            swiftSettings: settings
+            ]
         ),
 
-        .target(name: "CLinux"),
-        .systemLibrary(name: "CSystemd", pkgConfig: "libsystemd", providers: [.apt(["libsystemd-dev"])]),
-        .systemLibrary(name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),
-        shell("Reactor", ["CLinux", "ClusterCore"]),
-        shell("TLS", ["COpenSSL", "ClusterCore", "Reactor"]),
+        c("Base/CLinux"),
+        library("Base/CSystemd", pkgConfig: "libsystemd", apt: "libsystemd-dev"),
+        library("Base/COpenSSL", pkgConfig: "openssl", apt: "libssl-dev"),
+        shell("Base/Reactor", ["CLinux", "ClusterCore"]),
+        shell("Base/TLS", ["COpenSSL", "ClusterCore", "Reactor"]),
         shell(
-            "NodeRuntime",
+            "Node/NodeRuntime",
             [
                 "Accounts", "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "Membership", "PeerProtocol",
                 "Raft",
                 "Reactor", "Replication", "Sealing", "TLS",
             ]
         ),
-        shell("SystemdSupport", ["CSystemd", logging]),
-        shell("Settings", ["ClusterCore", "Replication", "Sealing", toml]),
+        shell("Node/SystemdSupport", ["CSystemd", logging]),
+        shell("Admin/Settings", ["ClusterCore", "Replication", "Sealing", toml]),
         shell(
-            "AdminServer",
+            "Admin/AdminServer",
             ["Accounts", "ClusterCore", "Reactor", "TLS", logging, nioConcurrency, nioCore, nioHTTP, nioPosix]
         ),
         shell(
-            "HengeCommands",
+            "Admin/HengeCommands",
             [
                 "Accounts", "AdminServer", "ClusterCore", "Reactor", "Sealing", "Settings", "TLS", argumentParser,
                 nioCore,
                 nioHTTP, nioPosix,
             ]
         ),
-        .executableTarget(
-            name: "henge",
-            dependencies: [
+        program(
+            "Node/henge",
+            [
                 "Accounts", "AdminServer", "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "ClusterLog",
                 "HengeCommands",
                 "Membership", "MemcacheProtocol", "NodeRuntime", "PeerProtocol", "Raft", "Reactor", "Replication",
                 "Sealing", "Settings", "SystemdSupport", "TLS", logging,
             ],
-            swiftSettings: settings,
             linkerSettings: staticRuntime
         ),
-        shell("LoadGenerator", ["CLinux", "ClusterCore", "Reactor", "TLS", histogram]),
-        .executableTarget(
-            name: "henge-load",
-            dependencies: ["ClusterCore", "LoadGenerator", argumentParser],
-            swiftSettings: settings
+        shell("Tools/LoadGenerator", ["CLinux", "ClusterCore", "Reactor", "TLS", histogram]),
+        program(
+            "Tools/henge-load",
+            ["ClusterCore", "LoadGenerator", argumentParser]
         ),
-        .executableTarget(
-            name: "henge-store-bench",
-            dependencies: [
+        program(
+            "Tools/henge-store-bench",
+            [
                 "CacheNode", "CacheStore", "ClusterCore", "LoadGenerator", "PeerProtocol", "Reactor", "Replication",
                 "SliceTable", argumentParser,
-            ],
-            swiftSettings: settings
+            ]
         ),
 
         // Counts allocations and references on the hot path; linking CCounting replaces malloc, so nothing else does.

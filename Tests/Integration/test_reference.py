@@ -12,7 +12,7 @@ import support
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 # The files that write /metrics.
-METRIC_SOURCES = ("Sources/henge/Metrics.swift", "Sources/AdminServer/AdminGate.swift")
+METRIC_SOURCES = ("Sources/Node/henge/Metrics.swift", "Sources/Admin/AdminServer/AdminGate.swift")
 
 
 class ReferenceTest(unittest.TestCase):

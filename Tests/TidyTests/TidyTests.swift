@@ -5,11 +5,11 @@ import Testing
 @Suite struct TidyTests {
     /// The targets that only decide; must be those that Package.swift declares with `pure(…)`.
     private static let pureTargets = [
-        "Accounts", "ClusterCore", "MemcacheProtocol", "CacheStore", "HashRing", "Membership", "PeerProtocol",
-        "Replication",
-        "CacheNode", "ClusterControl", "Simulation", "MembershipSimulation", "Raft", "Sealing", "SliceTable", "Leases",
-        "ClusterLog",
-        "RaftSimulation", "ClusterLogSimulation",
+        "Base/Accounts", "Base/ClusterCore", "Base/Replication", "Cluster/ClusterLog", "Cluster/HashRing",
+        "Cluster/Leases", "Cluster/Membership", "Cluster/Raft", "Cluster/SliceTable", "Control/ClusterControl",
+        "Data/CacheNode", "Protocols/MemcacheProtocol", "Protocols/PeerProtocol", "Protocols/Sealing",
+        "Store/CacheStore", "Tools/ClusterLogSimulation", "Tools/MembershipSimulation", "Tools/RaftSimulation",
+        "Tools/Simulation",
     ]
 
     /// Words that code of a pure target may not say, as regular expressions.
@@ -67,7 +67,7 @@ import Testing
 
     @Test func `the list of pure targets is the manifest's`() throws {
         let manifest = try String(contentsOf: Self.root.appending(path: "Package.swift"), encoding: .utf8)
-        let declared = manifest.matches(of: /\bpure\(\s*"(\w+)"/).map { String($0.output.1) }
+        let declared = manifest.matches(of: /\bpure\(\s*"([\w\/]+)"/).map { String($0.output.1) }
         #expect(declared.sorted() == Self.pureTargets.sorted())
     }
 
