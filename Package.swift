@@ -101,11 +101,10 @@ let package = Package(
         pure("Cluster/Leases", ["ClusterCore", "Raft", "SliceTable"]),
         pure("Cluster/ClusterLog", ["ClusterCore", "Leases", "Raft", "SliceTable"]),
         pure("Protocols/PeerProtocol", ["ClusterCore", "Sealing", "SliceTable"]),
-        pure("Base/Replication", ["ClusterCore"]),
         pure(
             "Data/CacheNode",
             [
-                "Accounts", "CacheStore", "ClusterCore", "MemcacheProtocol", "PeerProtocol", "Replication",
+                "Accounts", "CacheStore", "ClusterCore", "MemcacheProtocol", "PeerProtocol",
                 "SliceTable", deque,
             ]
         ),
@@ -113,14 +112,14 @@ let package = Package(
             "Control/ClusterControl",
             [
                 "CacheNode", "CacheStore", "ClusterCore", "ClusterLog", "HashRing", "Membership", "PeerProtocol",
-                "Raft", "Replication", "Sealing", "SliceTable",
+                "Raft", "Sealing", "SliceTable",
             ]
         ),
         pure(
             "Tools/Simulation",
             [
                 "Accounts", "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "ClusterLog", "Membership",
-                "MemcacheProtocol", "PeerProtocol", "Raft", "Replication", "SliceTable", deque, heap,
+                "MemcacheProtocol", "PeerProtocol", "Raft", "SliceTable", deque, heap,
             ],
             // Its world is objects that know each other. To check each access at run time takes a twelfth of a run.
             [.unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))]
@@ -147,11 +146,11 @@ let package = Package(
             [
                 "Accounts", "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "Membership", "PeerProtocol",
                 "Raft",
-                "Reactor", "Replication", "Sealing", "TLS",
+                "Reactor", "Sealing", "TLS",
             ]
         ),
         shell("Node/SystemdSupport", ["CSystemd", logging]),
-        shell("Admin/Settings", ["ClusterCore", "Replication", "Sealing", toml]),
+        shell("Admin/Settings", ["ClusterCore", "Sealing", toml]),
         shell(
             "Admin/AdminServer",
             ["Accounts", "ClusterCore", "Reactor", "TLS", logging, nioConcurrency, nioCore, nioHTTP, nioPosix]
@@ -169,7 +168,7 @@ let package = Package(
             [
                 "Accounts", "AdminServer", "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "ClusterLog",
                 "HengeCommands",
-                "Membership", "MemcacheProtocol", "NodeRuntime", "PeerProtocol", "Raft", "Reactor", "Replication",
+                "Membership", "MemcacheProtocol", "NodeRuntime", "PeerProtocol", "Raft", "Reactor",
                 "Sealing", "Settings", "SystemdSupport", "TLS", logging,
             ],
             linkerSettings: staticRuntime
@@ -182,7 +181,7 @@ let package = Package(
         program(
             "Tools/henge-store-bench",
             [
-                "CacheNode", "CacheStore", "ClusterCore", "LoadGenerator", "PeerProtocol", "Reactor", "Replication",
+                "CacheNode", "CacheStore", "ClusterCore", "LoadGenerator", "PeerProtocol", "Reactor",
                 "SliceTable", argumentParser,
             ]
         ),
@@ -192,7 +191,7 @@ let package = Package(
         .executableTarget(
             name: "HotPathProbe",
             dependencies: [
-                "CCounting", "CacheNode", "CacheStore", "ClusterCore", "PeerProtocol", "Reactor", "Replication",
+                "CCounting", "CacheNode", "CacheStore", "ClusterCore", "PeerProtocol", "Reactor",
                 "SliceTable",
             ],
             path: "Tests/HotPathProbe",
@@ -204,7 +203,7 @@ let package = Package(
         tests(
             "CacheNodeTests",
             [
-                "Accounts", "CacheNode", "CacheStore", "ClusterCore", "MemcacheProtocol", "PeerProtocol", "Replication",
+                "Accounts", "CacheNode", "CacheStore", "ClusterCore", "MemcacheProtocol", "PeerProtocol",
                 "SliceTable",
             ]
         ),
@@ -212,7 +211,7 @@ let package = Package(
         tests(
             "ClusterControlTests",
             [
-                "CacheNode", "ClusterControl", "ClusterCore", "HashRing", "Membership", "PeerProtocol", "Replication",
+                "CacheNode", "ClusterControl", "ClusterCore", "HashRing", "Membership", "PeerProtocol",
                 "Sealing",
             ]
         ),
@@ -231,10 +230,10 @@ let package = Package(
         tests("RaftTests", ["ClusterCore", "Raft", "RaftSimulation"]),
         tests("ReactorTests", ["ClusterCore", "Reactor"]),
         tests("SealingTests", ["ClusterCore", "Membership", "Sealing"]),
-        tests("SettingsTests", ["ClusterCore", "Replication", "Settings"]),
+        tests("SettingsTests", ["ClusterCore", "Settings"]),
         tests(
             "SimulationTests",
-            ["CacheNode", "ClusterControl", "ClusterCore", "Membership", "PeerProtocol", "Replication", "Simulation"]
+            ["CacheNode", "ClusterControl", "ClusterCore", "Membership", "PeerProtocol", "Simulation"]
         ),
         tests("SliceTableTests", ["ClusterCore", "SliceTable"]),
         tests("SystemdSupportTests", ["SystemdSupport", logging]),

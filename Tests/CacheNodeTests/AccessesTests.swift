@@ -2,7 +2,6 @@ import CacheStore
 import ClusterCore
 import Glibc
 import PeerProtocol
-import Replication
 import SliceTable
 import Testing
 

@@ -1,7 +1,6 @@
 import ClusterCore
 import MemcacheProtocol
 import PeerProtocol
-import Replication
 import Testing
 
 @testable import CacheNode

@@ -1,6 +1,5 @@
 import ClusterCore
 import PeerProtocol
-import Replication
 import SliceTable
 import Testing
 

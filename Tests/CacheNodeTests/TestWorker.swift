@@ -1,7 +1,6 @@
 import CacheStore
 import ClusterCore
 import PeerProtocol
-import Replication
 import Testing
 
 @testable import CacheNode

@@ -1,7 +1,6 @@
 import ClusterCore
 import Membership
 import PeerProtocol
-import Replication
 import Testing
 
 @testable import ClusterControl

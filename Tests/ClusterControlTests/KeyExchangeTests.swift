@@ -1,5 +1,4 @@
 import ClusterCore
-import Replication
 import Sealing
 import Testing
 

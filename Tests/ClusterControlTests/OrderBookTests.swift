@@ -1,5 +1,4 @@
 import ClusterCore
-import Replication
 import Testing
 
 @testable import ClusterControl

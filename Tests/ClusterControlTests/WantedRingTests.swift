@@ -1,6 +1,5 @@
 import ClusterCore
 import HashRing
-import Replication
 import Testing
 
 @testable import ClusterControl

@@ -5,7 +5,6 @@ import ClusterCore
 import Glibc
 import PeerProtocol
 import Reactor
-import Replication
 import SliceTable
 
 /// What a node did for a client's requests, beside the work itself.

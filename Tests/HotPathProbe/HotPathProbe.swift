@@ -5,7 +5,6 @@ import ClusterCore
 import Glibc
 import PeerProtocol
 import Reactor
-import Replication
 
 // What a local hit costs beside the work itself: how often memory is allocated and references are counted between a
 // client's bytes and the answer. Both must be 0, and stay 0. To be run from a release build: without optimisation Swift

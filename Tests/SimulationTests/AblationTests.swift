@@ -1,6 +1,6 @@
 import CacheNode
+import ClusterCore
 import PeerProtocol
-import Replication
 import Testing
 
 @testable import Simulation

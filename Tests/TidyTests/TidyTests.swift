@@ -5,7 +5,7 @@ import Testing
 @Suite struct TidyTests {
     /// The targets that only decide; must be those that Package.swift declares with `pure(…)`.
     private static let pureTargets = [
-        "Base/Accounts", "Base/ClusterCore", "Base/Replication", "Cluster/ClusterLog", "Cluster/HashRing",
+        "Base/Accounts", "Base/ClusterCore", "Cluster/ClusterLog", "Cluster/HashRing",
         "Cluster/Leases", "Cluster/Membership", "Cluster/Raft", "Cluster/SliceTable", "Control/ClusterControl",
         "Data/CacheNode", "Protocols/MemcacheProtocol", "Protocols/PeerProtocol", "Protocols/Sealing",
         "Store/CacheStore", "Tools/ClusterLogSimulation", "Tools/MembershipSimulation", "Tools/RaftSimulation",

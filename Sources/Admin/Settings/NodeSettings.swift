@@ -1,5 +1,4 @@
 package import ClusterCore
-package import Replication
 
 // Settings of a node.
 //

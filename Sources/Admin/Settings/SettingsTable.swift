@@ -1,5 +1,4 @@
-private import ClusterCore
-import Replication
+import ClusterCore
 
 /// Every setting, once. The file's keys, the names of environment variables, the sample and the printed configuration
 /// derive from it; the flags of `henge serve` are compared with it by a test.

@@ -2,7 +2,6 @@ import CacheNode
 package import ClusterCore
 import ClusterLog
 import Raft
-import Replication
 import SliceTable
 
 // Feeds `ClusterClock` and carries out its actions.

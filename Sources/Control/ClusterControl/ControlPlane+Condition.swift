@@ -3,7 +3,6 @@ import ClusterLog
 import Membership
 import PeerProtocol
 import Raft
-import Replication
 import SliceTable
 
 extension ControlPlane {

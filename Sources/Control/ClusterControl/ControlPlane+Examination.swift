@@ -2,7 +2,6 @@ import CacheNode
 import ClusterCore
 import Membership
 import PeerProtocol
-import Replication
 import Sealing
 
 // What this node does for examinations: its own (`Examiner`), and those of others.

@@ -2,7 +2,6 @@ import CacheNode
 import ClusterCore
 import Membership
 import PeerProtocol
-import Replication
 package import Sealing
 
 // The cluster's keys: an operator's changes, and what members tell each other of them (`KeyExchange`).

@@ -4,7 +4,6 @@ import ClusterLog
 import Membership
 import PeerProtocol
 import Raft
-import Replication
 import SliceTable
 
 // The cluster log at this node: what it hears of the members, what it wants done, and what follows for the slices.

@@ -4,7 +4,6 @@ import ClusterLog
 import HashRing
 import Membership
 import PeerProtocol
-import Replication
 import SliceTable
 
 // Who is there, who should own what, and what of it the workers are told.

@@ -6,7 +6,6 @@ import HashRing
 package import Membership
 package import PeerProtocol
 import Raft
-package import Replication
 import SliceTable
 
 // What an operator asks of a node: drain and its way back, a stop that hands over, a word about who is gone for good or

@@ -2,7 +2,6 @@ import CacheNode
 import ClusterCore
 import ClusterLog
 import PeerProtocol
-import Replication
 import SliceTable
 
 // Reads at copies: this node asks holders for leave, and gives it. What follows for slices is the shards' (`ShardPlane+Reads`).

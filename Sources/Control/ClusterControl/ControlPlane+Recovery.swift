@@ -3,7 +3,6 @@ package import ClusterCore
 import ClusterLog
 import Membership
 import Raft
-import Replication
 import SliceTable
 
 // How a log begins: by a bootstrap, by recovery from a lost quorum, by an operator's command, or by joining another log.

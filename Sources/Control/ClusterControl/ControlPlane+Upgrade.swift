@@ -4,7 +4,6 @@ import ClusterLog
 import Membership
 package import PeerProtocol
 import Raft
-package import Replication
 import SliceTable
 
 // The cluster version and the cluster-wide settings: how a node follows them, and when it proposes others.

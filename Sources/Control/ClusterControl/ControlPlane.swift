@@ -7,7 +7,6 @@ import Leases
 package import Membership
 package import PeerProtocol
 package import Raft
-package import Replication
 package import Sealing
 import SliceTable
 

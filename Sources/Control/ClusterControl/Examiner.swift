@@ -1,7 +1,6 @@
 import ClusterCore
 package import Membership
 package import PeerProtocol
-import Replication
 
 // An examination of all members from one node, for `henge doctor`.
 //

@@ -1,5 +1,4 @@
 import ClusterCore
-import Replication
 package import Sealing
 
 // The key ring of the cluster, as this node has it.

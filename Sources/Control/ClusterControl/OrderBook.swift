@@ -1,5 +1,4 @@
 import ClusterCore
-import Replication
 
 /// Orders that operators gave here for other nodes, until these have answered.
 struct OrderBook: Sendable {

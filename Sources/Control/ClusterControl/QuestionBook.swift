@@ -1,6 +1,5 @@
 import ClusterCore
 import PeerProtocol
-import Replication
 
 /// What somebody asked here of another node's admin port, until that has answered.
 struct QuestionBook: Sendable {

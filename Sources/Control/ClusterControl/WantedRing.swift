@@ -2,7 +2,6 @@ import ClusterCore
 import ClusterLog
 import HashRing
 import Membership
-import Replication
 
 /// Who should have each slice: the ring of the members, made anew at a pace, with a brake on removals.
 struct WantedRing: Sendable {

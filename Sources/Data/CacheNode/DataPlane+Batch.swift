@@ -3,7 +3,6 @@ import CacheStore
 import ClusterCore
 import MemcacheProtocol
 import PeerProtocol
-import Replication
 
 /// One key of a batch of requests.
 ///

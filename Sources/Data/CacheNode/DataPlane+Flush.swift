@@ -3,7 +3,6 @@ import CacheStore
 import ClusterCore
 import MemcacheProtocol
 import PeerProtocol
-import Replication
 
 // A flush_all on its way through all slices.
 //

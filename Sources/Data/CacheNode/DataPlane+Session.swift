@@ -2,7 +2,6 @@ import Accounts
 import ClusterCore
 import MemcacheProtocol
 import PeerProtocol
-import Replication
 
 // From a client's bytes to requests, and for what this node holds, to answers in the same call.
 //

@@ -1,7 +1,6 @@
 import CacheStore
 package import ClusterCore
 import MemcacheProtocol
-import Replication
 
 // What `stats` and the dumps answer. Names and order are memcached's, since exporters and clients read them by name;
 // what has no meaning here is 0.

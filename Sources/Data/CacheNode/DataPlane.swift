@@ -3,7 +3,6 @@ import CacheStore
 package import ClusterCore
 import MemcacheProtocol
 package import PeerProtocol
-package import Replication
 
 // A worker's part of the node: clients' requests on their way to the slice's holder and back.
 //

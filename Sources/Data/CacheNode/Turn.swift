@@ -1,6 +1,5 @@
 package import ClusterCore
 package import PeerProtocol
-package import Replication
 
 /// What a call needs to know of the moment.
 package struct Context: Sendable {

@@ -5,7 +5,6 @@ import ClusterCore
 import Membership
 import PeerProtocol
 import Reactor
-import Replication
 import Sealing
 import Synchronization
 

@@ -3,7 +3,6 @@ import ClusterControl
 import ClusterCore
 import PeerProtocol
 import Reactor
-import Replication
 import Sealing
 
 /// How other threads reach the control loop.

@@ -2,7 +2,6 @@ import CacheNode
 import ClusterCore
 import PeerProtocol
 import Reactor
-import Replication
 import Sealing
 
 /// Who handles what a thread's links bring.

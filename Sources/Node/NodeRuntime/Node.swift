@@ -7,7 +7,6 @@ import Membership
 package import PeerProtocol
 package import Raft
 package import Reactor
-import Replication
 import Sealing
 import Synchronization
 

@@ -1,8 +1,7 @@
 import Accounts
 package import CacheNode
 package import CacheStore
-import ClusterCore
-package import Replication
+package import ClusterCore
 import Synchronization
 import TLS
 

@@ -3,7 +3,6 @@ import ClusterControl
 import ClusterCore
 import Glibc
 import Reactor
-import Replication
 import Synchronization
 
 /// What `stats` shows beyond a worker's own figures.

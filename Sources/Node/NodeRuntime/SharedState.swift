@@ -4,7 +4,6 @@ import ClusterControl
 package import ClusterCore
 import PeerProtocol
 import Reactor
-import Replication
 package import Sealing
 import Synchronization
 package import TLS

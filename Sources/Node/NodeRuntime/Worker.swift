@@ -5,7 +5,6 @@ import ClusterCore
 import Membership
 import PeerProtocol
 import Reactor
-import Replication
 import Synchronization
 
 /// A worker thread: an event loop with its share of the clients, one link to every member, and the data plane.

@@ -6,7 +6,6 @@ import Membership
 import NodeRuntime
 import PeerProtocol
 import Reactor
-import Replication
 import Sealing
 import Settings
 import Synchronization

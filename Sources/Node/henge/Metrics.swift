@@ -8,7 +8,6 @@ import Membership
 import NodeRuntime
 import PeerProtocol
 import Reactor
-import Replication
 import Sealing
 
 /// `/metrics` in Prometheus' text format: what memcached's exporter would make of `stats`, under its names, so that

@@ -9,7 +9,6 @@ import Membership
 import NodeRuntime
 import PeerProtocol
 import Raft
-import Replication
 import Settings
 import Synchronization
 import SystemdSupport

@@ -6,7 +6,6 @@ import Dispatch
 import HengeCommands
 import Logging
 import NodeRuntime
-import Replication
 import Settings
 import Synchronization
 import SystemdSupport

@@ -10,7 +10,6 @@ import Membership
 import NodeRuntime
 import PeerProtocol
 import Reactor
-import Replication
 import Sealing
 import Settings
 import SystemdSupport

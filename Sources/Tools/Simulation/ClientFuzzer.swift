@@ -4,7 +4,6 @@ import CacheStore
 import ClusterCore
 import MemcacheProtocol
 import PeerProtocol
-import Replication
 
 /// Spoiled conversations of clients, in text, meta and binary, for the sessions of a node that holds everything: nothing
 /// may trap, hang, or keep more than its limit.

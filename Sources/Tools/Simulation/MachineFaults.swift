@@ -1,5 +1,4 @@
 import ClusterCore
-import Replication
 
 /// Draws the faults of directories, disks, clocks, programs and settings for a random schedule.
 ///

@@ -3,7 +3,6 @@ import ClusterControl
 import ClusterCore
 import Membership
 import PeerProtocol
-import Replication
 
 /// What is counted in a run, and what the faults so far excuse.
 struct Monitor {

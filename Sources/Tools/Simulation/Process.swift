@@ -5,7 +5,6 @@ import ClusterCore
 import Membership
 import PeerProtocol
 import Raft
-import Replication
 
 /// What one thread of a node posts to another.
 enum ThreadMessage {

@@ -1,6 +1,5 @@
 package import ClusterCore
 package import Raft
-package import Replication
 package import SliceTable
 
 /// What a run checks, told apart by the words that a failure has.

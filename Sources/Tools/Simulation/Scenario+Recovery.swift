@@ -1,5 +1,4 @@
 import ClusterCore
-import Replication
 
 // Scenarios of cluster identity, recovery, clocks and upgrades.
 

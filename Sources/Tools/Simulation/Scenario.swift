@@ -2,7 +2,6 @@ import CacheNode
 import ClusterControl
 package import ClusterCore
 import PeerProtocol
-package import Replication
 
 /// A story: a cluster, faults in order, and what must hold.
 package struct Scenario: Sendable {

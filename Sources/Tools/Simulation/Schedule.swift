@@ -1,5 +1,4 @@
 import ClusterCore
-import Replication
 
 /// A story with the seed of its load, as one line of text that can be kept, read and told again.
 ///

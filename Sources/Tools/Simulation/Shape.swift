@@ -1,5 +1,4 @@
 import ClusterCore
-import Replication
 
 /// What a seed draws beside the faults: the load, how the cluster came about, and what a side without a majority does.
 struct Shape {

@@ -1,5 +1,4 @@
 import ClusterCore
-import Replication
 
 // A step of a story as text, and back.
 

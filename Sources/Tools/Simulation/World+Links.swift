@@ -2,7 +2,6 @@ import CacheNode
 import ClusterControl
 import ClusterCore
 import PeerProtocol
-import Replication
 
 // TCP between nodes as the shell keeps it: each thread has a connection with every member.
 

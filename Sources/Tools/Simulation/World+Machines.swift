@@ -6,7 +6,6 @@ import ClusterLog
 import Membership
 package import PeerProtocol
 import Raft
-import Replication
 
 // What befalls machines: start, crash, pause, orderly ends, and what befalls the network between them.
 

@@ -1,7 +1,6 @@
 import CacheNode
 import ClusterControl
 import ClusterCore
-import Replication
 
 // Checks of cluster identity and recovery: who serves, in which cluster, and how soon after a fault.
 

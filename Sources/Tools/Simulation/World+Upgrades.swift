@@ -1,6 +1,5 @@
 import ClusterControl
 package import ClusterCore
-package import Replication
 
 // Programs of different versions, upgrade commands, and settings that the cluster log records.
 

@@ -14,7 +14,6 @@ package import ClusterCore
 import Membership
 import PeerProtocol
 import Raft
-package import Replication
 import SliceTable
 
 /// What is fixed for a run.

@@ -1,6 +1,6 @@
 import ArgumentParser
+import ClusterCore
 import Glibc
-import Replication
 import Simulation
 
 /// Runs simulated clusters. Ends with 0 if nothing failed, with 1 if something did.

@@ -3,7 +3,6 @@ import CacheStore
 import ClusterCore
 import LoadGenerator
 import PeerProtocol
-import Replication
 import SliceTable
 
 /// Two nodes' shards and the frames between them: one holds all slices, the other has an in-sync copy of each.

@@ -1,6 +1,5 @@
 package import ClusterCore
 package import PeerProtocol
-package import Replication
 
 // Which connections a thread of a node has with other members, and what their ends mean.
 //

@@ -1,7 +1,6 @@
 import CacheStore
 import ClusterCore
 import PeerProtocol
-import Replication
 import SliceTable
 
 /// A copy's part of reads at copies: what this node may answer in a holder's place, and until when.

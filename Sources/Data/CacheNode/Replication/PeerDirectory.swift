@@ -1,6 +1,5 @@
 import ClusterCore
 import PeerProtocol
-import Replication
 import SliceTable
 
 /// What a shard knows of the members' lives: it changes seldom, and is asked several times whenever a slice is looked at.

@@ -1,5 +1,4 @@
 import ClusterCore
-import Replication
 import SliceTable
 
 /// The holder's part of reads at copies: which answers wait until somebody else can answer reads no more.

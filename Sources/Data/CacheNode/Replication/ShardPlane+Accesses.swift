@@ -1,7 +1,6 @@
 import CacheStore
-import ClusterCore
+package import ClusterCore
 package import PeerProtocol
-package import Replication
 
 // Access hints, from a slice's holder to its copies, and back where copies answer reads.
 //

@@ -1,7 +1,6 @@
 import CacheStore
 package import ClusterCore
 import PeerProtocol
-package import Replication
 package import SliceTable
 
 // What the control plane tells a shard and asks of it, and the clock's turn.

@@ -1,6 +1,6 @@
 import CacheStore
+import ClusterCore
 import DequeModule
-import Replication
 import SliceTable
 
 // What a request reads of its slice beside the store. There are too many slices for the processor's caches, and a replicated

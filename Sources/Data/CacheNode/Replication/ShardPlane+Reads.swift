@@ -1,7 +1,6 @@
 import CacheStore
 package import ClusterCore
 package import PeerProtocol
-import Replication
 package import SliceTable
 
 // Reads at copies (`reads = nearest`).

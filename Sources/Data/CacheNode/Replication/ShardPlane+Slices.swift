@@ -1,8 +1,7 @@
 import CacheStore
-import ClusterCore
+package import ClusterCore
 import DequeModule
 package import PeerProtocol
-package import Replication
 package import SliceTable
 
 // What a shard does for its slices when the log, the ring, a stream or the clock says something new.

@@ -1,7 +1,6 @@
 import CacheStore
 package import ClusterCore
 package import PeerProtocol
-package import Replication
 import SliceTable
 
 // What flows from a slice's holder to its copies, and what comes back.

@@ -1,8 +1,7 @@
 package import CacheStore
-import ClusterCore
+package import ClusterCore
 import MemcacheProtocol
 package import PeerProtocol
-package import Replication
 import SliceTable
 
 // A shard of a node: a contiguous range of slices, their items, and what this node is for each of them.

@@ -1,6 +1,5 @@
 package import ClusterCore
 package import PeerProtocol
-package import Replication
 
 extension ShardTable {
     /// Frames about slices, which may come on any link: offers and their answers, entries, acknowledgements, access hints.

@@ -1,6 +1,5 @@
 package import CacheStore
-import ClusterCore
-package import Replication
+package import ClusterCore
 
 /// The seam to the shell's locks, one for each shard; each is a leaf. A node on one thread has none.
 package protocol ShardLocks: AnyObject, Sendable {

@@ -1,8 +1,7 @@
 import CacheStore
-import ClusterCore
+package import ClusterCore
 import DequeModule
 package import PeerProtocol
-package import Replication
 import SliceTable
 
 /// Who waits for a write.

@@ -1,4 +1,4 @@
-import Replication
+import ClusterCore
 
 /// A set of members that is asked for every request that leaves the node.
 ///

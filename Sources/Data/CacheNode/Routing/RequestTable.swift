@@ -1,6 +1,5 @@
 import ClusterCore
 import PeerProtocol
-import Replication
 
 /// Where a request is that was not answered at once.
 enum RequestState {

@@ -1,6 +1,5 @@
 package import ClusterCore
 import PeerProtocol
-package import Replication
 
 /// What the control plane publishes and every worker reads: who is there, who holds each slice, who should have it.
 ///

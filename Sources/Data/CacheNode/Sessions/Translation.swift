@@ -2,7 +2,6 @@ import CacheStore
 import ClusterCore
 import MemcacheProtocol
 import PeerProtocol
-import Replication
 
 // The one place where the words of the wire and the words of the store meet.
 

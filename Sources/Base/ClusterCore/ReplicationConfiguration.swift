@@ -11,8 +11,6 @@
 // The rules follow the family of primary-backup protocols with leases (Gray and Cheriton, "Leases", 1989; Lin et al.,
 // "PacificA", 2008).
 
-package import ClusterCore
-
 /// A node's own short number for one life (id and generation) of a member; 0 is nobody. Never reused in a process.
 ///
 /// Public, since comparing two of a `package` type is a call through a witness table in another module.
