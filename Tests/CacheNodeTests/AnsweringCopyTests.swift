@@ -72,7 +72,7 @@ import Testing
     @Test(arguments: [false, true])
     func `a copy is added once it has what another may have answered`(isOff: Bool) throws {
         var configuration = ReplicationConfiguration()
-        if isOff { configuration.ablations = .answersOfCopiesCount }
+        if isOff { configuration.rules = .without(\.countsReplicaReplies) }
         let cluster = try cluster(configuration)
         cluster.request(0, .set, keys[1], "b")
         try cluster.run()

@@ -11,10 +11,10 @@ import Testing
     private let holder = Result.elsewhere(PeerNumber(1))
 
     /// The first node serves the slice and has written `a` a second ago; the others have copies.
-    private func cluster(_ count: Int = 2, without ablations: ReplicationAblations = []) throws -> TestCluster {
+    private func cluster(_ count: Int = 2, rules: ReplicationRules = .all) throws -> TestCluster {
         var configuration = ReplicationConfiguration()
         configuration.reads = .nearest
-        configuration.ablations = ablations
+        configuration.rules = rules
         let cluster = try TestCluster.inSync(count, configuration: configuration)
         cluster.request(0, .set, keys[0], "a")
         try cluster.run()
@@ -72,7 +72,7 @@ import Testing
 
     @Test(arguments: [false, true])
     func `a value that another copy may lack is asked of the holder`(isOff: Bool) throws {
-        let cluster = try cluster(3, without: isOff ? .copiesShowSettled : [])
+        let cluster = try cluster(3, rules: isOff ? .without(\.replicasReadSettled) : .all)
         cluster.request(0, .set, keys[0], "b")
         for entry in cluster.take(to: 1) { try cluster.deliver(entry) }
         cluster.pass(10)
@@ -143,7 +143,7 @@ import Testing
     /// Else the copy would tell the older value after somebody was told the newer one.
     @Test(arguments: [false, true])
     func `nothing is answered without a copy that may still answer`(isOff: Bool) throws {
-        let cluster = try cluster(without: isOff ? .readersAreAwaited : [])
+        let cluster = try cluster(rules: isOff ? .without(\.awaitsReadPermits) : .all)
         permit(cluster)
         cluster.deaf = 1
         cluster.pass(120)
@@ -192,7 +192,7 @@ import Testing
     /// It would go on to answer what its holder does not tell it any more.
     @Test(arguments: [false, true])
     func `who does not know the log gets no permit`(isOff: Bool) throws {
-        let cluster = try cluster(without: isOff ? .readersKnowLog : [])
+        let cluster = try cluster(rules: isOff ? .without(\.readPermitsNeedLog) : .all)
         let before = cluster.table.appliedIndex
         cluster.deaf = 1
         let drop = SliceChange(

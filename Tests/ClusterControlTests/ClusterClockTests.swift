@@ -12,7 +12,7 @@ import Testing
         /// How far each wall clock is off.
         var errors: [Int64]
         var leases: [Instant]
-        var ablations: ClusterAblations = []
+        var rules: ClusterRules = .all
         var latency: UInt64 = 0
         var steps = 0
         var elapsed: Int64 = 1000
@@ -32,7 +32,7 @@ import Testing
 
         mutating func read(_ index: Int) -> ClusterClock.Action {
             let reading = Now(instant: instant, unixMilliseconds: UInt64(epoch + elapsed + errors[index]))
-            return clocks[index].read(reading, leaseUntil: leases[index], ablations: ablations)
+            return clocks[index].read(reading, leaseUntil: leases[index], rules: rules)
         }
 
         mutating func run(rounds: Int = 1) {
@@ -64,7 +64,7 @@ import Testing
     func `steps of all wall clocks do not move the time`(step: Int64, count: Int) {
         for isSteady in [true, false] {
             var voters = Voters(Array(repeating: 0, count: count))
-            voters.ablations = isSteady ? [] : .steadyClock
+            voters.rules = isSteady ? .all : .without(\.keepsSteadyClock)
             voters.run(rounds: 2)
             voters.errors = voters.errors.map { _ in step }
             voters.run(rounds: 30)
@@ -123,7 +123,7 @@ import Testing
 
     @Test(arguments: [true, false]) func `a wall clock that gains on the monotonic one voids the lease`(isOn: Bool) {
         var voters = Voters([0, 0, 0])
-        voters.ablations = isOn ? [] : .pauseDetection
+        voters.rules = isOn ? .all : .without(\.detectsPauses)
         voters.run(rounds: 2)
         // An earlier step back must not hide the pause.
         voters.errors[0] = -60_000

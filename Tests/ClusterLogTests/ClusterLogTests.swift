@@ -248,11 +248,11 @@ import Testing
     }
 
     /// `SliceSearch` has all rules; these are noticed soon here too. By which seed changes with every message more.
-    @Test(arguments: [SliceAblations.recordedDrop, .expiredLeases])
-    func `without a rule there is harm`(rule: SliceAblations) throws {
-        let harmful = (1...20 as ClosedRange<UInt64>).first { LogWorld(seed: $0, ablations: rule).runFaults() != nil }
+    @Test(arguments: [SliceRules.without(\.awaitsRecordedDrop), .without(\.awaitsExpiredLeases)])
+    func `without a rule there is harm`(rule: SliceRules) throws {
+        let harmful = (1...20 as ClosedRange<UInt64>).first { LogWorld(seed: $0, rules: rule).runFaults() != nil }
         let seed = try #require(harmful)
-        #expect(LogWorld(seed: seed, ablations: []).runFaults() == nil, "seed \(seed)")
+        #expect(LogWorld(seed: seed, rules: .all).runFaults() == nil, "seed \(seed)")
     }
 
     @Test func `one node of three that crashes loses nothing, and all is served again within a second`() {

@@ -28,7 +28,7 @@ import Testing
             var simulator = GossipSimulator.running(3, seedCount: 1, seed: seed)
             simulator.crash(0)
             simulator.run(milliseconds: downMilliseconds)
-            let configuration = MembershipConfiguration.node(without: hasRule ? [] : .listenBeforeBootstrap)
+            let configuration = MembershipConfiguration.node(rules: hasRule ? .all : .without(\.listensBeforeBootstrap))
             let heir = simulator.replace(0, name: "n0", seeds: [], configuration: configuration)
             #expect(simulator.run(limitMilliseconds: 10_000) { $0.agrees(up: 3) } != nil, "seed \(seed)")
             #expect(simulator.nodes[heir].formedCount == (hasRule ? 0 : 1), "seed \(seed)")
@@ -64,10 +64,10 @@ import Testing
 
     @Test(arguments: [true, false])
     func `neither a former member nor a node that heard one may found`(hasRule: Bool) {
-        let ablations: ClusterAblations = hasRule ? [] : .membersNeverBootstrap
+        let rules: ClusterRules = hasRule ? .all : .without(\.membersNeverBootstrap)
         var simulator = GossipSimulator(seed: 4)
-        _ = simulator.add(seeds: [], configuration: .node(without: ablations))
-        _ = simulator.add(seeds: [], configuration: .node(without: ablations))
+        _ = simulator.add(seeds: [], configuration: .node(rules: rules))
+        _ = simulator.add(seeds: [], configuration: .node(rules: rules))
         simulator.start(0)
         simulator.restart(1, peers: [0])
         #expect(simulator.run(limitMilliseconds: 3000) { $0.agrees(up: 2) } != nil)
@@ -86,7 +86,11 @@ import Testing
 
     @Test(arguments: [true, false])
     func `former members restart without their seeds`(hasRule: Bool) {
-        var simulator = GossipSimulator.running(6, seedCount: 3, without: hasRule ? [] : .restartWithoutSeeds)
+        var simulator = GossipSimulator.running(
+            6,
+            seedCount: 3,
+            rules: hasRule ? .all : .without(\.restartsWithoutSeeds)
+        )
         for index in 0..<6 { simulator.crash(index) }
         for index in 3..<6 { simulator.restart(index, peers: 3..<6) }
         simulator.run(milliseconds: 999)

@@ -7,7 +7,7 @@ import Testing
 @Suite struct `Clones and reused addresses` {
     @Test(arguments: [[0, 1], [2], []], [true, false])
     func `the running node wins against its clone`(seeds: [Int], hasRule: Bool) {
-        var simulator = GossipSimulator.running(3, without: hasRule ? [] : .runningNodeWins)
+        var simulator = GossipSimulator.running(3, rules: hasRule ? .all : .without(\.runningNodeWins))
         let clone = simulator.addClone(of: 2, seeds: seeds)
         simulator.restart(clone, peers: 0..<2)
         simulator.run(milliseconds: 5000)
@@ -127,7 +127,7 @@ import Testing
 
     @Test(arguments: [[1], []], [true, false])
     func `a new id at a member's address retires that member`(seeds: [Int], hasRule: Bool) {
-        var simulator = GossipSimulator.running(3, without: hasRule ? [] : .addressReuse)
+        var simulator = GossipSimulator.running(3, rules: hasRule ? .all : .without(\.allowsAddressReuse))
         simulator.crash(0)
         // Without seeds and without listening, it forms a cluster by itself first.
         let heir = simulator.replace(0, name: "other", seeds: seeds, configuration: .init())

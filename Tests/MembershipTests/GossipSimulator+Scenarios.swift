@@ -5,11 +5,11 @@ import Testing
 
 extension MembershipConfiguration {
     /// The settings of a real node, which listens for a second.
-    static func node(wasMember: Bool = false, without ablations: ClusterAblations = []) -> MembershipConfiguration {
+    static func node(wasMember: Bool = false, rules: ClusterRules = .all) -> MembershipConfiguration {
         var configuration = MembershipConfiguration()
         configuration.listenMilliseconds = 1000
         configuration.wasMember = wasMember
-        configuration.clusterAblations = ablations
+        configuration.clusterRules = rules
         return configuration
     }
 }
@@ -20,9 +20,9 @@ extension GossipSimulator {
         _ count: Int,
         seedCount: Int? = nil,
         seed: UInt64 = 1,
-        without ablations: ClusterAblations = []
+        rules: ClusterRules = .all
     ) -> GossipSimulator {
-        var simulator = cluster(count, seedCount: seedCount, seed: seed, configuration: .node(without: ablations))
+        var simulator = cluster(count, seedCount: seedCount, seed: seed, configuration: .node(rules: rules))
         #expect(simulator.run(limitMilliseconds: 10_000) { $0.agrees(up: count) } != nil)
         return simulator
     }

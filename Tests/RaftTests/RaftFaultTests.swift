@@ -13,14 +13,15 @@ import Testing
     }
 
     @Test(arguments: [
-        (RaftAblations.oneVote, "one vote a term"), (.storedVote, "votes on disk"),
-        (.storedEntries, "entries on disk"), (.completeCandidate, "complete candidates"),
-        (.logMatching, "matching logs"),
-        (.bothLists, "majorities of both lists"), (.jointStep, "the joint step"),
+        (RaftRules.without(\.votesOncePerTerm), "one vote a term"), (.without(\.storesVoteFirst), "votes on disk"),
+        (.without(\.storesEntriesFirst), "entries on disk"),
+        (.without(\.needsCompleteCandidate), "complete candidates"),
+        (.without(\.matchesLogs), "matching logs"),
+        (.without(\.needsBothQuorums), "majorities of both lists"), (.without(\.usesJointConsensus), "the joint step"),
     ])
-    func `without a rule a promise breaks`(rule: RaftAblations, name: String) {
+    func `without a rule a promise breaks`(rule: RaftRules, name: String) {
         for seed in 1...200 as ClosedRange<UInt64> {
-            var simulation = RaftSimulation(seed: seed, ablations: rule)
+            var simulation = RaftSimulation(seed: seed, rules: rule)
             if let breach = simulation.run() {
                 print("without \(name), seed \(seed): \(breach)")
                 return
@@ -50,7 +51,7 @@ import Testing
         let isNoticed = (1...10 as ClosedRange<UInt64>).contains { seed in
             var scenario = SlowDiskScenario(
                 seed: seed,
-                ablations: .slowDiskElections,
+                rules: .without(\.allowsForSlowDisks),
                 syncMilliseconds: syncMilliseconds
             )
             return scenario.run() == "no leader after the faults"
@@ -61,21 +62,21 @@ import Testing
     @Test func `voters with and without the rules for slow disks work together`() {
         for seed in 1...50 as ClosedRange<UInt64> {
             var simulation = RaftSimulation(seed: seed)
-            for index in 0...Int(seed % 2) { simulation.setAblations(.slowDiskElections, at: index) }
+            for index in 0...Int(seed % 2) { simulation.setRules(.without(\.allowsForSlowDisks), at: index) }
             let breach = simulation.run()
             #expect(breach == nil, "seed \(seed)")
         }
     }
 
     /// Seeds seldom come to this, so it is played (figure 3.7 of the dissertation).
-    @Test(arguments: [RaftAblations(), .ownTerm])
-    func `an entry of an earlier term that a majority has can still be lost`(rule: RaftAblations) {
+    @Test(arguments: [RaftRules(), .without(\.commitsOwnTermOnly)])
+    func `an entry of an earlier term that a majority has can still be lost`(rule: RaftRules) {
         let old = LogSegment(previousIndex: 1, previousTerm: 1, entries: [LogEntry(term: 2, content: .command([7]))])
         var disk = RaftCourse.founding(1...5)
         disk.apply(LogWrite(ballot: Ballot(term: 3), segment: old))
         // The leader of term 4 has brought the entry of term 2 to a majority, and its own to nobody.
         var leader = RaftCourse(disk)
-        leader.raft.ablations = rule
+        leader.raft.rules = rule
         _ = leader.waitForElection()
         for voter in [2, 3] as [UInt64] {
             _ = leader.receive(.voteReply(isPreVote: true, isGranted: true), from: voter)
@@ -94,7 +95,7 @@ import Testing
         let isLost = voter.stored().messages(to: 5) == [.voteReply(isPreVote: false, isGranted: true)]
         #expect(isLost)
         // So it must not be committed; without the rule it is.
-        #expect((leader.raft.commitIndex >= 2) == (rule == .ownTerm))
+        #expect((leader.raft.commitIndex >= 2) == (rule == .without(\.commitsOwnTermOnly)))
     }
 
     @Test func `one seed is one course of events`() {

@@ -6,12 +6,12 @@ import Testing
 @testable import Simulation
 
 /// Rules of the control plane that are switched off: the named invariant must break, and hold where they are on.
-@Suite struct AblationTests {
-    private func failures(_ ablations: ReplicationAblations, _ nodes: Int = 4, _ body: (World) -> Void) -> [String] {
+@Suite struct RuleTests {
+    private func failures(_ rules: ReplicationRules, _ nodes: Int = 4, _ body: (World) -> Void) -> [String] {
         var options = WorldOptions(seed: 81)
         options.nodes = nodes
         options.clients = 0
-        options.rulesOff = RulesOff(ablations)
+        options.rules = NodeRules(rules)
         let world = World(options)
         for index in 0..<nodes { world.start(index) }
         body(world)
@@ -20,7 +20,7 @@ import Testing
 
     @Test(arguments: [false, true])
     func `without an order by id, rings of one hash have other owners`(_ isOff: Bool) {
-        let failures = failures(isOff ? .ringByID : []) { world in
+        let failures = failures(isOff ? .without(\.ordersRingByID) : .all) { world in
             _ = world.run(atMostMilliseconds: 5000) { !world.failures.isEmpty }
         }
         #expect(failures.contains { $0.contains("A6") } == isOff, "\(failures)")
@@ -28,7 +28,7 @@ import Testing
 
     @Test(arguments: [false, true])
     func `a drain that hands nothing over is seen`(_ isOff: Bool) {
-        let failures = failures(isOff ? .drainHandsOver : []) { world in
+        let failures = failures(isOff ? .without(\.drainsCompletely) : .all) { world in
             world.settle(within: 30_000)
             world.order(.drain, 1)
             world.run(milliseconds: 5000)

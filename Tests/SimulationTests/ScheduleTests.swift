@@ -73,8 +73,10 @@ import Testing
     }
 
     @Test func `every rule of cluster identity has a control`() {
-        let covered = ReplicationControl.all.reduce(into: ClusterAblations()) { $0.formUnion($1.rules.cluster) }
-        #expect(covered.rawValue == ClusterAblations.unknownWritesFail.rawValue * 2 - 1)
+        let covered = ReplicationControl.all.flatMap { control in
+            Mirror(reflecting: control.rules.cluster).children.filter { $0.value as? Bool == false }.map(\.label)
+        }
+        #expect(Set(covered) == Set(Mirror(reflecting: ClusterRules.all).children.map(\.label)))
     }
 
     @Test func `every rule that can be switched off has a story, and its story can be told`() throws {

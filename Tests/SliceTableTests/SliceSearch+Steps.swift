@@ -127,7 +127,7 @@ extension SliceSearch {
         guard node.tenure.servingEpoch > 0 else { return }
         if node.hasLease, view.isHolder, !node.isPending, world.budget.writes > 0 {
             let copies = node.tenure.awaitedCopies(view).slots
-            let mayAnswer = copies.count == 1 || ablations.contains(.onlyCopyAnswers)
+            let mayAnswer = copies.count == 1 || !rules.onlySoleReplicaReplies
             for answerer in [0] + (mayAnswer ? copies.map { UInt8($0) + 1 } : []) {
                 let name = "n\(index) takes write \(world.lastWrite + 1)"
                 step(world, answerer == 0 ? name : "\(name), which n\(answerer - 1) is to answer") { world in
@@ -164,7 +164,7 @@ extension SliceSearch {
                 world.seen = max(world.seen, node.content)
             }
         }
-        if node.hasLease, !node.isPending || ablations.contains(.acknowledgedAnswer) { read(world, index, node) }
+        if node.hasLease, !node.isPending || !rules.showsOnlyAcknowledged { read(world, index, node) }
         if !node.isPending, node.tenure.mayRelease(view), let heir = view.row.holder {
             for isLost in [false, true] where !isLost || world.budget.lostWords > 0 {
                 step(world, isCalm: !isLost, "n\(index) lets go\(isLost ? ", and its word is lost" : "")") { world in

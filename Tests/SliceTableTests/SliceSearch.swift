@@ -17,7 +17,7 @@ struct SliceSearch {
         var way: [String] = []
     }
 
-    let ablations: SliceAblations
+    let rules: SliceRules
     /// Tables and entries by number, so that worlds are small.
     var tables: [SliceTable] = []
     var tableNumbers: [SliceTable: UInt16] = [:]
@@ -34,8 +34,8 @@ struct SliceSearch {
     var isTelling = false
     var harm: String?
 
-    init(ablations: SliceAblations = []) {
-        self.ablations = ablations
+    init(rules: SliceRules = .all) {
+        self.rules = rules
     }
 
     // MARK: The search
@@ -43,7 +43,7 @@ struct SliceSearch {
     /// - Parameter copies: how many nodes have a copy from the start.
     mutating func run(_ budget: World.Budget, copies: Int = 3, worldsMax: Int = 1_000_000) -> Result {
         var table = SliceTable(sliceCount: 1)
-        table.ablations = ablations
+        table.rules = rules
         var changed: [Int] = []
         let lives = (0..<World.nodeCount).map { Life(node: Self.id($0), generation: 1) }
         table.apply(.startEmpty([SliceGift(0..<1, to: lives)], knownIndex: 0), at: 1, changed: &changed)

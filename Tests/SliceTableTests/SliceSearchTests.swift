@@ -40,21 +40,21 @@ import Testing
     }
 
     @Test(arguments: [
-        (SliceAblations.equalCopies, 3, Budget(writes: 1, crashes: 2, drops: 0)),
-        (.recordedDrop, 2, Budget(writes: 1, crashes: 1, drops: 1)),
-        (.proposedCopy, 1, Budget(writes: 1, crashes: 1, drops: 0, adds: 1)),
-        (.decidedBeforeRelease, 2, Budget(writes: 0, drops: 1, transfers: 1)),
-        (.returnToPrevious, 3, Budget(writes: 0, falseEnds: 1, drops: 1, transfers: 1)),
-        (.revision, 2, Budget(writes: 0, drops: 1, transfers: 1, doubles: 1)),
-        (.expiredLeases, 2, Budget(writes: 0, falseEnds: 1, drops: 0)),
-        (.emptyStart, 2, Budget(writes: 1, crashes: 1, drops: 1)),
-        (.streamAfterStart, 2, Budget(writes: 1, falseEnds: 1, drops: 1)),
-        (.laterStream, 3, Budget(writes: 1, crashes: 1, falseEnds: 1, drops: 0)),
-        (.acknowledgedAnswer, 2, Budget(writes: 1, crashes: 1, drops: 0)),
-        (.onlyCopyAnswers, 3, Budget(writes: 1, crashes: 1, drops: 0)),
+        (SliceRules.without(\.resyncsBeforeServing), 3, Budget(writes: 1, crashes: 2, drops: 0)),
+        (.without(\.awaitsRecordedDrop), 2, Budget(writes: 1, crashes: 1, drops: 1)),
+        (.without(\.awaitsProposedReplica), 1, Budget(writes: 1, crashes: 1, drops: 0, adds: 1)),
+        (.without(\.decidesBeforeRelease), 2, Budget(writes: 0, drops: 1, transfers: 1)),
+        (.without(\.returnsToPrevious), 3, Budget(writes: 0, falseEnds: 1, drops: 1, transfers: 1)),
+        (.without(\.checksRevision), 2, Budget(writes: 0, drops: 1, transfers: 1, doubles: 1)),
+        (.without(\.awaitsExpiredLeases), 2, Budget(writes: 0, falseEnds: 1, drops: 0)),
+        (.without(\.clearsAtEmptyStart), 2, Budget(writes: 1, crashes: 1, drops: 1)),
+        (.without(\.ignoresOldStreams), 2, Budget(writes: 1, falseEnds: 1, drops: 1)),
+        (.without(\.ignoresEarlierPrimaries), 3, Budget(writes: 1, crashes: 1, falseEnds: 1, drops: 0)),
+        (.without(\.showsOnlyAcknowledged), 2, Budget(writes: 1, crashes: 1, drops: 0)),
+        (.without(\.onlySoleReplicaReplies), 3, Budget(writes: 1, crashes: 1, drops: 0)),
     ])
-    func `without a rule there is harm`(rule: SliceAblations, copies: Int, budget: Budget) throws {
-        var search = SliceSearch(ablations: rule)
+    func `without a rule there is harm`(rule: SliceRules, copies: Int, budget: Budget) throws {
+        var search = SliceSearch(rules: rule)
         let result = search.run(budget, copies: copies)
         let harm = try #require(result.harm)
         print((["without \(rule.name):"] + result.way).joined(separator: "\n  "), "\n  => \(harm)")
@@ -65,13 +65,9 @@ import Testing
     }
 }
 
-extension SliceAblations {
+extension SliceRules {
+    /// The rules that are off.
     fileprivate var name: String {
-        let names = [
-            "equal copies", "recorded drops", "proposed copies that count", "decided proposals before letting go",
-            "the way back to who served", "revisions", "expired leases", "empty starts", "streams after the start",
-            "acknowledged answers", "later streams alone", "answers of the only copy alone",
-        ]
-        return names[rawValue.trailingZeroBitCount]
+        Mirror(reflecting: self).children.filter { $0.value as? Bool == false }.compactMap(\.label).joined()
     }
 }

@@ -1,42 +1,39 @@
-/// Rules of cluster identity, recovery and upgrades that the simulator can switch off, one at a time, to show that its
-/// checks notice. Empty in every real node. Each comment says what happens without the rule.
-package struct ClusterAblations: OptionSet, Hashable, Sendable {
-    package let rawValue: UInt32
+/// Rules of cluster identity, recovery, clocks and upgrades.
+package struct ClusterRules: RuleSet {
+    /// A blank node does not bootstrap while members of a cluster are calling it.
+    package var listensBeforeBootstrap = true
+    /// A former member never bootstraps a new cluster.
+    package var membersNeverBootstrap = true
+    /// Former members restart without a quorum of the seeds.
+    package var restartsWithoutSeeds = true
+    /// Of two unrelated clusters, the older continues.
+    package var olderClusterWins = true
+    /// A log that a restore has forked is told from the original.
+    package var detectsForks = true
+    /// A clone of a data directory does not displace the running node.
+    package var runningNodeWins = true
+    /// A slice whose owners are all gone or stopping goes to the next live node.
+    package var substitutesOwners = true
+    /// A node without a quorum asks all members for the log, not only the voters that it remembers.
+    package var asksAllMembers = true
+    /// A cluster whose quorum was wiped continues without an operator.
+    package var recoversAutomatically = true
+    /// That recovery waits while a remembered member is silent.
+    package var recoveryAwaitsMembers = true
+    /// A new node at a dead member's address gets none of its calls, and the dead member is retired.
+    package var allowsAddressReuse = true
+    /// Of two sides of a split, the one that took writes continues.
+    package var writingSideWins = true
+    /// The leader finalizes an upgrade only if every member supports it.
+    package var finalizeAwaitsMembers = true
+    /// Expiry follows the cluster time, not each node's wall clock.
+    package var keepsSteadyClock = true
+    /// A pause during which the monotonic clock stood still voids the lease.
+    package var detectsPauses = true
+    /// Leases allow for clock slewing, not only for crystal drift.
+    package var allowsForSlewing = true
+    /// A write that is retried after its slice restarted empty gets an error.
+    package var failsUnknownWrites = true
 
-    package init(rawValue: UInt32) { self.rawValue = rawValue }
-
-    /// A blank node bootstraps at once, although members of a cluster are calling it.
-    package static let listenBeforeBootstrap = ClusterAblations(rawValue: 1 << 0)
-    /// A former member bootstraps a new cluster like a blank node.
-    package static let membersNeverBootstrap = ClusterAblations(rawValue: 1 << 1)
-    /// Former members need a majority of the seeds to restart.
-    package static let restartWithoutSeeds = ClusterAblations(rawValue: 1 << 2)
-    /// Of two unrelated clusters, the founder's id decides which continues.
-    package static let olderClusterWins = ClusterAblations(rawValue: 1 << 3)
-    /// A log that a restore has forked passes for the same log.
-    package static let forkDetection = ClusterAblations(rawValue: 1 << 4)
-    /// A clone of a data directory displaces the running node.
-    package static let runningNodeWins = ClusterAblations(rawValue: 1 << 5)
-    /// Slices go only to the ring's owners, even if all of them are gone or stopping.
-    package static let substituteOwners = ClusterAblations(rawValue: 1 << 6)
-    /// A node without a quorum asks only the voters that it remembers.
-    package static let askAllMembers = ClusterAblations(rawValue: 1 << 7)
-    /// A cluster whose quorum was wiped waits for an operator.
-    package static let automaticRecovery = ClusterAblations(rawValue: 1 << 8)
-    /// A cluster continues empty although a remembered member is silent.
-    package static let recoveryAwaitsMembers = ClusterAblations(rawValue: 1 << 9)
-    /// Calls for a dead member reach the next node at its address, and the dead member is not retired.
-    package static let addressReuse = ClusterAblations(rawValue: 1 << 10)
-    /// Of two sides of a split, the one that took writes has no priority.
-    package static let writingSideWins = ClusterAblations(rawValue: 1 << 11)
-    /// The leader finalizes an upgrade that a member does not support.
-    package static let finalizeAwaitsMembers = ClusterAblations(rawValue: 1 << 12)
-    /// Expiry follows each node's wall clock.
-    package static let steadyClock = ClusterAblations(rawValue: 1 << 13)
-    /// A lease survives a pause during which the monotonic clock stood still.
-    package static let pauseDetection = ClusterAblations(rawValue: 1 << 14)
-    /// Leases allow for crystal drift only, not for slewing.
-    package static let slewAllowance = ClusterAblations(rawValue: 1 << 15)
-    /// A retried write is executed again after its slice restarted empty.
-    package static let unknownWritesFail = ClusterAblations(rawValue: 1 << 16)
+    package init() {}
 }

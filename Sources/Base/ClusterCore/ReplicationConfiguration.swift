@@ -103,9 +103,9 @@ package struct ReplicationConfiguration: Hashable, Sendable {
     package var requestsKnownMax = 8192
     /// Hashes that a returning copy lists for one slice; a longer slice is learned from nothing.
     package var inventoryMax = 4096
-    /// Rules that are switched off; none in a node.
-    package var ablations: ReplicationAblations = []
-    package var clusterAblations: ClusterAblations = []
+    /// Only simulations and tests switch a rule off.
+    package var rules: ReplicationRules = .all
+    package var clusterRules: ClusterRules = .all
 
     package init() {}
 }

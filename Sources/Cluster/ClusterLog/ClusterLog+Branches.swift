@@ -281,7 +281,7 @@ extension ClusterLog {
         _ effects: inout [ClusterLogEffect]
     ) -> Bool {
         if parting.sharedIndex == 0, let own = parting.own?.bootstrapTime, let other = parting.other?.bootstrapTime,
-            own != other, !configuration.clusterAblations.contains(.olderClusterWins)
+            own != other, configuration.clusterRules.olderClusterWins
         {
             return own > other
         }
@@ -306,7 +306,7 @@ extension ClusterLog {
         now: Instant,
         effects: inout [ClusterLogEffect]
     ) {
-        let counts = written > 0 && shared > 0 && !configuration.clusterAblations.contains(.writingSideWins)
+        let counts = written > 0 && shared > 0 && configuration.clusterRules.writingSideWins
         let bonus = counts ? UInt32(table.sliceCount / 2 + written) : 0
         propose([.weigh(other, slices: weight(since: shared) + bonus)], now: now, effects: &effects)
     }

@@ -116,7 +116,7 @@ extension ClusterLog {
     private func mayOverlapEarlierLeases(_ now: Instant) -> Bool {
         now.milliseconds(since: started) < configuration.leases.expiryMilliseconds && !isBegunHere
             && (members.count > 1 || raft.newestVoters.all != [id])
-            && !configuration.clusterAblations.contains(.forkDetection)
+            && configuration.clusterRules.detectsForks
     }
 
     // MARK: Slices
@@ -162,7 +162,7 @@ extension ClusterLog {
             let row = table[slice]
             guard row.copies.isEmpty, row.holder.map({ isLost($0) }) ?? true else { return [] }
             let owners = wish.owners(of: slice)
-            if live.isEmpty || configuration.clusterAblations.contains(.substituteOwners) {
+            if live.isEmpty || !configuration.clusterRules.substitutesOwners {
                 return owners.filter { !table.hasEnded($0) }
             }
             let present = owners.filter(isLive.contains)

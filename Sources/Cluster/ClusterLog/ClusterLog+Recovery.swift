@@ -45,7 +45,7 @@ extension ClusterLog {
     /// Takes note of a message's stamp. Returns false if the sender's log is forked, so that the message must be dropped.
     mutating func accept(_ message: ClusterLogMessage, from sender: Life, _ effects: inout [ClusterLogEffect]) -> Bool {
         guard let stamp = message.stamp, configuration.newestVersion > .first else { return true }
-        let isComparable = message.branch == mark && !configuration.clusterAblations.contains(.forkDetection)
+        let isComparable = message.branch == mark && configuration.clusterRules.detectsForks
         let finding = isComparable ? forks.compare(stamp, from: sender.node, own: id, table) : .unknown
         let isForked = finding == .forked
         survey.note(
@@ -97,7 +97,7 @@ extension ClusterLog {
     /// Whether this node has applied an entry from another voter that its own Raft log lacks. It must not be elected then.
     var lacksAppliedEntry: Bool {
         raft.commitIndex < appliedIndex && raft.term(at: appliedIndex) != appliedTerm
-            && !configuration.clusterAblations.contains(.forkDetection)
+            && configuration.clusterRules.detectsForks
     }
 
     /// For how long a voter with a conflicting log waits for a leader to correct it.
@@ -119,7 +119,7 @@ extension ClusterLog {
     package func isSurveying(_ now: Instant) -> Bool {
         now.milliseconds(since: started) >= QuorumSurvey.startMilliseconds
             && now.milliseconds(since: quorumUntil) >= QuorumSurvey.patienceMilliseconds
-            && configuration.newestVersion > .first && !configuration.clusterAblations.contains(.askAllMembers)
+            && configuration.newestVersion > .first && configuration.clusterRules.asksAllMembers
     }
 
     /// Asks all live members for their state, if this node has no quorum.
@@ -141,7 +141,7 @@ extension ClusterLog {
 
     mutating func lookAfterQuorum(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
         guard isSurveying(now) || isStuck, !branching.isOver else { return }
-        let ignoresSilence = configuration.clusterAblations.contains(.recoveryAwaitsMembers)
+        let ignoresSilence = !configuration.clusterRules.recoveryAwaitsMembers
         let others = members.filter { $0.life.node != id && !(ignoresSilence && $0.isDown) }.map(\.life)
         isStuck =
             isSurveying(now) && !members.isEmpty && (areMembersAccountedFor || ignoresSilence)
@@ -155,7 +155,7 @@ extension ClusterLog {
         )
         // A node that may fork the log does that instead, and keeps its items.
         let forksInstead = mayBranch && configuration.branchMilliseconds != nil && appliedIndex > 0
-        guard isDue, !forksInstead, !configuration.clusterAblations.contains(.automaticRecovery) else { return }
+        guard isDue, !forksInstead, configuration.clusterRules.recoversAutomatically else { return }
         branching.isOver = true
         effects.append(.recover)
     }

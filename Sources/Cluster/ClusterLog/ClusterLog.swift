@@ -194,7 +194,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         present = now
         isBegunHere = isFounding || table.branches.all.last?.founder == life
         forks = ForkDetector(at: Self.point(stored.snapshot.index, table, stored.snapshot.voters))
-        raft.ablations = configuration.raftAblations
+        raft.rules = configuration.raftRules
         noteProfiles(in: stored.segment)
         // An empty log may have been cleared or lost while this node was a voter.
         if stored.snapshot.index == 0 || arrival != nil { raft.forget() }
@@ -233,7 +233,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         _ configuration: ClusterLogConfiguration
     ) throws(MalformedBytes) -> SliceTable {
         var table = SliceTable(sliceCount: configuration.sliceCount)
-        table.ablations = configuration.ablations
+        table.rules = configuration.rules
         if snapshot.index == 0 { return table }
         let read: Result<SliceTable, MalformedBytes> = snapshot.state.withUnsafeBytes { bytes in
             do throws(MalformedBytes) {
@@ -246,7 +246,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         guard table.sliceCount == configuration.sliceCount,
             table.profile?.version ?? .first <= configuration.newestVersion
         else { throw MalformedBytes() }
-        table.ablations = configuration.ablations
+        table.rules = configuration.rules
         return table
     }
 
@@ -370,7 +370,7 @@ package struct ClusterLog: ~Copyable, Sendable {
                 send(.pong(pong), to: sender.node, &effects)
             }
         case .pong(let pong):
-            let isChecked = configuration.clusterAblations.contains(.forkDetection) ? nil : message.stamp
+            let isChecked = configuration.clusterRules.detectsForks ? message.stamp : nil
             let counts = isChecked.map { forks.mayCount(answerTo: pong.number, $0) } ?? true
             receive(pong, from: sender.node, counts: counts, now)
         case .silences(let report):
@@ -397,7 +397,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         case .proposal(let command, _): entries(of: command) != nil
         // Only after a restore can a candidate that lacks committed entries find a quorum, and it would fork the log.
         case .voteRequest(let request):
-            request.lastIndex >= appliedIndex || configuration.clusterAblations.contains(.forkDetection)
+            request.lastIndex >= appliedIndex || !configuration.clusterRules.detectsForks
         default: true
         }
     }

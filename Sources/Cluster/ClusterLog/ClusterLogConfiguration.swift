@@ -24,13 +24,13 @@ package struct ClusterLogConfiguration: Hashable, Sendable {
     /// So many runs of slices one entry gives to owners at most: the rest goes with the next one.
     package var giftsMax = 1000
 
-    /// Rules that are switched off; empty in every node.
-    package var ablations: SliceAblations = []
-    package var clusterAblations: ClusterAblations = []
+    /// Only simulations and tests switch a rule off.
+    package var rules: SliceRules = .all
+    package var clusterRules: ClusterRules = .all
     /// The simulator lowers it to play an older program.
     package var newestVersion = ClusterVersion.newest
-    /// Rules of Raft that are switched off; empty in every node.
-    package var raftAblations: RaftAblations = []
+    /// Only simulations and tests switch a rule off.
+    package var raftRules: RaftRules = .all
 
     package init() {}
 

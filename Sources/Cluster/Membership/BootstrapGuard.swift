@@ -17,9 +17,9 @@ struct BootstrapGuard: Sendable {
 
     init(_ configuration: MembershipConfiguration, now: Instant) {
         wasMember = configuration.wasMember
-        heedsFormerMembers = configuration.follows(.membersNeverBootstrap)
+        heedsFormerMembers = configuration.follows(\.membersNeverBootstrap)
         formerMembersMax = configuration.contactsMax
-        let listens = !configuration.wasMember && configuration.follows(.listenBeforeBootstrap)
+        let listens = !configuration.wasMember && configuration.follows(\.listensBeforeBootstrap)
         listensUntil = listens ? now.advanced(byMilliseconds: configuration.listenMilliseconds) : nil
     }
 

@@ -150,8 +150,8 @@ extension MemberRecord {
     }
 
     /// As `merged(with:)`, without the rules that are switched off.
-    func merged(with other: MemberRecord, ablations: MembershipAblations) -> MemberRecord {
-        guard ablations.contains(.mergeByHalves) else { return merged(with: other) }
+    func merged(with other: MemberRecord, rules: MembershipRules) -> MemberRecord {
+        if rules.mergesHalvesApart { return merged(with: other) }
         func order(_ record: MemberRecord) -> (UInt64, UInt32, UInt8, UInt32) {
             (record.generation, record.incarnation, record.liveness.rawValue, record.sequence)
         }

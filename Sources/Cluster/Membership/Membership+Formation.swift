@@ -21,7 +21,7 @@ extension Membership {
     }
 
     /// Whether this node may form its cluster again without a majority of the seeds.
-    private var mayResume: Bool { configuration.wasMember && configuration.follows(.restartWithoutSeeds) }
+    private var mayResume: Bool { configuration.wasMember && configuration.follows(\.restartsWithoutSeeds) }
 
     /// Whether the settings of two nodes allow one cluster. From cluster version 2 on, the log holds the settings.
     private func isCompatible(_ record: MemberRecord) -> Bool {
@@ -62,7 +62,7 @@ extension Membership {
 
     /// Takes a call over TCP from a member of a cluster that this node does not know; nil if it gave no address.
     package mutating func noteMemberCall(from endpoint: Endpoint?, now: Instant, effects: inout [MembershipEffect]) {
-        guard stage == .seeking, configuration.follows(.listenBeforeBootstrap) else { return }
+        guard stage == .seeking, configuration.follows(\.listensBeforeBootstrap) else { return }
         bootstrap.noteMember(at: endpoint, now: now)
         if let endpoint, joinPull == nil { call(endpoint, now: now, effects: &effects) }
     }
@@ -185,7 +185,7 @@ extension Membership {
         effects: inout [MembershipEffect]
     ) {
         guard hello.record.id == sender,
-            hello.clusterName == configuration.clusterName || configuration.ablations.contains(.clusterName)
+            hello.clusterName == configuration.clusterName || !configuration.rules.checksClusterName
         else {
             statistics.malformed &+= 1
             return
@@ -326,7 +326,7 @@ extension Membership {
         else { return }
         let size = listSize
         let others = agreeing(now)
-        if size.hasSelf, others.count + 1 >= size.total / 2 + 1 || configuration.ablations.contains(.majorityToForm),
+        if size.hasSelf, others.count + 1 >= size.total / 2 + 1 || !configuration.rules.bootstrapNeedsQuorum,
             isWaitOver(now, for: { $0.seesMe })
         {
             found(with: others.map(\.record), now: now, effects: &effects)
@@ -659,7 +659,7 @@ extension Membership {
     }
 
     private var lostSeedIntervalMilliseconds: UInt64 {
-        configuration.follows(.listenBeforeBootstrap)
+        configuration.follows(\.listensBeforeBootstrap)
             ? configuration.lostSeedCallMilliseconds : configuration.lostSeedRetryMilliseconds
     }
 

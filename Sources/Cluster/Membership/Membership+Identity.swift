@@ -15,7 +15,7 @@ extension Membership {
         now: Instant,
         effects: inout [MembershipEffect]
     ) -> Bool {
-        guard configuration.follows(.runningNodeWins), let known = table[record.id], known.record.isLiving,
+        guard configuration.follows(\.runningNodeWins), let known = table[record.id], known.record.isLiving,
             known.record.generation < record.generation, known.record.cluster != record.cluster
         else { return false }
         startProbe(of: record.id, now: now, effects: &effects)
@@ -26,7 +26,7 @@ extension Membership {
 
     /// Takes a record of this node's id with a lower generation, and calls its address if it may still be running.
     mutating func hearOfEarlierGeneration(_ record: MemberRecord, now: Instant, effects: inout [MembershipEffect]) {
-        guard configuration.follows(.runningNodeWins), record.isLiving, record.cluster != own.cluster else { return }
+        guard configuration.follows(\.runningNodeWins), record.isLiving, record.cluster != own.cluster else { return }
         if stage == .seeking {
             bootstrap.noteIDInUse(at: record.cluster, now: now)
             // Members do not answer the hello until the record is down, so backing off would delay the join.
@@ -47,7 +47,7 @@ extension Membership {
             guard datagram.senderGeneration == own.generation else { return }
             contacts.markSelf(nonce: hello.nonce)
             evaluateFormation(now, effects: &effects)
-        } else if configuration.follows(.runningNodeWins) {
+        } else if configuration.follows(\.runningNodeWins) {
             settleClaim(datagram, from: endpoint, now: now, effects: &effects)
         } else if datagram.senderGeneration > own.generation {
             stop(.superseded, effects: &effects)
@@ -99,7 +99,7 @@ extension Membership {
 
     /// The members that had the address from which a new node speaks.
     func members(replacedBy newcomer: MemberRecord, at endpoint: Endpoint) -> [NodeID] {
-        guard configuration.follows(.addressReuse) else { return [] }
+        guard configuration.follows(\.allowsAddressReuse) else { return [] }
         if let known = table[newcomer.id]?.record, !known.isTombstone || known.generation >= newcomer.generation {
             return []
         }

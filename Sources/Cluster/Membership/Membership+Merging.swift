@@ -64,9 +64,9 @@ extension Membership {
             return
         }
         let known = table.peers[index].record
-        var merged = known.merged(with: record, ablations: configuration.ablations)
+        var merged = known.merged(with: record, rules: configuration.rules)
         if merged == known { return }
-        if configuration.ablations.contains(.evidenceAboutTheDead), !known.isLiving, !merged.isLiving,
+        if !configuration.rules.storesEvidenceAboutDead, !known.isLiving, !merged.isLiving,
             merged.generation == known.generation
         {
             return
@@ -246,7 +246,7 @@ extension Membership {
             stop(.forgotten, effects: &effects)
             return
         }
-        if configuration.ablations.contains(.refutation) { return }
+        guard configuration.rules.refutesSuspicion else { return }
         let isAccused = record.liveness != .alive && record.incarnation >= own.incarnation
         let isAhead =
             record.incarnation > own.incarnation

@@ -94,7 +94,7 @@ extension Membership {
         statistics.probesSent &+= 1
         // The accused hears of it first: that gives it the most time to refute.
         var entries: [GossipEntry] = []
-        if configuration.ablations.contains(.buddy) {
+        if !configuration.rules.tellsSuspectFirst {
             // News spreads as all other does.
         } else if let verdict = peer.verdict {
             entries = [.record(verdict.record, ageSeconds: verdict.ageSeconds)]
@@ -352,7 +352,7 @@ extension Membership {
     /// What lay in the inbox for more than a quarter of the probe interval shows that this node is slow, as a late clock
     /// does.
     mutating func noteInboxAge(_ ageNanoseconds: UInt64, now: Instant) {
-        guard ageNanoseconds > 0, !configuration.ablations.contains(.ownSlowness) else { return }
+        guard ageNanoseconds > 0, configuration.rules.noticesOwnPauses else { return }
         statistics.inboxAgeMaxMicroseconds = max(statistics.inboxAgeMaxMicroseconds, ageNanoseconds / 1000)
         guard ageNanoseconds / 1_000_000 > configuration.probeIntervalMilliseconds / 4 else { return }
         statistics.datagramsReadLate &+= 1

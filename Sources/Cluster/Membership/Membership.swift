@@ -310,7 +310,7 @@ package struct Membership: Sendable {
             statistics.malformed &+= 1
             return
         }
-        if datagram.clusterTag != clusterTag, !configuration.ablations.contains(.clusterName) {
+        if datagram.clusterTag != clusterTag, configuration.rules.checksClusterName {
             statistics.foreignCluster &+= 1
             receiveForeign(datagram, from: endpoint, effects: &effects)
             return
@@ -500,7 +500,7 @@ package struct Membership: Sendable {
     }
 
     mutating func noteLateness(_ now: Instant) {
-        if configuration.ablations.contains(.ownSlowness) { return }
+        guard configuration.rules.noticesOwnPauses else { return }
         latenessNanoseconds = max(latenessNanoseconds, now.nanoseconds(since: nextDeadline))
     }
 

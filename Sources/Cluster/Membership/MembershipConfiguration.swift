@@ -8,7 +8,7 @@ package struct MembershipConfiguration: Hashable, Sendable {
     /// is refused for another `configurationHash` names the difference from it.
     package var settings = ""
     /// The newest cluster version that this node supports, 1 to 32. With `.first`, the node sends the hellos of peer
-    /// protocol 14 and follows none of the rules in `ClusterAblations`.
+    /// protocol 14 and follows none of the rules in `ClusterRules`.
     package var supportedVersion = ClusterVersion.newest
     /// This node was a member of a cluster before this start.
     package var wasMember = false
@@ -121,14 +121,16 @@ package struct MembershipConfiguration: Hashable, Sendable {
     /// Payload of a datagram, 600 to 65,000 bytes.
     package var datagramBytesMax = 1200
 
-    /// Rules that are switched off, for the simulator alone: no setting leads here.
-    package var ablations: MembershipAblations = []
-    package var clusterAblations: ClusterAblations = []
+    /// Only simulations and tests switch a rule off.
+    package var rules: MembershipRules = .all
+    package var clusterRules: ClusterRules = .all
 
     package init() {}
 
     /// Whether a rule is in force.
-    func follows(_ rule: ClusterAblations) -> Bool { supportedVersion > .first && !clusterAblations.contains(rule) }
+    func follows(_ rule: KeyPath<ClusterRules, Bool>) -> Bool {
+        supportedVersion > .first && clusterRules[keyPath: rule]
+    }
 
     /// Throws what contradicts.
     package func validate() throws(InvalidMembershipConfiguration) {

@@ -4,7 +4,7 @@ extension Raft {
     // MARK: Standing for election
 
     /// False only in the simulator's controls.
-    var allowsForSlowDisks: Bool { !ablations.contains(.slowDiskElections) }
+    var allowsForSlowDisks: Bool { rules.allowsForSlowDisks }
 
     mutating func resetElectionDeadline(_ now: Instant) {
         setElectionDeadline(now.advanced(byMilliseconds: drawElectionTimeout()), now: now)
@@ -84,7 +84,7 @@ extension Raft {
             "a candidate has stored \(disk.storedIndex) of \(log.lastIndex)"
         )
         sendVoteRequests(isPreVote: false, isHandOver: isHandOver, effects: &effects)
-        if ablations.contains(.storedVote) { receiveVote(isPreVote: false, from: id, now: now, effects: &effects) }
+        if !rules.storesVoteFirst { receiveVote(isPreVote: false, from: id, now: now, effects: &effects) }
     }
 
     private func sendVoteRequests(isPreVote: Bool, isHandOver: Bool, effects: inout [RaftEffect]) {
@@ -119,7 +119,7 @@ extension Raft {
 
     /// The lists of which majorities are needed.
     var countedVoters: VoterLists {
-        if ablations.contains(.bothLists), let next = newestVoters.next { return VoterLists(next) }
+        if !rules.needsBothQuorums, let next = newestVoters.next { return VoterLists(next) }
         return newestVoters
     }
 
@@ -133,7 +133,7 @@ extension Raft {
         effects: inout [RaftEffect]
     ) {
         let isComplete = (request.lastTerm, request.lastIndex) >= (log.lastTerm, log.lastIndex)
-        guard mayVote, isComplete || ablations.contains(.completeCandidate) else {
+        guard mayVote, isComplete || !rules.needsCompleteCandidate else {
             return
         }
         if request.isPreVote {
@@ -141,11 +141,11 @@ extension Raft {
             send(.voteReply(isPreVote: true, isGranted: true), to: candidate, effects: &effects)
             return
         }
-        if ablations.contains(.oneVote), !isLeader { ballot.vote = candidate }
+        if !rules.votesOncePerTerm, !isLeader { ballot.vote = candidate }
         guard ballot.vote == nil || ballot.vote == candidate else { return }
         ballot.vote = candidate
         resetElectionDeadline(now)
-        if disk.ballot == ballot || ablations.contains(.storedVote) { confirmVote(effects: &effects) }
+        if disk.ballot == ballot || !rules.storesVoteFirst { confirmVote(effects: &effects) }
     }
 
     /// Whether this node's vote is being synced, or was sent so recently that the winner cannot have been heard yet.

@@ -38,7 +38,7 @@ extension Raft {
         segment.dropFirst(through: min(commitIndex, segment.lastIndex))
         let matchesBefore =
             segment.previousIndex <= commitIndex || log.term(at: segment.previousIndex) == segment.previousTerm
-            || (ablations.contains(.logMatching) && segment.previousIndex <= log.lastIndex)
+            || (!rules.matchesLogs && segment.previousIndex <= log.lastIndex)
         guard matchesBefore else {
             send(.mismatch(hint: matchHint(before: segment.previousIndex)), to: leader, effects: &effects)
             return
@@ -72,7 +72,7 @@ extension Raft {
 
     func acknowledge(_ follower: Follower, to leader: NodeID, effects: inout [RaftEffect]) {
         let received = follower.matchedIndex
-        var stored = ablations.contains(.storedEntries) ? received : min(received, disk.storedIndex)
+        var stored = rules.storesEntriesFirst ? min(received, disk.storedIndex) : received
         // A leader promotes a learner that has stored all committed entries. A node that cannot vote yet must not be
         // promoted: if the leader then failed, no election could be won.
         if let forgottenIndex, stored < forgottenIndex { stored = 0 }

@@ -252,7 +252,7 @@ extension Raft {
         guard case .leader(let leader) = role else { return }
         let stored = countedVoters.quorumValue { $0 == id ? disk.storedIndex : leader[$0]?.storedIndex ?? 0 }
         guard let stored, stored > commitIndex else { return }
-        guard log.term(at: stored) == term || ablations.contains(.ownTerm) else { return }
+        guard log.term(at: stored) == term || !rules.commitsOwnTermOnly else { return }
         commit(through: stored, effects: &effects)
         noteVotersCommitted(now, effects: &effects)
         sendNews(effects: &effects)

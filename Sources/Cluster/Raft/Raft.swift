@@ -63,8 +63,8 @@ package struct Raft: Sendable {
     package let id: NodeID
     let configuration: RaftConfiguration
     var random: Xoshiro256
-    /// Rules that are switched off; empty outside of simulations.
-    package var ablations: RaftAblations = []
+    /// Only simulations and tests switch a rule off.
+    package var rules: RaftRules = .all
 
     var ballot: Ballot
     var log: ReplicatedLog

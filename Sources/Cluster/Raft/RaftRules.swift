@@ -1,27 +1,26 @@
-/// Rules of the log that a simulation can switch off, one at a time, to show that its checks see what then goes wrong.
-/// Empty in every node.
-package struct RaftAblations: OptionSet, Hashable, Sendable {
-    package let rawValue: UInt16
+package import ClusterCore
 
-    package init(rawValue: UInt16) { self.rawValue = rawValue }
+/// Rules of Raft.
+package struct RaftRules: RuleSet {
+    /// A voter votes for the first candidate of a term only.
+    package var votesOncePerTerm = true
+    /// A vote is sent only when it is on disk.
+    package var storesVoteFirst = true
+    /// Entries are acknowledged only when they are on disk.
+    package var storesEntriesFirst = true
+    /// A voter refuses a candidate that lacks entries which the voter has.
+    package var needsCompleteCandidate = true
+    /// A leader commits by counting only entries of its own term.
+    package var commitsOwnTermOnly = true
+    /// Entries are accepted only if the entry before them matches.
+    package var matchesLogs = true
+    /// While the voters change, both lists need a quorum.
+    package var needsBothQuorums = true
+    /// The voters change through a step in which both lists count.
+    package var usesJointConsensus = true
+    /// Elections allow for sync times: a candidate asks for votes while it syncs its own, the election timeout adapts,
+    /// and a leader with a slow disk resigns only for a faster voter.
+    package var allowsForSlowDisks = true
 
-    /// A voter votes for all who ask in a term, not for the first.
-    package static let oneVote = RaftAblations(rawValue: 1 << 0)
-    /// A vote is told before it is on disk.
-    package static let storedVote = RaftAblations(rawValue: 1 << 1)
-    /// Entries are acknowledged before they are on disk.
-    package static let storedEntries = RaftAblations(rawValue: 1 << 2)
-    /// A voter votes for candidates that lack entries which it has.
-    package static let completeCandidate = RaftAblations(rawValue: 1 << 3)
-    /// A leader counts who has an entry of an earlier term, and takes it for committed.
-    package static let ownTerm = RaftAblations(rawValue: 1 << 4)
-    /// Entries are taken whatever stands before them.
-    package static let logMatching = RaftAblations(rawValue: 1 << 5)
-    /// While the voters change, a majority of the new list is enough.
-    package static let bothLists = RaftAblations(rawValue: 1 << 6)
-    /// The voters change in one step, without a time in which both lists count.
-    package static let jointStep = RaftAblations(rawValue: 1 << 7)
-    /// Elections ignore sync times: a candidate syncs its vote before it asks for others, the election timeout is fixed,
-    /// and a leader with a slow disk resigns even if no voter is faster.
-    package static let slowDiskElections = RaftAblations(rawValue: 1 << 8)
+    package init() {}
 }

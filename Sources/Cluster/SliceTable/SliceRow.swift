@@ -26,8 +26,8 @@ package struct SliceRow: Hashable, Sendable {
     package init() {}
 
     /// Whether somebody who had applied the log up to an index knows the row.
-    func isUnchanged(since knownIndex: UInt64, _ ablations: SliceAblations) -> Bool {
-        revision <= knownIndex || ablations.contains(.revision)
+    func isUnchanged(since knownIndex: UInt64, _ rules: SliceRules) -> Bool {
+        revision <= knownIndex || !rules.checksRevision
     }
 
     /// The row's part of the table's digest; 0 for a row that no entry has changed.
@@ -82,7 +82,7 @@ package struct SliceRow: Hashable, Sendable {
         number: UInt32,
         heir: NodeSlot?,
         at index: UInt64,
-        ablations: SliceAblations
+        rules: SliceRules
     ) {
         if copies == CopySet([slot]) { (lostSlot, lostIndex) = (slot, index) }
         copies.remove(slot)
@@ -92,7 +92,7 @@ package struct SliceRow: Hashable, Sendable {
         }
         guard holder == slot else { return }
         endNumber = number
-        if let previous, !ablations.contains(.returnToPrevious) {
+        if let previous, rules.returnsToPrevious {
             hand(to: previous)
         } else if let next = heir.flatMap({ copies.contains($0) ? $0 : nil }) ?? copies.first {
             hand(to: next)

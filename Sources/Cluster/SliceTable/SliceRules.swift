@@ -1,31 +1,31 @@
-/// Rules of a slice that a test can switch off, one at a time, to show what harm each prevents. Empty in every node.
-package struct SliceAblations: OptionSet, Hashable, Sendable {
-    package let rawValue: UInt16
+package import ClusterCore
 
-    package init(rawValue: UInt16) { self.rawValue = rawValue }
+/// Rules of slice ownership.
+package struct SliceRules: RuleSet {
+    /// A new primary serves only when the replicas are equal to it.
+    package var resyncsBeforeServing = true
+    /// Writes wait for a replica until its removal is committed.
+    package var awaitsRecordedDrop = true
+    /// Writes wait for a replica as soon as its addition is proposed.
+    package var awaitsProposedReplica = true
+    /// A primary hands off only when none of its proposals can still be committed.
+    package var decidesBeforeRelease = true
+    /// If the next primary is fenced before it serves, the slice returns to the previous one.
+    package var returnsToPrevious = true
+    /// An entry has no effect if the slice has changed since its sender knew it.
+    package var checksRevision = true
+    /// A new primary serves only when the leases of earlier ones have expired.
+    package var awaitsExpiredLeases = true
+    /// A replica discards its items when the slice starts empty.
+    package var clearsAtEmptyStart = true
+    /// A replica ignores streams from before the slice started empty.
+    package var ignoresOldStreams = true
+    /// A reply shows only writes that all replicas have.
+    package var showsOnlyAcknowledged = true
+    /// A node that resyncs others ignores the writes of an earlier primary.
+    package var ignoresEarlierPrimaries = true
+    /// A replica replies to the client only if it is the only replica.
+    package var onlySoleReplicaReplies = true
 
-    /// A new holder answers before the other copies are equal to it.
-    package static let equalCopies = SliceAblations(rawValue: 1 << 0)
-    /// Who is to be dropped is not waited for any more, though the drop is not recorded.
-    package static let recordedDrop = SliceAblations(rawValue: 1 << 1)
-    /// A copy that is to be added is not waited for until the entry is applied.
-    package static let proposedCopy = SliceAblations(rawValue: 1 << 2)
-    /// The old holder lets go while a proposal of its own may still be recorded.
-    package static let decidedBeforeRelease = SliceAblations(rawValue: 1 << 3)
-    /// Where the next holder ends before it began, the slice goes to any copy, not back.
-    package static let returnToPrevious = SliceAblations(rawValue: 1 << 4)
-    /// Entries count whatever came since their sender knew the slice.
-    package static let revision = SliceAblations(rawValue: 1 << 5)
-    /// A holder begins though an earlier one may have a lease.
-    package static let expiredLeases = SliceAblations(rawValue: 1 << 6)
-    /// A copy keeps what it has where the slice starts empty.
-    package static let emptyStart = SliceAblations(rawValue: 1 << 7)
-    /// A copy takes part in any stream, also in one from before the slice started empty.
-    package static let streamAfterStart = SliceAblations(rawValue: 1 << 8)
-    /// An answer shows a write that not all copies have.
-    package static let acknowledgedAnswer = SliceAblations(rawValue: 1 << 9)
-    /// Who makes others equal takes writes of an earlier holder meanwhile.
-    package static let laterStream = SliceAblations(rawValue: 1 << 10)
-    /// One of several copies tells the client of a write.
-    package static let onlyCopyAnswers = SliceAblations(rawValue: 1 << 11)
+    package init() {}
 }

@@ -32,8 +32,8 @@ package struct SliceTable: Hashable, Sendable {
     package let sliceCount: Int
     /// Index of the last entry that was applied.
     package private(set) var appliedIndex: UInt64 = 0
-    /// Rules that are switched off; empty outside of tests.
-    package var ablations: SliceAblations = []
+    /// Only simulations and tests switch a rule off.
+    package var rules: SliceRules = .all
 
     /// Slices that nobody has.
     package init(sliceCount: Int = Slice.count) {
@@ -125,8 +125,8 @@ package struct SliceTable: Hashable, Sendable {
         return SliceView(
             row: row,
             own: lives.slot(of: own),
-            areEarlierOver: lives.areOver(through: row.endNumber) || ablations.contains(.expiredLeases),
-            ablations: ablations
+            areEarlierOver: lives.areOver(through: row.endNumber) || !rules.awaitsExpiredLeases,
+            rules: rules
         )
     }
 
@@ -255,9 +255,9 @@ package struct SliceTable: Hashable, Sendable {
         case .settle: break
         }
         for slices in change.slices {
-            update(slices, at: index, changed: &changed) { [ablations] row in
+            update(slices, at: index, changed: &changed) { [rules] row in
                 guard row.holder == sender || row.previous == sender else { return }
-                guard row.isUnchanged(since: change.knownIndex, ablations) else { return }
+                guard row.isUnchanged(since: change.knownIndex, rules) else { return }
                 // Refused or not, this was the sender's entry: it is decided, and a second one of it does nothing.
                 row.revision = index
                 switch (change.action, subject) {
@@ -288,8 +288,8 @@ package struct SliceTable: Hashable, Sendable {
         }
         guard let (slot, number) = end else { return }
         func leave(_ slices: Range<Int>, heir: NodeSlot?) {
-            update(slices, at: index, changed: &changed) { [ablations] row in
-                row.end(slot, number: number, heir: heir, at: index, ablations: ablations)
+            update(slices, at: index, changed: &changed) { [rules] row in
+                row.end(slot, number: number, heir: heir, at: index, rules: rules)
             }
         }
         for gift in heirs { leave(gift.slices, heir: gift.owners.first.flatMap(lives.slot)) }
@@ -305,8 +305,8 @@ package struct SliceTable: Hashable, Sendable {
     ) {
         let owners = gift.owners.compactMap { admit($0, at: index, changed: &changed) }
         guard let first = owners.first else { return }
-        update(gift.slices, at: index, changed: &changed) { [ablations] row in
-            guard row.copies.isEmpty, row.isUnchanged(since: knownIndex, ablations) else { return }
+        update(gift.slices, at: index, changed: &changed) { [rules] row in
+            guard row.copies.isEmpty, row.isUnchanged(since: knownIndex, rules) else { return }
             row.startEmpty(holder: first, copies: CopySet(owners), at: index)
         }
     }

@@ -5,17 +5,17 @@ package struct SliceView: Hashable, Sendable {
     package var own: NodeSlot?
     /// Whether none that may have served the slice, and has ended, can have a lease.
     package var areEarlierOver: Bool
-    var ablations: SliceAblations = []
+    var rules: SliceRules = .all
 
-    init(row: SliceRow, own: NodeSlot?, areEarlierOver: Bool, ablations: SliceAblations) {
+    init(row: SliceRow, own: NodeSlot?, areEarlierOver: Bool, rules: SliceRules) {
         self.row = row
         self.own = own
         self.areEarlierOver = areEarlierOver
-        self.ablations = ablations
+        self.rules = rules
     }
 
     /// Of a node that has applied nothing.
-    package init() { self.init(row: SliceRow(), own: nil, areEarlierOver: false, ablations: []) }
+    package init() { self.init(row: SliceRow(), own: nil, areEarlierOver: false, rules: .all) }
 
     /// Whether it is to serve the slice. A row without copies names who had the last one: that node's next life has
     /// nothing, unless it goes on with what the last one had, by an entry of its own.
@@ -81,7 +81,7 @@ package struct SliceTenure: Hashable, Sendable {
         // Whoever served what is thrown away has let go with that.
         if view.isPrevious { releasedEpoch = row.epoch }
         servingEpoch = 0
-        return !view.ablations.contains(.emptyStart)
+        return view.rules.clearsAtEmptyStart
     }
 
     // MARK: Beginning
@@ -116,7 +116,7 @@ package struct SliceTenure: Hashable, Sendable {
     package func mayBegin(_ view: SliceView) -> Bool {
         guard isNext(view), let own = view.own else { return false }
         return isGranted(view) || view.row.copies.removing(own).isSubset(of: equalCopies)
-            || view.ablations.contains(.equalCopies)
+            || !view.rules.resyncsBeforeServing
     }
 
     package mutating func begin(_ view: SliceView) {
@@ -133,8 +133,8 @@ package struct SliceTenure: Hashable, Sendable {
         var result = view.row.copies
         if let own = view.own { result.remove(own) }
         if let proposal {
-            if proposal.kind == .add, !view.ablations.contains(.proposedCopy) { result.insert(proposal.copy) }
-            if proposal.kind == .drop, view.ablations.contains(.recordedDrop) { result.remove(proposal.copy) }
+            if proposal.kind == .add, view.rules.awaitsProposedReplica { result.insert(proposal.copy) }
+            if proposal.kind == .drop, !view.rules.awaitsRecordedDrop { result.remove(proposal.copy) }
         }
         return result
     }
@@ -143,8 +143,8 @@ package struct SliceTenure: Hashable, Sendable {
     /// began empty, whose writes are gone; not of one that this node's log does not know yet, for an empty start on the
     /// way there would throw away what it learned; and of none that is older than what it prepared itself.
     package func takesStream(of epoch: UInt32, _ view: SliceView) -> Bool {
-        if epoch <= ownEpoch, !view.ablations.contains(.laterStream) { return false }
-        return (epoch >= view.row.emptyEpoch && epoch <= view.row.epoch) || view.ablations.contains(.streamAfterStart)
+        if epoch <= ownEpoch, view.rules.ignoresEarlierPrimaries { return false }
+        return (epoch >= view.row.emptyEpoch && epoch <= view.row.epoch) || !view.rules.ignoresOldStreams
     }
 
     // MARK: Proposals
@@ -174,7 +174,7 @@ package struct SliceTenure: Hashable, Sendable {
     /// is: a drop that is recorded then could bring the slice back to a node that has let go.
     package func mayRelease(_ view: SliceView) -> Bool {
         guard servingEpoch > 0, view.isPrevious, !view.isHolder else { return false }
-        return proposal == nil || view.ablations.contains(.decidedBeforeRelease)
+        return proposal == nil || !view.rules.decidesBeforeRelease
     }
 
     /// Stops serving.

@@ -69,7 +69,7 @@ package struct ClusterClock: Sendable {
     package private(set) var setting = ClockSetting(origin: 0)
     /// The last reading with the real wall clock: for events and for comparing the members' clocks.
     package private(set) var wall = Now(instant: Instant(nanoseconds: 0), unixMilliseconds: 0)
-    private var ablations: ClusterAblations = []
+    private var rules: ClusterRules = .all
     /// The origin of the wall clock when it last changed; nil before the first reading.
     private var wallOrigin: Int64?
     private var ownOrigin: Int64 = 0
@@ -100,9 +100,9 @@ package struct ClusterClock: Sendable {
     /// Takes a reading of the monotonic clock and the wall clock.
     ///
     /// - Parameter leaseUntil: the end of the node's latest lease; zero if it never had one.
-    package mutating func read(_ reading: Now, leaseUntil: Instant, ablations: ClusterAblations = []) -> Action {
+    package mutating func read(_ reading: Now, leaseUntil: Instant, rules: ClusterRules = .all) -> Action {
         wall = reading
-        self.ablations = ablations
+        self.rules = rules
         if leaseUntil.nanoseconds > 0 { hasServed = true }
         let origin = reading.origin
         guard let previous = wallOrigin else {
@@ -124,12 +124,12 @@ package struct ClusterClock: Sendable {
 
     private mutating func acceptWallClock() {
         wallOrigin = wall.origin
-        if !ablations.contains(.pauseDetection) { setting.wallOriginMax = wall.origin + Self.pauseMilliseconds }
-        if ablations.contains(.steadyClock) { setting.origin = wall.origin }
+        if rules.detectsPauses { setting.wallOriginMax = wall.origin + Self.pauseMilliseconds }
+        if !rules.keepsSteadyClock { setting.origin = wall.origin }
     }
 
     private mutating func notePause(leaseUntil: Instant) -> Action {
-        guard !ablations.contains(.pauseDetection) else { return .publish }
+        guard rules.detectsPauses else { return .publish }
         setting.voidLeaseUntil = max(setting.voidLeaseUntil, leaseUntil)
         // These origins refer to the monotonic clock before it stood still.
         samples.removeAll()
@@ -139,7 +139,7 @@ package struct ClusterClock: Sendable {
 
     /// Takes the stamp of another voter, which arrived at the last reading.
     package mutating func hear(_ stamp: ClockStamp, from node: NodeID, voters: Voters, leaseUntil: Instant) -> Action {
-        guard !ablations.contains(.steadyClock), (1..<Self.timeMax).contains(stamp.ownMilliseconds),
+        guard rules.keepsSteadyClock, (1..<Self.timeMax).contains(stamp.ownMilliseconds),
             stamp.clusterMilliseconds < Self.timeMax
         else { return .none }
         if leaseUntil.nanoseconds > 0 { hasServed = true }

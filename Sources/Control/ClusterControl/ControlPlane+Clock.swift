@@ -10,7 +10,7 @@ extension ControlPlane {
     /// Sets the time of the next call from a reading of the monotonic clock and the wall clock. The shell calls this before
     /// every other call, and in every event-loop iteration.
     package mutating func readClocks(_ reading: Now, _ call: inout ControlCall) {
-        carryOut(clock.read(reading, leaseUntil: leaseUntil, ablations: configuration.ablations), &call)
+        carryOut(clock.read(reading, leaseUntil: leaseUntil, rules: configuration.rules), &call)
         if let seconds = clock.takeSettledStep() { discardItems(expiringFrom: seconds) }
     }
 

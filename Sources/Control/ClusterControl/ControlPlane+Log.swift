@@ -176,7 +176,7 @@ extension ControlPlane {
             case .farewell, .finished: false
             }
         var until = isServing && nextLog == nil ? log.leaseUntil : Instant(nanoseconds: 0)
-        if configuration.replication.ablations.contains(.leaseToServe), wasValid || until > call.now.instant {
+        if !configuration.replication.rules.needsLease, wasValid || until > call.now.instant {
             until = .distantFuture
         }
         // Whoever asks whether an answer was given under a lease must see that there was one.

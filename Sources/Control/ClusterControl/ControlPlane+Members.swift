@@ -127,7 +127,7 @@ extension ControlPlane {
             fresh.append(RingMember(id: record.id, weight: record.weight, zone: record.zone))
             freshNumbers.append(number)
         }
-        if configuration.replication.ablations.contains(.ringByID) { freshNumbers.sort { $0.value < $1.value } }
+        if !configuration.replication.rules.ordersRingByID { freshNumbers.sort { $0.value < $1.value } }
         let change = ring.follow(
             fresh,
             freshNumbers,

@@ -299,7 +299,7 @@ extension ControlPlane {
             call.effects.append(.log(.drainBlocked(reason)))
         }
         let isDone = left == 0 && !log.hasVoteToPassOn
-        guard isDone || configuration.replication.ablations.contains(.drainHandsOver) else { return }
+        guard isDone || !configuration.replication.rules.drainsCompletely else { return }
         drains.end(.done)
         announceDrain(.drained, &call)
         close(isLeaving: true, &call)

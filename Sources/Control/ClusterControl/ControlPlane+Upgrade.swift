@@ -115,7 +115,7 @@ extension ControlPlane {
 
     private func upgradeBlockers(_ now: Instant) -> [String] {
         guard leaseUntil.nanoseconds > 0, case .joined = membership.phase else { return ["this node is not up"] }
-        if configuration.ablations.contains(.finalizeAwaitsMembers) { return [] }
+        guard configuration.rules.finalizeAwaitsMembers else { return [] }
         return UpgradeWatch.blockers(of: upgradeMembers, target: configuration.newestVersion)
     }
 

@@ -81,8 +81,8 @@ package struct ControlConfiguration: Sendable {
     package var listenMilliseconds: UInt64 = 1000
     /// The simulator lowers it to play an older program.
     package var newestVersion = ClusterVersion.newest
-    /// Rules that are switched off; empty in every node.
-    package var ablations: ClusterAblations = []
+    /// Only simulations and tests switch a rule off.
+    package var rules: ClusterRules = .all
 
     package init() {}
 }
@@ -334,9 +334,9 @@ package struct ControlPlane: ~Copyable {
         var configuration = configuration
         configuration.log.branchMilliseconds = configuration.branchMilliseconds
         configuration.log.newestVersion = configuration.newestVersion
-        configuration.log.clusterAblations = configuration.ablations
+        configuration.log.clusterRules = configuration.rules
         configuration.log.leases.leaseMilliseconds = configuration.replication.leaseMilliseconds
-        if configuration.ablations.contains(.slewAllowance) { configuration.log.leases.driftPermille = 2 }
+        if !configuration.rules.allowsForSlewing { configuration.log.leases.driftPermille = 2 }
         self.configuration = configuration
         self.shards = shards
         journal = MembershipJournal(entriesMax: configuration.membershipEventsMax)
@@ -353,7 +353,7 @@ package struct ControlPlane: ~Copyable {
         own.protocolVersion = version.peerProtocol
         var membership = membership
         membership.supportedVersion = configuration.newestVersion
-        membership.clusterAblations = configuration.ablations
+        membership.clusterRules = configuration.rules
         if configuration.newestVersion > .first {
             membership.listenMilliseconds = configuration.listenMilliseconds
             membership.wasMember = memory.members != nil || stored.snapshot.index > 0

@@ -66,8 +66,8 @@ package struct DataPlaneConfiguration: Sendable {
     package var hasCertificates = false
     /// Who may use the cache; nil: everybody.
     package var users: Users?
-    /// Rules that are switched off; none in a node.
-    package var ablations: ReplicationAblations = []
+    /// Only simulations and tests switch a rule off.
+    package var rules: ReplicationRules = .all
 
     package init() {}
 }

@@ -63,7 +63,7 @@ package final class LogWorld {
         lossPercent: Int? = nil,
         branches: Bool = false,
         splits: Bool = true,
-        ablations: SliceAblations = [],
+        rules: SliceRules = .all,
         onLine: ((String) -> Void)? = nil
     ) {
         self.onLine = onLine
@@ -81,7 +81,7 @@ package final class LogWorld {
         configuration.raft.messageBytesMax = 2000
         configuration.sliceCount = sliceCount
         configuration.giftsMax = sliceCount
-        configuration.ablations = ablations
+        configuration.rules = rules
         configuration.branchMilliseconds = branches ? 3000 : nil
         configuration.raft.retainedEntriesMax = Int.random(in: 0...20, using: &random)
         let founders = (0..<max(1, count - 1)).map { NodeID(high: 0, low: UInt64($0 + 1)) }

@@ -48,7 +48,7 @@ package enum GossipControl: String, CaseIterable, Sendable {
     private var configuration: MembershipConfiguration {
         var configuration = MembershipConfiguration()
         switch self {
-        case .noRefutation: configuration.ablations = .refutation
+        case .noRefutation: configuration.rules = .without(\.refutesSuspicion)
         case .noRepair:
             configuration.updateTriesMax = 1
             configuration.gossipTransmitsMin = 1
@@ -57,10 +57,10 @@ package enum GossipControl: String, CaseIterable, Sendable {
             configuration.fullExchangeIntervalMilliseconds = 1 << 40
         case .noTombstones: configuration.tombstoneMilliseconds = 2000
         case .clockAsGeneration, .lostGeneration: break
-        case .deadEvidenceDropped: configuration.ablations = .evidenceAboutTheDead
-        case .oneTupleMerge: configuration.ablations = .mergeByHalves
-        case .noMajority: configuration.ablations = .majorityToForm
-        case .anyCluster: configuration.ablations = .clusterName
+        case .deadEvidenceDropped: configuration.rules = .without(\.storesEvidenceAboutDead)
+        case .oneTupleMerge: configuration.rules = .without(\.mergesHalvesApart)
+        case .noMajority: configuration.rules = .without(\.bootstrapNeedsQuorum)
+        case .anyCluster: configuration.rules = .without(\.checksClusterName)
         }
         return configuration
     }

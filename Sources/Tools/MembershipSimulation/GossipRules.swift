@@ -32,7 +32,8 @@ package enum GossipRules: String, CaseIterable, Sendable {
             configuration.healthMax = 0
             configuration.suspicionConfirmations = 0
             configuration.suspicionMostFactor = 1
-            configuration.ablations = [.buddy, .ownSlowness]
+            configuration.rules.tellsSuspectFirst = false
+            configuration.rules.noticesOwnPauses = false
         }
         return configuration
     }

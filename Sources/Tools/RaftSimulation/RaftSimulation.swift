@@ -18,7 +18,7 @@ package struct RaftSimulation {
         var deadline = Instant.distantFuture
         /// Added to each write, also after the other faults have ended.
         var syncDelayMilliseconds: UInt64 = 0
-        var ablations: RaftAblations
+        var rules: RaftRules
     }
 
     enum Event {
@@ -58,7 +58,7 @@ package struct RaftSimulation {
 
     /// - Parameter messageBytesMax: bytes of a command, and of what a message carries. The least that a command needs makes
     ///   logs differ in most places, and snapshots come in parts.
-    package init(seed: UInt64, ablations: RaftAblations = [], messageBytesMax: Int = 24) {
+    package init(seed: UInt64, rules: RaftRules = .all, messageBytesMax: Int = 24) {
         random = Xoshiro256(seed: seed)
         lossPercent = [0, 3, 20].randomElement(using: &random) ?? 0
         latePercent = [0, 5, 30].randomElement(using: &random) ?? 0
@@ -74,7 +74,7 @@ package struct RaftSimulation {
         let founding = LogSnapshot.founding(voters: founders, state: [])
         checks = RaftChecks(founding: founding)
         for id in ids {
-            nodes.append(Node(id: id, disk: StoredLog(founders.contains(id) ? founding : .none), ablations: ablations))
+            nodes.append(Node(id: id, disk: StoredLog(founders.contains(id) ? founding : .none), rules: rules))
         }
         for index in nodes.indices { start(index) }
         schedule(.fault, inMicroseconds: 300_000)
@@ -208,7 +208,7 @@ package struct RaftSimulation {
             now: now,
             randomSeed: random.next()
         )
-        raft.ablations = nodes[index].ablations
+        raft.rules = nodes[index].rules
         raft.updateLearners(nodes.map(\.id), now: now)
         nodes[index].appliedIndex = nodes[index].disk.snapshot.index
         nodes[index].deadline = raft.nextDeadline
@@ -219,9 +219,9 @@ package struct RaftSimulation {
     mutating func delaySyncs(at index: Int, byMilliseconds delay: UInt64) { nodes[index].syncDelayMilliseconds = delay }
 
     /// Switches rules off at one node only, so that it behaves like an older program.
-    package mutating func setAblations(_ ablations: RaftAblations, at index: Int) {
-        nodes[index].ablations = ablations
-        nodes[index].raft?.ablations = ablations
+    package mutating func setRules(_ rules: RaftRules, at index: Int) {
+        nodes[index].rules = rules
+        nodes[index].raft?.rules = rules
     }
 
     private mutating func bringToDisk(_ write: LogWrite, at index: Int) {

@@ -15,8 +15,8 @@ package struct SlowDiskScenario {
     package private(set) var failoverMilliseconds: UInt64?
 
     /// - Parameter syncMilliseconds: the sync time of every node; nil draws one for each.
-    package init(seed: UInt64, ablations: RaftAblations = [], syncMilliseconds: UInt64? = nil) {
-        simulation = RaftSimulation(seed: seed, ablations: ablations)
+    package init(seed: UInt64, rules: RaftRules = .all, syncMilliseconds: UInt64? = nil) {
+        simulation = RaftSimulation(seed: seed, rules: rules)
         let common = syncMilliseconds ?? (simulation.chance(40) ? drawSyncTime() : nil)
         for index in simulation.nodes.indices {
             let delay = common ?? (simulation.chance(40) ? 0 : drawSyncTime())

@@ -78,12 +78,12 @@ final class SimulatedThread {
     var wakeAt: UInt64?
     var lastPost: UInt64 = 0
 
-    init(index: Int, rulesOff: RulesOff) {
+    init(index: Int, rules: NodeRules) {
         self.index = index
         rules = LinkRules(
             clusterName: World.clusterName,
-            ablations: rulesOff.replication,
-            clusterAblations: rulesOff.cluster
+            rules: rules.replication,
+            clusterRules: rules.cluster
         )
     }
 

@@ -8,13 +8,13 @@ extension ReplicationControl {
         // The partition ends while the seed should still be listening.
         ReplicationControl(
             "listenBeforeBootstrap",
-            RulesOff(cluster: .listenBeforeBootstrap),
+            NodeRules(cluster: .without(\.listensBeforeBootstrap)),
             breaks: .oneCluster,
             in: "nodes=3 seeds=1; partition n1 | n2 n3; wipe n1; run 1500; start n1; run 400; heal; run 1000"
         ),
         ReplicationControl(
             "membersNeverBootstrap",
-            RulesOff(cluster: .membersNeverBootstrap),
+            NodeRules(cluster: .without(\.membersNeverBootstrap)),
             breaks: .oneCluster,
             in:
                 "nodes=7 orderedIDs=true clients=2; drain n1; awaitEnd n1 60000; settle 60000; drain n2;"
@@ -23,63 +23,63 @@ extension ReplicationControl {
         ),
         ReplicationControl(
             "restartWithoutSeeds",
-            RulesOff(cluster: .restartWithoutSeeds),
+            NodeRules(cluster: .without(\.restartsWithoutSeeds)),
             breaks: .service,
             like: "restart after two of three seeds were drained"
         ),
         ReplicationControl(
             "olderClusterWins",
-            RulesOff(cluster: .olderClusterWins),
+            NodeRules(cluster: .without(\.olderClusterWins)),
             breaks: .olderClusterContinues,
             in: "nodes=3 seeds=1 clients=2; run 8000; allowSecondCluster; partition n1 | n2 n3; wipe n1; start n1;"
                 + " run 2500; moveClients; run 500; heal; settle 20000"
         ),
         ReplicationControl(
             "forkDetection",
-            RulesOff(cluster: .forkDetection),
+            NodeRules(cluster: .without(\.detectsForks)),
             breaks: .oneHolder,
             like: "a restore forks the log"
         ),
         ReplicationControl(
             "runningNodeWins",
-            RulesOff(cluster: .runningNodeWins),
+            NodeRules(cluster: .without(\.runningNodeWins)),
             breaks: .stableIdentity,
             like: "a clone joins as a new node"
         ),
         ReplicationControl(
             "substituteOwners",
-            RulesOff(cluster: .substituteOwners),
+            NodeRules(cluster: .without(\.substitutesOwners)),
             breaks: .service,
             like: "two of five are killed"
         ),
         ReplicationControl(
             "askAllMembers",
-            RulesOff(cluster: .askAllMembers),
+            NodeRules(cluster: .without(\.asksAllMembers)),
             breaks: .service,
             like: "restarts after the founder was drained"
         ),
         ReplicationControl(
             "automaticRecovery",
-            RulesOff(cluster: .automaticRecovery),
+            NodeRules(cluster: .without(\.recoversAutomatically)),
             breaks: .service,
             like: "two of three are wiped"
         ),
         ReplicationControl(
             "recoveryAwaitsMembers",
-            RulesOff(cluster: .recoveryAwaitsMembers),
+            NodeRules(cluster: .without(\.recoveryAwaitsMembers)),
             breaks: .noLease,
             like: "a recovery waits for a silent member"
         ),
         ReplicationControl(
             "addressReuse",
-            RulesOff(cluster: .addressReuse),
+            NodeRules(cluster: .without(\.allowsAddressReuse)),
             breaks: .service,
             like: "a new node at a dead member's address"
         ),
         // Ids are random here, so that with some loads the other side wins the tie.
         ReplicationControl(
             "writingSideWins",
-            RulesOff(cluster: .writingSideWins),
+            NodeRules(cluster: .without(\.writingSideWins)),
             breaks: .writingSideContinues,
             in: "nodes=2 partition=auto; moveClients n2; run 200; partition n1 | n2; run 6000; heal; settle 20000;"
                 + " expectContinued n2"
@@ -87,46 +87,46 @@ extension ReplicationControl {
         // The old program restarts last, so that a new one leads.
         ReplicationControl(
             "finalizeAwaitsMembers",
-            RulesOff(cluster: .finalizeAwaitsMembers),
+            NodeRules(cluster: .without(\.finalizeAwaitsMembers)),
             breaks: .supportedVersion,
             in: "nodes=3 program=1 finalizeDelay=1000; crash n1; install n1 2; start n1; settle 60000; crash n2;"
                 + " install n2 2; start n2; settle 60000; crash n3; run 1000; start n3; run 4000; awaitVersion 1 0"
         ),
         ReplicationControl(
             "steadyClock",
-            RulesOff(cluster: .steadyClock),
+            NodeRules(cluster: .without(\.keepsSteadyClock)),
             breaks: .survival,
             in: "nodes=3 clients=40 varied=true; setClock n1 31536000000; run 1000; setClock n1 0; run 500"
         ),
         // The partition keeps the news of its fencing from the node.
         ReplicationControl(
             "pauseDetection",
-            RulesOff(cluster: .pauseDetection),
+            NodeRules(cluster: .without(\.detectsPauses)),
             breaks: .oneHolder,
             in: "nodes=3; freeze n3; partition n3 | n1 n2; run 3000; resume n3; run 1000"
         ),
         ReplicationControl(
             "slewAllowance",
-            RulesOff(cluster: .slewAllowance),
+            NodeRules(cluster: .without(\.allowsForSlewing)),
             breaks: .oneHolder,
             in: "nodes=3; slewClock n1 -83; run 1000; partition n1 | n2 n3; run 2000"
         ),
         ReplicationControl(
             "unknownWritesFail",
-            RulesOff(cluster: .unknownWritesFail),
+            NodeRules(cluster: .without(\.failsUnknownWrites)),
             breaks: .nothingStale,
             like: "a write whose only copy is lost is not repeated"
         ),
         ReplicationControl(
             "slowDiskElections",
-            RulesOff(raft: .slowDiskElections),
+            NodeRules(raft: .without(\.allowsForSlowDisks)),
             breaks: .service,
             like: "elections with syncs of 200 ms"
         ),
     ]
 
     /// A control whose schedule is a named scenario.
-    private init(_ name: String, _ rules: RulesOff, breaks invariant: Invariant, like scenarioName: String) {
+    private init(_ name: String, _ rules: NodeRules, breaks invariant: Invariant, like scenarioName: String) {
         guard let scenario = Scenario.recoveries.first(where: { $0.name == scenarioName }) else {
             preconditionFailure("the control \(name) names the unknown scenario '\(scenarioName)'")
         }

@@ -28,18 +28,18 @@ package enum Invariant: String, Sendable {
     package func isBroken(by failure: String) -> Bool { failure.contains(rawValue) }
 }
 
-/// Rules that no node keeps.
-package struct RulesOff: Hashable, Sendable {
-    package var replication: ReplicationAblations
-    package var slices: SliceAblations
-    package var cluster: ClusterAblations
-    package var raft: RaftAblations
+/// The rules that all simulated nodes follow.
+package struct NodeRules: Hashable, Sendable {
+    package var replication: ReplicationRules
+    package var slices: SliceRules
+    package var cluster: ClusterRules
+    package var raft: RaftRules
 
     package init(
-        _ replication: ReplicationAblations = [],
-        slices: SliceAblations = [],
-        cluster: ClusterAblations = [],
-        raft: RaftAblations = []
+        _ replication: ReplicationRules = .all,
+        slices: SliceRules = .all,
+        cluster: ClusterRules = .all,
+        raft: RaftRules = .all
     ) {
         self.replication = replication
         self.slices = slices
@@ -52,7 +52,7 @@ package struct RulesOff: Hashable, Sendable {
 /// none.
 package struct ReplicationControl: Sendable {
     package var name: String
-    package var rules: RulesOff
+    package var rules: NodeRules
     package var invariant: Invariant
     /// A schedule in which the invariant breaks without the rule, and nothing does with it.
     package var story: String
@@ -62,7 +62,7 @@ package struct ReplicationControl: Sendable {
     /// Where nodes answer reads from in the story.
     package var reads: ReadPlace { (try? Schedule(story))?.scenario.reads ?? .primary }
 
-    init(_ name: String, _ rules: RulesOff, breaks invariant: Invariant, in story: String) {
+    init(_ name: String, _ rules: NodeRules, breaks invariant: Invariant, in story: String) {
         self.name = name
         self.rules = rules
         self.invariant = invariant
@@ -74,106 +74,106 @@ package struct ReplicationControl: Sendable {
     private static let replication: [ReplicationControl] = [
         ReplicationControl(
             "answersAwaitCopies",
-            RulesOff(.answersAwaitCopies),
+            NodeRules(.without(\.awaitsReplicas)),
             breaks: .nothingLost,
             in: "nodes=3 replicas=1 clients=40; partition n1 | n2 n3; run 2500"
         ),
         ReplicationControl(
             "answersAwaitWhatTheyShow",
-            RulesOff(.answersAwaitWhatTheyShow),
+            NodeRules(.without(\.readsAwaitReplicas)),
             breaks: .nothingStale,
             in: "nodes=3 replicas=1 clients=40; cut n1 n2; run 200; crash n1; run 1500"
         ),
         ReplicationControl(
             "leaseToServe",
-            RulesOff(.leaseToServe),
+            NodeRules(.without(\.needsLease)),
             breaks: .oneHolder,
             in: "nodes=3 replicas=1; partition n1 | n2 n3; run 2500"
         ),
         ReplicationControl(
             "lateWritesRefused",
-            RulesOff(.lateWritesRefused),
+            NodeRules(.without(\.refusesLateWrites)),
             breaks: .nothingStale,
             in:
                 "nodes=4 replicas=1 clients=40 keys=24; cut n3 n1; run 100; drain n1; run 700; undrain n1; run 1200; heal; run 1000"
         ),
         ReplicationControl(
             "requestsOnce",
-            RulesOff(.requestsOnce),
+            NodeRules(.without(\.executesOnce)),
             breaks: .nothingTwice,
             in: "nodes=3 replicas=1 clients=40; late 20; run 100; reset n1 n2; run 300"
         ),
         ReplicationControl(
             "earlierLivesUnheard",
-            RulesOff(.earlierLivesUnheard),
+            NodeRules(.without(\.ignoresOldGenerations)),
             breaks: .nothingTwice,
             in: "nodes=3 replicas=1 clients=40; partition n1 | n2 n3; run 2500"
         ),
         ReplicationControl(
             "deletesReachCopies",
-            RulesOff(.deletesReachCopies),
+            NodeRules(.without(\.replicatesDeletes)),
             breaks: .nothingStale,
             in: "nodes=3 replicas=1 clients=40; crash n1; run 1500"
         ),
         ReplicationControl(
             "absentDeletesReachCopies",
-            RulesOff(.absentDeletesReachCopies),
+            NodeRules(.without(\.replicatesAbsentDeletes)),
             breaks: .nothingStale,
             in: "nodes=3 replicas=1 clients=24 values=32000 memory=1500000; crash n1; run 1000"
         ),
         ReplicationControl(
             "learnersDropSurplus",
-            RulesOff(.learnersDropSurplus),
+            NodeRules(.without(\.resyncDropsSurplus)),
             breaks: .nothingStale,
             in:
                 "nodes=3 replicas=1 clients=24 values=32000 memory=1500000; partition n1 | n2 n3; run 1500; heal; run 1500"
         ),
         ReplicationControl(
             "writesReachLearners",
-            RulesOff(.writesReachLearners),
+            NodeRules(.without(\.streamsDuringResync)),
             breaks: .nothingStale,
             in: "nodes=3 replicas=1 clients=40 snapshots=64; late 20; addNode; run 1500; crash n1; run 1500"
         ),
         ReplicationControl(
             "answersOfCopiesCount",
-            RulesOff(.answersOfCopiesCount),
+            NodeRules(.without(\.countsReplicaReplies)),
             breaks: .nothingStale,
             in:
                 "nodes=3 replicas=1 clients=40 snapshots=64; late 20; addNode; run 360; cut n1 n4; run 40; crash n1; run 1500"
         ),
         ReplicationControl(
             "readersAreAwaited",
-            RulesOff(.readersAreAwaited),
+            NodeRules(.without(\.awaitsReadPermits)),
             breaks: .nothingStale,
             in: "nodes=3 replicas=1 reads=nearest clients=400 pauses=150 keys=1000; partition n1 | n2 n3; run 500"
         ),
         ReplicationControl(
             "copiesShowSettled",
-            RulesOff(.copiesShowSettled),
+            NodeRules(.without(\.replicasReadSettled)),
             breaks: .nothingStale,
             in: "nodes=3 replicas=2 reads=nearest clients=40; cut n1 n2; run 100; crash n1; run 1500"
         ),
         ReplicationControl(
             "drainHandsOver",
-            RulesOff(.drainHandsOver),
+            NodeRules(.without(\.drainsCompletely)),
             breaks: .fullDrain,
             in: "nodes=4 replicas=1; drain n2; run 500"
         ),
         ReplicationControl(
             "ringByID",
-            RulesOff(.ringByID),
+            NodeRules(.without(\.ordersRingByID)),
             breaks: .equalRings,
             in: "nodes=4 replicas=1"
         ),
         ReplicationControl(
             "recordedDrop",
-            RulesOff(slices: .recordedDrop),
+            NodeRules(slices: .without(\.awaitsRecordedDrop)),
             breaks: .nothingStale,
             in: "nodes=3 replicas=1 clients=40; late 20; cut n1 n2; run 230; crash n1; run 1500"
         ),
         ReplicationControl(
             "expiredLeases",
-            RulesOff(slices: .expiredLeases),
+            NodeRules(slices: .without(\.awaitsExpiredLeases)),
             breaks: .oneHolder,
             in:
                 "nodes=5 replicas=1 keys=12 varied=true snapshots=64 pauses=200 diesWithPower=true seed=7; partition n5 n1 | n2 n3 n4; run 13262"

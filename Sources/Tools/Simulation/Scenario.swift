@@ -162,7 +162,7 @@ extension Scenario {
     /// Runs the story with that seed; no node keeps the rules in `without`.
     package func run(
         seed: UInt64,
-        without: RulesOff = RulesOff(),
+        rules: NodeRules = NodeRules(),
         isLogging: Bool = false,
         samplesPerKind: UInt64 = 0,
         onLine: ((String) -> Void)? = nil
@@ -180,7 +180,7 @@ extension Scenario {
         options.reads = reads
         options.clients = clients
         options.racers = racers
-        options.rulesOff = without
+        options.rules = rules
         options.load = load
         options.isLogging = isLogging
         options.samplesPerKind = samplesPerKind

@@ -35,22 +35,22 @@ extension World {
         replication.replicas = node.replicas
         replication.partition = node.partition
         replication.reads = options.reads
-        replication.ablations = options.rulesOff.replication
-        replication.clusterAblations = options.rulesOff.cluster
+        replication.rules = options.rules.replication
+        replication.clusterRules = options.rules.cluster
         if let bytes = options.load.snapshotBytesMax { replication.snapshotBytesMax = bytes }
         var configuration = ControlConfiguration()
         configuration.replication = replication
         configuration.workers = options.workers
         configuration.changeable = changeableSettings(of: node)
         configuration.newestVersion = node.program
-        configuration.ablations = options.rulesOff.cluster
-        configuration.log.raftAblations = options.rulesOff.raft
-        configuration.log.ablations = options.rulesOff.slices
+        configuration.rules = options.rules.cluster
+        configuration.log.raftRules = options.rules.raft
+        configuration.log.rules = options.rules.slices
         var membership = MembershipConfiguration()
         membership.clusterName = Self.clusterName
         var dataPlane = DataPlaneConfiguration()
         if options.load.hasTenants { dataPlane.users = Self.users }
-        dataPlane.ablations = options.rulesOff.replication
+        dataPlane.rules = options.rules.replication
         let shards = ShardTable(
             count: Self.shardsPerNode,
             store: StoreConfiguration(
@@ -105,7 +105,7 @@ extension World {
             )
         }
         for thread in 0...options.workers {
-            process.threads.append(SimulatedThread(index: thread, rulesOff: options.rulesOff))
+            process.threads.append(SimulatedThread(index: thread, rules: options.rules))
         }
         processes.append(process)
         node.process = process

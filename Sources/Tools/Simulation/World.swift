@@ -41,7 +41,7 @@ package struct WorldOptions: Sendable {
     package var skewMilliseconds: Int64 = 5000
     package var fillDelayMilliseconds: UInt64 = 5000
     /// Rules that no node keeps.
-    package var rulesOff = RulesOff()
+    package var rules = NodeRules()
     /// Called with a line for each event that a reader of the run wants to see.
     package var isLogging = false
     /// So many received frames of each kind are kept, the first ones.

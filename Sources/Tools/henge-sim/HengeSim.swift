@@ -131,11 +131,11 @@ struct Cluster: ParsableCommand {
 
     private func run(_ scenario: Scenario, _ seed: UInt64) -> Bool {
         if course.log { print(Schedule(scenario, seed: seed).text) }
-        let without = without?.control.rules ?? RulesOff()
+        let rules = without?.control.rules ?? NodeRules()
         let clock = ContinuousClock()
         let began = clock.now
-        var outcome = scenario.run(seed: seed, without: without, isLogging: course.log, onLine: { print($0) })
-        if course.twice, scenario.run(seed: seed, without: without).trace != outcome.trace {
+        var outcome = scenario.run(seed: seed, rules: rules, isLogging: course.log, onLine: { print($0) })
+        if course.twice, scenario.run(seed: seed, rules: rules).trace != outcome.trace {
             outcome.failures.append("the second run had another trace")
         }
         let took = began.duration(to: clock.now)

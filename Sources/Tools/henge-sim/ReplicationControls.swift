@@ -55,7 +55,7 @@ struct ReplicationControls: ParsableCommand {
     private func check(_ control: ReplicationControl) throws -> Bool {
         let schedule = try Schedule(control.story)
         for seed in schedule.seed..<(schedule.seed + ReplicationControl.loadCount) {
-            let without = schedule.scenario.run(seed: seed, without: control.rules)
+            let without = schedule.scenario.run(seed: seed, rules: control.rules)
             guard let failure = without.failures.first(where: { control.invariant.isBroken(by: $0) }) else { continue }
             let with = schedule.scenario.run(seed: seed)
             let text = with.failures.first.map { "broken with the rule too: \($0)" } ?? failure
@@ -69,7 +69,7 @@ struct ReplicationControls: ParsableCommand {
     /// Draws schedules until one breaks the invariant without the rule, and leaves out the steps that it does not need.
     private func find(_ control: ReplicationControl) -> Bool {
         func isBroken(_ schedule: Schedule) -> Bool {
-            let without = schedule.scenario.run(seed: schedule.seed, without: control.rules)
+            let without = schedule.scenario.run(seed: schedule.seed, rules: control.rules)
             return without.failures.contains { control.invariant.isBroken(by: $0) }
                 && schedule.scenario.run(seed: schedule.seed).failures.isEmpty
         }

@@ -67,8 +67,8 @@ package struct LinkRules: Sendable {
     }
 
     private let clusterName: String
-    private let ablations: ReplicationAblations
-    private let clusterAblations: ClusterAblations
+    private let rules: ReplicationRules
+    private let clusterRules: ClusterRules
     private var topology: Topology?
     private var links: [UInt32: Link] = [:]
     /// Those on which this thread asks, or is about to.
@@ -78,10 +78,10 @@ package struct LinkRules: Sendable {
     /// When `overdue` or `due` may have something next, no later.
     package private(set) var nextDeadline = Instant.distantFuture
 
-    package init(clusterName: String, ablations: ReplicationAblations = [], clusterAblations: ClusterAblations = []) {
-        self.clusterAblations = clusterAblations
+    package init(clusterName: String, rules: ReplicationRules = .all, clusterRules: ClusterRules = .all) {
+        self.clusterRules = clusterRules
         self.clusterName = clusterName
-        self.ablations = ablations
+        self.rules = rules
     }
 
     // MARK: - Calling
@@ -113,7 +113,7 @@ package struct LinkRules: Sendable {
     /// had asked there: read after that, a write would take effect twice.
     private func isOutlived(_ link: Link, by life: Life) -> Bool {
         link.life.node == life.node && link.life.generation < life.generation
-            && !ablations.contains(.earlierLivesUnheard)
+            && rules.ignoresOldGenerations
     }
 
     /// Attempts that have taken too long, and connections to members that are gone for long enough, to be closed.
@@ -201,7 +201,7 @@ package struct LinkRules: Sendable {
     package func displaced(by hello: Hello, from peer: PeerNumber, own: Hello) -> [UInt32]? {
         if let sharing = hello.sharing, sharing.addressee != own.life { return nil }
         // A call for the previous user of this address would displace the caller's working connection.
-        if let addressee = hello.addressee, addressee != own.node, !clusterAblations.contains(.addressReuse) {
+        if let addressee = hello.addressee, addressee != own.node, clusterRules.allowsAddressReuse {
             return nil
         }
         guard hello.supportedVersion >= clusterVersion else { return nil }

@@ -118,7 +118,7 @@ extension ShardPlane {
     package mutating func advance(late: inout Set<PeerNumber>, _ turn: inout Turn) {
         let now = turn.now.instant
         // Most have been answered long ago, which is known without a look at their states.
-        if !configuration.ablations.contains(.answersAwaitWhatTheyShow) {
+        if configuration.rules.readsAwaitReplicas {
             waiting.removeAll { [underWay, slices] in underWay[$0 - slices.lowerBound] == .max }
         }
         var index = 0

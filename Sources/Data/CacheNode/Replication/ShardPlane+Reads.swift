@@ -40,7 +40,7 @@ extension ShardPlane {
             store.row(slice).pointee.flushAt == 0,
             let item = store.look(hash: hash, key: key, leavesNoTrace: leavesNoTrace, now: now),
             permit.pointee.covers(version: item.version, expiry: item.expiry, now: now.instant)
-                || configuration.ablations.contains(.copiesShowSettled)
+                || !configuration.rules.replicasReadSettled
         else { return nil }
         counters.copyReads += 1
         turn.permittedUntil = min(turn.permittedUntil, permit.pointee.until)
@@ -85,7 +85,7 @@ extension ShardPlane {
     /// - Returns: the version before which all copies have what this node has written. Nil where it may not: it knows too little,
     ///   or this node prepares to serve a slice of which some copy may lack something.
     package mutating func permitReads(at copy: NodeSlot, appliedIndex: UInt64, _ now: Now) -> UInt64? {
-        let known = configuration.ablations.contains(.readersKnowLog) ? .max : appliedIndex
+        let known = configuration.rules.readPermitsNeedLog ? appliedIndex : .max
         if dueCount > 0 {
             for local in 0..<slices.count where due[local] != Waiting.nothing.rawValue {
                 if states[local].keeper.awaitsCopies(states[local].view) { return nil }
@@ -109,7 +109,7 @@ extension ShardPlane {
         let state = states + (slice - slices.lowerBound)
         let row = state.pointee.view.row
         if state.pointee.keeper.servingEpoch > 0 { readers.noteChange(at: view.row.revision) }
-        guard row.copies != view.row.copies, !configuration.ablations.contains(.readersAreAwaited) else { return }
+        guard row.copies != view.row.copies, configuration.rules.awaitsReadPermits else { return }
         let since = state.pointee.keeper.servingEpoch > 0 ? state.pointee.servingSince : nil
         for copy in row.copies where copy != view.own && !view.row.copies.contains(copy) {
             // Who served reads by nobody's leave.

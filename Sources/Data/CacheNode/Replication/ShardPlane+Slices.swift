@@ -39,7 +39,7 @@ extension ShardPlane {
     /// The slice began with nothing: what was here before may never be seen again.
     private mutating func empty(_ slice: Int, now: Instant) {
         // A write that was sent before may have been executed by a primary that is gone. A retry must not repeat it.
-        if !configuration.clusterAblations.contains(.unknownWritesFail) {
+        if configuration.clusterRules.failsUnknownWrites {
             states[slice - slices.lowerBound].requestsKnownSince = now
         }
         leaveStream(slice)
@@ -195,7 +195,7 @@ extension ShardPlane {
 
     /// The next live member of the ring, for a slice whose owners are all gone or stopping.
     private func substitute(for slice: Int) -> NodeSlot? {
-        guard let wish, !configuration.clusterAblations.contains(.substituteOwners) else { return nil }
+        guard let wish, configuration.clusterRules.substitutesOwners else { return nil }
         // The owners of the following slices are a sample of the ring, so the search is short and spreads the load.
         let start = (slice + 1) * wish.copies
         for place in start..<(start + Self.substituteSearchMax) {

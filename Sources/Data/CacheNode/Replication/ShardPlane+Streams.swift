@@ -53,7 +53,7 @@ extension ShardPlane {
         }
         state.pointee.keeper.write(
             EntryFrame.digest(hash: hash, version: version),
-            isAnsweredByCopy: asker != nil && !configuration.ablations.contains(.answersOfCopiesCount)
+            isAnsweredByCopy: asker != nil && configuration.rules.countsReplicaReplies
         )
         return state.pointee.awaitsReaders
             || state.pointee.acknowledgedPosition < state.pointee.keeper.mark.position
@@ -307,7 +307,7 @@ extension ShardPlane {
         switch entry.kind {
         case .stored:
             let item = try WireItem(&reader)
-            let isMissed = !isComplete && configuration.ablations.contains(.writesReachLearners)
+            let isMissed = !isComplete && !configuration.rules.streamsDuringResync
             let hash = isMissed ? KeyHash.hash(item.key) : put(item, slice: slice, now: turn.now)
             written = (hash, item.version)
         case .removed:
@@ -316,7 +316,7 @@ extension ShardPlane {
             guard !key.isEmpty, key.count <= RequestFrame.keyBytesMax else { throw MalformedBytes() }
             let hash = KeyHash.hash(key)
             guard Slice.index(of: hash) == slice else { throw MalformedBytes() }
-            if !configuration.ablations.contains(.deletesReachCopies) {
+            if configuration.rules.replicatesDeletes {
                 store.bury(hash: hash, key: key, version: version, now: turn.now)
             }
             written = (hash, version)
@@ -360,7 +360,7 @@ extension ShardPlane {
             let marks = try SliceMarks(&reader)
             try learnRequests(&reader, slice, now: turn.now.instant)
             guard let confirmed = state.pointee.source?.confirmed else { throw MalformedBytes() }
-            if !configuration.ablations.contains(.learnersDropSurplus) {
+            if configuration.rules.resyncDropsSurplus {
                 removeAll(of: slice, except: confirmed, now: turn.now)
             }
             set(marks, of: slice)

@@ -209,7 +209,7 @@ package struct ShardPlane: ~Copyable {
     /// more do no harm.
     func laterEpoch(than epoch: UInt32, slice: Int) -> UInt32 {
         let served = servedEpochs[slice - slices.lowerBound]
-        return served > epoch && !configuration.ablations.contains(.lateWritesRefused) ? served : 0
+        return served > epoch && configuration.rules.refusesLateWrites ? served : 0
     }
 
     /// Runs a request on the slice that it concerns. `frame.key` and `frame.value` need to live for the call only. `peer`: who
@@ -252,7 +252,7 @@ package struct ShardPlane: ~Copyable {
         let request = isNoted ? CarriedOut(ticket: frame.ticket, outcome.head) : nil
         if let request { requests.note(RequestMemory.Entry(slice: slice, request: request, at: now.instant)) }
         guard level == Service.replicated.rawValue else { return .done(outcome) }
-        if case .notFound = outcome, configuration.ablations.contains(.absentDeletesReachCopies) {
+        if case .notFound = outcome, !configuration.rules.replicatesAbsentDeletes {
             return .done(outcome)
         }
         let asker = peer == .none ? nil : asker(frame, outcome.head, slice, origin, peer)
@@ -278,7 +278,7 @@ package struct ShardPlane: ~Copyable {
             buffer.append(frame.key)
             return .removed
         }
-        guard isWaited, !configuration.ablations.contains(.answersAwaitCopies) else { return .done(outcome) }
+        guard isWaited, configuration.rules.awaitsReplicas else { return .done(outcome) }
         suspend(
             slice,
             version,
@@ -309,7 +309,7 @@ package struct ShardPlane: ~Copyable {
 
     /// The answer to a request that may have been carried out already; nil where it was not.
     private func recall(_ frame: RequestFrame, _ slice: Int, hash: UInt64, _ now: Now) -> Reply? {
-        if configuration.ablations.contains(.requestsOnce) { return nil }
+        guard configuration.rules.executesOnce else { return nil }
         let known = requests.find(frame.ticket, slice: slice)
         guard frame.isCarriedOutOnce else { return known.flatMap { recallWin(frame, $0, hash: hash, now) } }
         guard let known else {
@@ -474,7 +474,7 @@ package struct ShardPlane: ~Copyable {
         if let answerer { states[local].taciturn = answerer }
         if states[local].answers.isEmpty {
             waiting.append(slice)
-            underWay[local] = configuration.ablations.contains(.answersAwaitWhatTheyShow) ? .max : version
+            underWay[local] = configuration.rules.readsAwaitReplicas ? version : .max
         }
         let position = states[local].keeper.mark.position
         states[local].answers.append(
@@ -511,7 +511,7 @@ package struct ShardPlane: ~Copyable {
         }
         guard count > 0 else { return }
         pendingCount -= count
-        guard !configuration.ablations.contains(.answersAwaitWhatTheyShow) else { return }
+        guard configuration.rules.readsAwaitReplicas else { return }
         underWay[local] = states[local].answers.first?.version ?? .max
     }
 
