@@ -17,7 +17,7 @@ import Testing
         #"\bimport\s+(Foundation|FoundationEssentials|Synchronization|Dispatch|Logging|Reactor|CLinux)\b"#,
         #"\bContinuousClock\b"#, #"\bSuspendingClock\b"#, #"\bclock_gettime\b"#, #"\bgettimeofday\b"#, #"\bDate\("#,
         #"\bTask\b(?!:)"#, #"\basync\b"#, #"\bawait\b"#, #"\bSystemRandomNumberGenerator\b"#, #"\bprint\("#,
-        #"\bpthread_"#, #"\bgetenv\("#, #"\.hashValue\b"#,
+        #"\bpthread_"#, #"\bm(un)?map\("#, #"\bgetenv\("#, #"\.hashValue\b"#,
         // Chance is handed in: `using:` must follow within the call.
         #"\.random\((?![^\n]*using:)"#, #"\.shuffled\(\)"#, #"\.shuffle\(\)"#, #"\.randomElement\(\)"#,
     ]
@@ -87,7 +87,7 @@ import Testing
         "clock_gettime(CLOCK_MONOTONIC, &t)", "let d = Date()", "Task { work() }", "Task.yield()",
         "func run() async throws {",
         "await work()", "var g = SystemRandomNumberGenerator()", "let x = Int.random(in: 0..<9)", "list.shuffled()",
-        "list.randomElement() ?? 0", "print(x)", "let h = key.hashValue",
+        "list.randomElement() ?? 0", "print(x)", "let h = key.hashValue", "mmap(nil, size, 3, flags, -1, 0)",
     ])
     func `what is forbidden is found`(_ line: String) throws {
         #expect(try complaints("// fine\n    \(line)\n").count == 1)

@@ -132,6 +132,7 @@ package final class Node: Sendable {
                 memoryBytes: configuration.memoryBytes,
                 itemBytesMax: configuration.itemBytesMax
             ),
+            memory: MappedMemory(),
             configuration: configuration.control.replication,
             locks: RuntimeLocks(count: configuration.shards)
         )

@@ -102,6 +102,7 @@ public struct Shard: ~Copyable {
     public init(
         slices: Range<Int>,
         configuration: StoreConfiguration,
+        memory: any MemorySource = HeapMemory(),
         hash: @escaping @Sendable (UnsafeRawBufferPointer) -> UInt64 = { KeyHash.hash($0) }
     ) {
         precondition(
@@ -117,7 +118,7 @@ public struct Shard: ~Copyable {
         self.configuration = configuration
         self.hash = hash
         layout = StoreLayout(memoryBytes: configuration.memoryBytes, sliceCount: slices.count)
-        arena = Arena(byteCount: layout.totalBytes)
+        arena = Arena(byteCount: layout.totalBytes, source: memory)
         let base = arena.base
         ghosts = GhostTable(memory: base, setCount: layout.ghostSets)
         rows = (base + layout.rowsOffset).bindMemory(to: SliceRow.self, capacity: slices.count)

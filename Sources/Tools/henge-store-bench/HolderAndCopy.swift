@@ -3,6 +3,7 @@ import CacheStore
 import ClusterCore
 import LoadGenerator
 import PeerProtocol
+import Reactor
 import SliceTable
 
 /// Two nodes' shards and the frames between them: one holds all slices, the other has an in-sync copy of each.
@@ -23,6 +24,7 @@ struct HolderAndCopy: ~Copyable {
             shards = ShardTable(
                 count: count,
                 store: StoreConfiguration(memoryBytes: memoryBytes),
+                memory: MappedMemory(),
                 configuration: ReplicationConfiguration(),
                 locks: nil
             )

@@ -30,7 +30,11 @@ final class ManyShards: @unchecked Sendable {
         for index in 0..<count {
             let slices = index * Slice.count / count..<(index + 1) * Slice.count / count
             (memory + index * Self.strideBytes).bindMemory(to: Shard.self, capacity: 1).initialize(
-                to: Shard(slices: slices, configuration: StoreConfiguration(memoryBytes: memoryBytes))
+                to: Shard(
+                    slices: slices,
+                    configuration: StoreConfiguration(memoryBytes: memoryBytes),
+                    memory: MappedMemory()
+                )
             )
         }
         work(seed: 0, operations: Int(items), inOrder: true)

@@ -1,6 +1,7 @@
 import CacheStore
 import ClusterCore
 import Glibc
+import Reactor
 
 /// One shard over all slices, and what can be timed on it. Values are of 100 bytes, or up to that where they change.
 ///
@@ -21,7 +22,11 @@ struct OneShard: ~Copyable {
     private(set) var now = Now(instant: Instant(nanoseconds: 1_000_000_000), unixMilliseconds: 1_700_000_000_000)
 
     init(memoryBytes: Int, seed: UInt64) {
-        shard = Shard(slices: 0..<Slice.count, configuration: StoreConfiguration(memoryBytes: memoryBytes))
+        shard = Shard(
+            slices: 0..<Slice.count,
+            configuration: StoreConfiguration(memoryBytes: memoryBytes),
+            memory: MappedMemory()
+        )
         draws = Draws(seed: seed)
         value.initializeMemory(as: UInt8.self, repeating: 0x76, count: Self.valueBytesMax)
         hashes.initialize(repeating: 0, count: Self.batch)

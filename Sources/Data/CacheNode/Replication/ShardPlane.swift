@@ -147,7 +147,12 @@ package struct ShardPlane: ~Copyable {
         package init() {}
     }
 
-    package init(slices: Range<Int>, store: StoreConfiguration, configuration: ReplicationConfiguration) {
+    package init(
+        slices: Range<Int>,
+        store: StoreConfiguration,
+        memory: any MemorySource,
+        configuration: ReplicationConfiguration
+    ) {
         func allocate<Value>(_ value: Value) -> UnsafeMutablePointer<Value> {
             let pointer = UnsafeMutablePointer<Value>.allocate(capacity: slices.count)
             pointer.initialize(repeating: value, count: slices.count)
@@ -158,7 +163,7 @@ package struct ShardPlane: ~Copyable {
         reading = CopyReading(slices: slices.count, configuration)
         readers = ReaderWatch(configuration)
         requests = RequestMemory(entriesMax: configuration.requestsKnownMax)
-        self.store = Shard(slices: slices, configuration: store)
+        self.store = Shard(slices: slices, configuration: store, memory: memory)
         states = allocate(SliceState())
         service = allocate(Service.none.rawValue)
         servedEpochs = allocate(0)

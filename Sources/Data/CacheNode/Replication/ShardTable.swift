@@ -23,6 +23,7 @@ package final class ShardTable: @unchecked Sendable {
     package init(
         count: Int,
         store: StoreConfiguration,
+        memory source: any MemorySource = HeapMemory(),
         configuration: ReplicationConfiguration,
         locks: (any ShardLocks)?
     ) {
@@ -41,6 +42,7 @@ package final class ShardTable: @unchecked Sendable {
                 to: ShardPlane(
                     slices: (index * size)..<((index + 1) * size),
                     store: each,
+                    memory: source,
                     configuration: configuration
                 )
             )

@@ -1,0 +1,31 @@
+import Glibc
+
+/// Provides the memory of a store. A node maps it (`MappedMemory`); simulations and tests take it from the heap.
+public protocol MemorySource: Sendable {
+    /// Returns a zeroed region that is aligned to at least 4,096 bytes.
+    func allocate(byteCount: Int) -> UnsafeMutableRawBufferPointer
+    /// Takes back a region that `allocate` returned.
+    func release(_ region: UnsafeMutableRawBufferPointer)
+}
+
+public struct HeapMemory: MemorySource {
+    private static let alignment = 4096
+
+    public init() {}
+
+    /// `calloc` leaves a large region untouched but cannot align it. So the region begins within a larger block, and the
+    /// block's address is stored just before it.
+    public func allocate(byteCount: Int) -> UnsafeMutableRawBufferPointer {
+        guard let block = calloc(1, byteCount + Self.alignment) else {
+            preconditionFailure("the heap has no \(byteCount) bytes for a shard")
+        }
+        let start = block + (Self.alignment - Int(bitPattern: block) % Self.alignment)
+        (start - MemoryLayout<UnsafeMutableRawPointer>.size).storeBytes(of: block, as: UnsafeMutableRawPointer.self)
+        return UnsafeMutableRawBufferPointer(start: start, count: byteCount)
+    }
+
+    public func release(_ region: UnsafeMutableRawBufferPointer) {
+        guard let start = region.baseAddress else { return }
+        free((start - MemoryLayout<UnsafeMutableRawPointer>.size).load(as: UnsafeMutableRawPointer.self))
+    }
+}
