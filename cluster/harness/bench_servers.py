@@ -251,7 +251,7 @@ class Memcached:
     """One memcached, `megabytes` of memory and `threads` workers."""
 
     name = "memcached"
-    login = None
+    login: str | None = None
 
     def __init__(self, numbers: Ports, *, megabytes: int = 1024, threads: int = 1, arguments: tuple[str, ...] = ()):
         if not has_memcached():

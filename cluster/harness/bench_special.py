@@ -12,8 +12,8 @@ import tempfile
 import time
 from typing import Any, Callable, ContextManager
 
-from .bench import CONNECTIONS, Bench, spread
 from .bench_cases import BEFORE, Side, Skipped
+from .bench_context import CONNECTIONS, Bench, spread
 from .bench_servers import Henge, Server, has_memcached, resident_bytes, run_seconds
 from .bench_servers import statistics as server_statistics
 from .nodes import ClusterError

@@ -1,0 +1,99 @@
+"""What all cases of `cluster/bench` share: the options of a run, its servers and the load generator."""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+import pathlib
+import statistics
+import subprocess
+from contextlib import AbstractContextManager
+from typing import Any
+
+from .bench_cases import Side, Skipped
+from .bench_servers import SERVERS, Henge, Memcached, Pinning, Ports, Server, pinned
+from .nodes import ClusterError
+
+CONNECTIONS = 50
+# The program of the generator ends with this where a server does not speak what was asked for.
+UNSPOKEN = 3
+
+
+@dataclasses.dataclass
+class Bench:
+    """What all cases share: programs, ports, how long, how often."""
+
+    programs: pathlib.Path
+    # Where the programs of an earlier build are, if they are the peer.
+    before: pathlib.Path | None
+    numbers: Ports
+    rounds: int
+    seconds: float
+    # Everything tiny, to see that it works; the figures mean nothing.
+    smoke: bool
+    quick: bool
+    traces: pathlib.Path | None
+
+    @property
+    def henge(self) -> str:
+        return str(self.programs / "henge")
+
+    def say(self, text: str) -> None:
+        print(text, flush=True)
+
+    def start(self, side: Side) -> AbstractContextManager[Server]:
+        """The servers of a side; entering starts them."""
+        if not side.before:
+            return SERVERS[side.servers](self.henge, self.numbers)
+        assert self.before is not None, "a side of an earlier build, and no --before"
+        return earlier(SERVERS[side.servers](str(self.before / "henge"), self.numbers))
+
+    def peer(self, megabytes: int = 1024) -> AbstractContextManager[Server]:
+        """One server with that much memory to compare a node with: memcached, or a node of the earlier build."""
+        if self.before is None:
+            return Memcached(self.numbers, megabytes=megabytes)
+        return earlier(Henge(str(self.before / "henge"), self.numbers, memory=f"{megabytes}M"))
+
+    @property
+    def peer_name(self) -> str:
+        return "henge before" if self.before else Memcached.name
+
+    def generate(
+        self, server: Server, mode: str, *arguments: object, wire: str = "text", watch: bool = True
+    ) -> dict[str, Any]:
+        """Runs the generator against a server; what it says. Raises where a reply was wrong."""
+        command = [str(self.programs / "henge-load"), mode, "--json", "--wire", wire]
+        for address in server.addresses:
+            command += ["--server", address]
+        if server.login:
+            command += ["--login", server.login]
+        for pid in server.pids if watch else []:
+            command += ["--pid", str(pid)]
+        command += [str(argument) for argument in arguments]
+        done = subprocess.run(
+            ["setpriv", "--pdeathsig", "KILL", *pinned(Pinning.choose().generator, command)],
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=1800,
+        )
+        if done.returncode == UNSPOKEN:
+            raise Skipped(f"{server.name} does not speak {wire}")
+        if done.returncode != 0:
+            raise ClusterError(f"against {server.name}: {' '.join(command)}\n{done.stderr.strip()[-500:]}")
+        result: dict[str, Any] = json.loads(done.stdout)
+        return result
+
+    def scaled(self, count: int, least: int = 500) -> int:
+        """A count of keys or requests, tiny in a smoke run."""
+        return max(least, count // 100) if self.smoke else count
+
+
+def earlier(server: Any) -> AbstractContextManager[Server]:
+    server.name += " before"
+    renamed: AbstractContextManager[Server] = server
+    return renamed
+
+
+def spread(values: list[float]) -> dict[str, float]:
+    return {"median": statistics.median(values), "least": min(values), "greatest": max(values)}
