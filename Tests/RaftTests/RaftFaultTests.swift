@@ -1,3 +1,4 @@
+import ClusterCore
 import RaftSimulation
 import Testing
 

@@ -1,4 +1,4 @@
-package import ClusterCore
+import ClusterCore
 import Glibc
 
 /// Anonymous mappings. They come zeroed, and the system commits only the pages that are touched.

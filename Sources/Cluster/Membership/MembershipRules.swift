@@ -1,4 +1,4 @@
-package import ClusterCore
+import ClusterCore
 
 /// Rules of gossip.
 package struct MembershipRules: RuleSet {

@@ -1,4 +1,4 @@
-package import ClusterCore
+import ClusterCore
 
 /// Rules of Raft.
 package struct RaftRules: RuleSet {

@@ -1,4 +1,4 @@
-package import ClusterCore
+import ClusterCore
 
 /// Rules of slice ownership.
 package struct SliceRules: RuleSet {

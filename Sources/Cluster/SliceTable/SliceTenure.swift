@@ -1,3 +1,5 @@
+import ClusterCore
+
 /// What a node knows of a slice when it decides about it: the table's row, and what else follows from the log.
 package struct SliceView: Hashable, Sendable {
     package var row: SliceRow

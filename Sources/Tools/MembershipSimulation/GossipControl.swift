@@ -1,3 +1,4 @@
+import ClusterCore
 import Membership
 
 /// A rule that is switched off, and the invariant that a campaign without it must break: a check that never fails is
