@@ -49,7 +49,7 @@ import Testing
         let installed = try #require(try node.change(.install(second), view(nil)))
         _ = node.stored(installed)
         let use = KeyRingChange.use(second.id, isForced: false)
-        #expect(throws: KeyExchange.Refusal.self) { try node.change(use, view([first.id])) }
+        #expect(throws: AdminRefusal.self) { try node.change(use, view([first.id])) }
         var down = node
         #expect(try down.change(use, view([first.id], isLiving: false)) != nil)
         #expect(try node.change(.use(second.id, isForced: true), view([first.id]))?.primary == second.id)
@@ -61,7 +61,7 @@ import Testing
             _ = node.stored(ring)
         }
         let removal = KeyRingChange.remove(first.id, isForced: false)
-        #expect(throws: KeyExchange.Refusal.self) { try node.change(removal, view([first.id])) }
+        #expect(throws: AdminRefusal.self) { try node.change(removal, view([first.id])) }
         var agreed = node
         #expect(try agreed.change(removal, view([second.id, first.id]))?[first.id] == nil)
         #expect(try node.change(.remove(first.id, isForced: true), view(nil))?[first.id] == nil)

@@ -15,9 +15,9 @@ import Testing
         var book = OrderBook()
         let id = book.number()
         book.send(id, to: PeerNumber(2), now: Self.now)
-        book.receive(id, refusal: "")
-        book.receive(id, refusal: "again")
-        #expect(book.takeResults().map(\.refusal) == [""])
+        book.receive(id, .accepted)
+        book.receive(id, .refused(.reported("again")))
+        #expect(book.takeResults().map(\.outcome) == [.accepted])
         #expect(book.takeResults().isEmpty)
     }
 
@@ -25,12 +25,12 @@ import Testing
         var book = OrderBook()
         for peer in 2...3 as ClosedRange<UInt32> { book.send(book.number(), to: PeerNumber(peer), now: Self.now) }
         expire(&book, after: 1, gone: PeerNumber(3))
-        #expect(book.takeResults().map(\.refusal) == ["n3 did not answer"])
+        #expect(book.takeResults().map(\.outcome) == [.refused(.noAnswer(name: "n3"))])
         expire(&book, after: OrderBook.patienceMilliseconds - 1)
         #expect(book.isWaiting)
         expire(&book, after: OrderBook.patienceMilliseconds)
         #expect(!book.isWaiting)
-        #expect(book.takeResults().map(\.refusal) == ["n2 did not answer"])
+        #expect(book.takeResults().map(\.outcome) == [.refused(.noAnswer(name: "n2"))])
     }
 
     @Test func `an answer that comes too late is none`() {
@@ -38,7 +38,7 @@ import Testing
         let id = book.number()
         book.send(id, to: PeerNumber(2), now: Self.now)
         expire(&book, after: OrderBook.patienceMilliseconds)
-        book.receive(id, refusal: "")
+        book.receive(id, .accepted)
         #expect(book.takeResults().count == 1)
     }
 }

@@ -36,14 +36,14 @@ import Testing
         let world = world(3, seed: 61)
         #expect(
             world.forget(2, at: 0)
-                == .refused("n3 is alive: drain it, or stop its process and wait until it is down")
+                == .refused(.forgetLiving(name: "n3", .alive))
         )
-        #expect(world.forget(0, at: 0) == .refused("n1 received this request and is running: drain it to remove it"))
+        #expect(world.forget(0, at: 0) == .refused(.forgetSelf(name: "n1")))
         world.crash(2, isPowerLoss: true)
         try awaits(world, .suspect, of: "n3", at: 0)
         #expect(
             world.forget(2, at: 0)
-                == .refused("n3 is suspect and may still be running: wait until it is down or alive again")
+                == .refused(.forgetLiving(name: "n3", .suspect))
         )
         try awaits(world, .down, of: "n3", at: 0)
         #expect(world.forget(2, at: 0) == .accepted)
@@ -113,7 +113,7 @@ import Testing
         let process = try #require(world.nodes[0].process)
         _ = world.tell(process) { $0.order(.drain, node: "n3", &$1) }
         let results = process.control.takeOrderResults()
-        #expect(results.map(\.refusal) == ["n3 is down: restart it, or remove it with 'henge forget'"])
+        #expect(results.map(\.outcome) == [.refused(.memberDown(name: "n3"))])
     }
 
     @Test func `one of three forms a cluster at the operator's word, once, and the others join it`() throws {
@@ -135,7 +135,7 @@ import Testing
         }
         #expect(try form() == .accepted)
         world.settle(within: 30_000)
-        #expect(try form() == .refused("n1 is already part of a cluster: there is nothing to bootstrap"))
+        #expect(try form() == .refused(.alreadyInCluster(ownName: "n1")))
         for index in 1..<3 { world.start(index) }
         world.settle(within: 60_000)
         #expect(try snapshot(world, 0).members.count == 3)

@@ -32,7 +32,7 @@ extension ControlPlane {
                 isVoter: voters.contains(record.id) && !peer.report.hasDiskFailed
             )
             member.isLiving = answers(index, record, hasLease: condition.hasLease)
-            member.isStopping = index == Int(Self.own.value) ? isStopping : peer.isStopping
+            member.isStopping = index == Int(Self.own.value) ? lifecycle.isStopping : peer.isStopping
             member.hasDiskFailed = peer.report.hasDiskFailed
             member.drain = drains.running(of: record.name)?.progress
             member.syncMilliseconds = Int(peer.report.syncMilliseconds)
@@ -74,10 +74,10 @@ extension ControlPlane {
         condition.quorumTrouble = quorumTrouble(now: now.instant)
         condition.mayGoOnAlone = !isSafe
         if case .seeking(let seeking) = membership.phase { condition.seeking = Self.text(of: seeking) }
-        if case .farewell = phase { condition.isEnding = true }
+        if lifecycle.isInFarewell { condition.isEnding = true }
         let grace = condition.unserved > 0 ? Self.startMilliseconds : Self.youthMilliseconds
         condition.isYoung = !hadCopies && now.instant.milliseconds(since: startedAt) < grace
-        if !hadCopies, !isStopping, !membership.ownRecord.isWitness, let since = copiesAwaitedSince {
+        if !hadCopies, !lifecycle.isStopping, !membership.ownRecord.isWitness, let since = copiesAwaitedSince {
             condition.awaitsReplicas = now.instant.milliseconds(since: since) >= Self.startMilliseconds
         }
         return condition

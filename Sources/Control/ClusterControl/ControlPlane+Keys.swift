@@ -31,14 +31,12 @@ extension ControlPlane {
 
     /// Carries out an operator's change, here at first.
     package mutating func change(_ change: KeyRingChange, _ call: inout ControlCall) -> OrderOutcome {
-        guard let view = keyRingView() else {
-            return .refused("the cluster has no key: start all its nodes with --cluster-key-file")
-        }
-        do throws(KeyExchange.Refusal) {
+        guard let view = keyRingView() else { return .refused(.noClusterKey) }
+        do throws(AdminRefusal) {
             if let ring = try keys.change(change, view) { call.effects.append(.storeKeys(ring)) }
             return .accepted
         } catch {
-            return .refused(error.reason)
+            return .refused(error)
         }
     }
 

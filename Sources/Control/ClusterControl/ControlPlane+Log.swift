@@ -135,7 +135,7 @@ extension ControlPlane {
 
     /// The others gave this node up. It begins again, and what it has is a base for learning.
     private mutating func endLife(_ call: inout ControlCall) {
-        guard case .running = phase else { return }
+        guard !lifecycle.isStopping else { return }
         outcome.livesEnded += 1
         call.effects.append(.log(.lifeEnded))
         call.effects.append(.beginLife)
@@ -170,11 +170,7 @@ extension ControlPlane {
 
     mutating func refreshLease(_ call: inout ControlCall) {
         let wasValid = leaseUntil > call.now.instant
-        let isServing =
-            switch phase {
-            case .running, .stopping, .closing: true
-            case .farewell, .finished: false
-            }
+        let isServing = lifecycle.mayServe
         var until = isServing && nextLog == nil ? log.leaseUntil : Instant(nanoseconds: 0)
         if !configuration.replication.rules.needsLease, wasValid || until > call.now.instant {
             until = .distantFuture
@@ -258,7 +254,8 @@ extension ControlPlane {
         let members = membership.members.map { record in
             let number = numbers[Life(node: record.id, generation: record.generation)]
             let downSince = number.flatMap { peers[Int($0.value)].downSince }
-            let isStopping = number.map { $0 == Self.own ? self.isStopping : peers[Int($0.value)].isStopping } ?? false
+            let isStopping =
+                number.map { $0 == Self.own ? lifecycle.isStopping : peers[Int($0.value)].isStopping } ?? false
             return LogMember(
                 life: Life(node: record.id, generation: record.generation),
                 zone: record.zone,

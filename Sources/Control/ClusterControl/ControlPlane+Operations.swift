@@ -11,14 +11,6 @@ import SliceTable
 // What an operator asks of a node: drain and its way back, a stop that hands over, a word about who is gone for good or
 // may leave the ring, and what is going on.
 
-/// What came of an operator's order.
-package enum OrderOutcome: Hashable, Sendable {
-    case accepted
-    case unknownNode
-    /// Why not, and what to do instead.
-    case refused(String)
-}
-
 /// Who was told that removals from the ring wait no longer.
 package struct BrakeRelease: Hashable, Sendable {
     /// The names of members that were told, this node's own included, sorted.
@@ -134,82 +126,6 @@ extension ControlPlane {
         )
     }
 
-    // MARK: - Lifecycle
-
-    mutating func advanceLifecycle(_ call: inout ControlCall) {
-        switch phase {
-        case .running:
-            if membership.ownRecord.lifecycle == .joining { advanceJoining(&call) }
-            if !hadCopies { awaitCopies(call.now) }
-            if drains.isRunning { advanceDrain(&call) }
-        case .stopping(let until):
-            let held = log.table.heldCount(by: peers[Int(Self.own.value)].life)
-            let isDone = held == 0 && !log.hasVoteToPassOn
-            guard isDone || until <= call.now.instant || !isAnyoneLeft else { return }
-            if held > 0 { call.effects.append(.log(.leftBehind(slices: held))) }
-            close(isLeaving: false, &call)
-        case .closing(let isLeaving, let until):
-            if until <= call.now.instant { sayFarewell(leaving: isLeaving, &call) }
-        case .farewell(let until):
-            // Others may still ask it, who have not heard: it says that it serves nothing, or they would have to wonder
-            // whether a write took effect.
-            if until <= call.now.instant {
-                phase = .finished
-                call.effects.append(.finished)
-            }
-        case .finished: break
-        }
-    }
-
-    /// A joiner becomes a settled member once it has every slice that the ring wants it to have.
-    private mutating func advanceJoining(_ call: inout ControlCall) {
-        guard case .joined = membership.phase, leaseUntil > call.now.instant, ring.isMade,
-            let own = log.table.slot(of: peers[Int(Self.own.value)].life)
-        else { return }
-        for slice in 0..<Slice.count where ring.owners(of: slice).contains(Self.own) {
-            let row = log.table[slice]
-            // One that nobody has is begun by somebody soon, or waits for its last copy.
-            guard row.copies.contains(own) || (row.copies.isEmpty && row.holder != nil) else { return }
-        }
-        withMembership(&call) { $0.setLifecycle(.up, now: $1, effects: &$2) }
-        call.effects.append(.log(.up))
-    }
-
-    /// A node takes clients, and calls itself ready, once all slices are served and have their copies, and all voters are
-    /// there: what is acknowledged in a cluster's first second would else be lost with one node, or nobody could serve it.
-    /// Later on, a missing copy is no reason to turn clients away.
-    ///
-    /// Who formed the cluster looks at all slices; who comes to it, at what it holds: others may be short of copies for
-    /// reasons that do not concern it. Owners that are away are not waited for, and nobody for longer than absent copies are
-    /// before they are made elsewhere.
-    private mutating func awaitCopies(_ now: Now) {
-        guard membership.ownRecord.lifecycle != .joining, leaseUntil > now.instant, !holders.contains(.none),
-            census().held == holders.count(where: { $0 == Self.own })
-        else { return }
-        let since = copiesAwaitedSince ?? now.instant
-        copiesAwaitedSince = since
-        if now.instant.milliseconds(since: since) < configuration.changeable.fillDelayMilliseconds {
-            guard log.hasItsVoters, ring.isCurrent || !hasFormed else { return }
-            for slice in 0..<Slice.count where hasFormed || holders[slice] == Self.own {
-                let copies = log.table[slice].copies
-                for owner in ring.owners(of: slice) where owner != holders[slice] && isOwnerExpected(owner) {
-                    guard let slot = log.table.slot(of: peers[Int(owner.value)].life), copies.contains(slot) else {
-                        return
-                    }
-                }
-            }
-        }
-        hadCopies = true
-    }
-
-    /// Whether a member can have copies, as far as gossip tells.
-    private func isOwnerExpected(_ owner: PeerNumber) -> Bool {
-        guard let record = peers[Int(owner.value)].record, record.liveness == .alive, !record.isWitness else {
-            return false
-        }
-        return record.lifecycle == .up || record.lifecycle == .joining
-    }
-
     func isAway(_ index: Int) -> Bool {
         if index == Int(Self.own.value) { return false }
         return peers[index].isGone || peers[index].downSince != nil || peers[index].record == nil
@@ -217,8 +133,12 @@ extension ControlPlane {
 
     // MARK: - Drain
 
-    /// Carries out an operator's order for this node. Returns why not; empty where it is done.
-    package mutating func carryOut(_ order: NodeOrder, by caller: String = "", _ call: inout ControlCall) -> String {
+    /// Carries out an operator's order for this node.
+    package mutating func carryOut(
+        _ order: NodeOrder,
+        by caller: String = "",
+        _ call: inout ControlCall
+    ) -> OrderOutcome {
         hasten(call.now.instant)
         switch order {
         case .drain: return startDrain(isForced: false, by: caller, &call)
@@ -227,18 +147,18 @@ extension ControlPlane {
         case .releaseBrake:
             if let event = ring.brake.release() { note(event, &call) }
             refreshRing(&call)
-            return ""
+            return .accepted
         }
     }
 
-    private mutating func startDrain(isForced: Bool, by caller: String, _ call: inout ControlCall) -> String {
-        if drains.isRunning { return "" }
+    private mutating func startDrain(isForced: Bool, by caller: String, _ call: inout ControlCall) -> OrderOutcome {
+        if drains.isRunning { return .accepted }
         let members = memberViews(call.now)
-        guard case .running = phase, let own = members.first(where: \.isOwn) else {
-            return "the node is shutting down and cannot be drained"
+        guard !lifecycle.isStopping, let own = members.first(where: \.isOwn) else {
+            return .refused(.drainWhileStopping)
         }
         if let refusal = DrainPlan.refusal(of: own, among: members, replicas: replicas, isForced: isForced) {
-            return refusal
+            return .refused(refusal)
         }
         let stamp = DrainStamp(
             number: UInt32(random.next() >> 32),
@@ -250,15 +170,15 @@ extension ControlPlane {
         drains.begin(task, bytes: own.report.bytes, now: call.now.instant)
         withMembership(&call) { $0.setLifecycle(.draining, now: $1, effects: &$2) }
         announceDrain(.drainStarted(slices: slices), &call)
-        return ""
+        return .accepted
     }
 
-    private mutating func cancelDrain(_ call: inout ControlCall) -> String {
-        guard drains.isRunning, case .running = phase else { return "the node is not being drained" }
+    private mutating func cancelDrain(_ call: inout ControlCall) -> OrderOutcome {
+        guard drains.isRunning, !lifecycle.isStopping else { return .refused(.notDraining) }
         drains.end(.cancelled)
         withMembership(&call) { $0.setLifecycle(.up, now: $1, effects: &$2) }
         announceDrain(.drainCancelled, &call)
-        return ""
+        return .accepted
     }
 
     /// This node's drain has begun or ended. Whoever ordered that hears of it before the reply, and so knows the task.
@@ -289,7 +209,7 @@ extension ControlPlane {
         noteDrains(&call)
     }
 
-    private mutating func advanceDrain(_ call: inout ControlCall) {
+    mutating func advanceDrain(_ call: inout ControlCall) {
         let left = census().engaged
         let unreachable = peers.indices.filter {
             $0 > 1 && !peers[$0].isGone && peers[$0].record?.isTombstone == false && !isReachable($0)
@@ -302,62 +222,7 @@ extension ControlPlane {
         guard isDone || !configuration.replication.rules.drainsCompletely else { return }
         drains.end(.done)
         announceDrain(.drained, &call)
-        close(isLeaving: true, &call)
-    }
-
-    // MARK: - Stop
-
-    /// Whether another member could take what a node that stops still holds.
-    private var isAnyoneLeft: Bool {
-        peers.indices.contains { index in
-            guard index > 1, !peers[index].isStopping, isReachable(index) else {
-                return false
-            }
-            return isOwnerExpected(PeerNumber(UInt32(index)))
-        }
-    }
-
-    /// Whether this node is on its way to its orderly end.
-    var isStopping: Bool { if case .running = phase { false } else { true } }
-
-    /// Begins an orderly end: slices go to in-sync copies, and copies are made of those that have none.
-    package mutating func stop(_ call: inout ControlCall) {
-        guard case .running = phase else { return }
-        phase = .stopping(until: call.now.instant.advanced(byMilliseconds: configuration.stopMilliseconds))
-        call.effects.append(.log(.handingOver(slices: census().held)))
-        for index in peers.indices where index > 1 && peers[index].isControlConnected && !peers[index].isGone {
-            call.turn.send(.stopping, to: PeerNumber(UInt32(index)))
-        }
-        shards.withEach { $0.stop() }
-        hasten(call.now.instant)
-        advanceLifecycle(&call)
-    }
-
-    private mutating func close(isLeaving: Bool, _ call: inout ControlCall) {
-        phase = .closing(
-            isLeaving: isLeaving,
-            until: call.now.instant.advanced(byMilliseconds: configuration.closeMilliseconds)
-        )
-        call.effects.append(.closeClients)
-    }
-
-    /// No client is connected any more.
-    package mutating func clientsClosed(_ call: inout ControlCall) {
-        guard case .closing(let isLeaving, _) = phase else { return }
-        sayFarewell(leaving: isLeaving, &call)
-    }
-
-    private mutating func sayFarewell(leaving: Bool, _ call: inout ControlCall) {
-        phase = .farewell(until: call.now.instant.advanced(byMilliseconds: configuration.farewellMilliseconds))
-        refreshLease(&call)
-        endOwnLife(&call)
-        withMembership(&call) {
-            if leaving {
-                $0.setLifecycle(.left, now: $1, effects: &$2)
-            } else {
-                $0.announceDown(now: $1, effects: &$2)
-            }
-        }
+        carryOut(lifecycle.drainFinished(now: call.now.instant), &call)
     }
 
     /// Asks another node, or this one, for something. The answer comes by `takeOrderResults`, under the returned number.
@@ -370,14 +235,14 @@ extension ControlPlane {
         guard let index = member(called: name) else { return nil }
         let id = orders.number()
         if index == Int(Self.own.value) {
-            orders.settle(id, refusal: carryOut(order, by: caller, &call))
+            orders.settle(id, carryOut(order, by: caller, &call))
         } else if peers[index].isControlConnected {
             orders.send(id, to: PeerNumber(UInt32(index)), now: call.now.instant)
             call.turn.send(.order(id: id, order, by: caller), to: PeerNumber(UInt32(index)))
         } else if peers[index].record?.liveness == .down {
-            orders.settle(id, refusal: "\(peers[index].name) is down: restart it, or remove it with 'henge forget'")
+            orders.settle(id, .refused(.memberDown(name: peers[index].name)))
         } else {
-            orders.settle(id, refusal: "\(peers[index].name) is unreachable from this node")
+            orders.settle(id, .refused(.memberUnreachable(name: peers[index].name)))
         }
         return id
     }
@@ -405,7 +270,7 @@ extension ControlPlane {
     package mutating func takeAnswers() -> [(id: UInt64, answer: PeerAnswer?)] { questions.takeResults() }
 
     /// What came of orders since the last call.
-    package mutating func takeOrderResults() -> [(id: UInt64, refusal: String)] { orders.takeResults() }
+    package mutating func takeOrderResults() -> [(id: UInt64, outcome: OrderOutcome)] { orders.takeResults() }
 
     /// The present life of the member with that name, id or address; tombstones are no members.
     private func member(called name: String) -> Int? {
@@ -437,26 +302,16 @@ extension ControlPlane {
     /// What `forget` would answer.
     package func outcomeOfForgetting(_ name: String, now: Now) -> OrderOutcome {
         guard case .joined = membership.phase else {
-            return .refused("this node is not part of a cluster: send the request to a cluster member")
+            return .refused(.notInCluster)
         }
         guard let index = member(called: name), let record = peers[index].record else { return .unknownNode }
         if index == Int(Self.own.value) {
-            return .refused("\(record.name) received this request and is running: drain it to remove it")
+            return .refused(.forgetSelf(name: record.name))
         }
         guard leaseUntil > now.instant else {
-            return .refused(
-                """
-                \(membership.ownRecord.name) has no quorum: send the request to another node, or force bootstrap \
-                with 'henge form' if most voters are permanently lost
-                """
-            )
+            return .refused(.forgetWithoutQuorum(ownName: membership.ownRecord.name))
         }
-        guard record.isLiving else { return .accepted }
-        return .refused(
-            record.liveness == .suspect
-                ? "\(record.name) is suspect and may still be running: wait until it is down or alive again"
-                : "\(record.name) is \(record.liveness): drain it, or stop its process and wait until it is down"
-        )
+        return record.isLiving ? .refused(.forgetLiving(name: record.name, record.liveness)) : .accepted
     }
 
     /// The operator's word that the seeds which are silent will not return: this node forms a cluster with those that
@@ -477,26 +332,20 @@ extension ControlPlane {
     package func outcomeOfForming(now: Now) -> OrderOutcome {
         switch membership.phase {
         case .joined:
-            if let text = log.unreadable { return .refused(text + ": upgrade this node") }
+            if let text = log.unreadable { return .refused(.logUnreadable(text)) }
             if let member = log.membersWithQuorum(now: now.instant).first {
-                return .refused(
-                    "\(name(of: member)) is reachable and has a quorum: wait until \(membership.ownRecord.name) has joined it"
-                )
+                return .refused(.clusterReachable(member: name(of: member), ownName: membership.ownRecord.name))
             }
             let isStarting = log.appliedIndex == 0 && !log.isSurveying(now.instant)
             guard leaseUntil <= now.instant, !isStarting, nextLog == nil else {
-                return .refused(
-                    "\(membership.ownRecord.name) is already part of a cluster: there is nothing to bootstrap"
-                )
+                return .refused(.alreadyInCluster(ownName: membership.ownRecord.name))
             }
             return .accepted
-        case .ended: return .refused("the node is shutting down")
+        case .ended: return .refused(.bootstrapWhileStopping)
         case .seeking: break
         }
         guard membership.mayFormWithoutMajority(now: now.instant) else {
-            return .refused(
-                "a member of a running cluster is reachable: wait until \(membership.ownRecord.name) has joined it"
-            )
+            return .refused(.clusterReachable(member: nil, ownName: membership.ownRecord.name))
         }
         return .accepted
     }
@@ -616,7 +465,7 @@ extension ControlPlane {
             if unavailable > 0 { reasons.append(unheld) }
             if reasons.isEmpty, !hadCopies { reasons.append("replicas are resyncing") }
         }
-        if case .running = phase {} else { reasons.append("stopping") }
+        if lifecycle.isStopping { reasons.append("stopping") }
         var outcomes = outcome
         outcomes.ringChanges = ring.changes
         outcomes.ringChangesCoalesced = ring.coalesced
@@ -680,13 +529,5 @@ extension ControlPlane {
         if !unresolved.isEmpty { text += "; cannot resolve " + unresolved.joined(separator: ", ") }
         if !silent.isEmpty { text += "; no answer from " + silent.joined(separator: ", ") }
         return text
-    }
-
-    /// Whether clients may come: to a settled member with a lease, which had its copies, in a cluster whose slices are held.
-    package func mayOpen(now: Now) -> Bool {
-        guard case .running = phase, case .joined = membership.phase, leaseUntil > now.instant,
-            membership.ownRecord.lifecycle != .joining, !membership.ownRecord.isWitness, hadCopies
-        else { return false }
-        return !holders.contains(.none)
     }
 }

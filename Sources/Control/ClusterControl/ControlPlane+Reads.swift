@@ -9,7 +9,7 @@ import SliceTable
 extension ControlPlane {
     /// Asks the holders of what clients read here for another while.
     mutating func requestReads(_ call: inout ControlCall) {
-        guard configuration.replication.reads == .nearest, nextLog == nil, !isStopping,
+        guard configuration.replication.reads == .nearest, nextLog == nil, !lifecycle.isStopping,
             call.now.instant.milliseconds(since: readsRequestedAt) >= configuration.replication.readRequestMilliseconds
         else { return }
         let now = call.now.instant
@@ -33,7 +33,7 @@ extension ControlPlane {
             let copy = log.table.slot(of: peers[index].life)
         else { return }
         withShards(&call) { $0.noteReader(copy, appliedIndex: request.appliedIndex, &$1) }
-        guard let askedAt = request.askedAt, leaseUntil > call.now.instant, !isStopping else { return }
+        guard let askedAt = request.askedAt, leaseUntil > call.now.instant, !lifecycle.isStopping else { return }
         let now = call.now
         var settled = UInt64.max
         for shard in 0..<shards.count {

@@ -125,12 +125,9 @@ extension ControlPlane {
         case .finalize:
             guard view.isPending else { return .accepted }
             guard view.blockers.isEmpty else {
-                return .refused(
-                    "cannot raise the cluster version to \(view.supported): \(view.blockers.joined(separator: "; ")). "
-                        + "Start or upgrade each such member, or remove it with 'henge forget'"
-                )
+                return .refused(.upgradeBlocked(target: view.supported, blockers: view.blockers))
             }
-            guard leaseUntil > call.now.instant else { return .refused("this node has no quorum: see 'henge status'") }
+            guard leaseUntil > call.now.instant else { return .refused(.upgradeWithoutQuorum) }
             upgrades.request(now: call.now.instant)
             advanceProfile(&call)
         case .hold, .resume:

@@ -214,18 +214,6 @@ package struct ControlPlane: ~Copyable {
         var name: String { record?.name ?? hexadecimal(life.node.high) }
     }
 
-    enum Phase {
-        /// Part of the cluster or on the way there.
-        case running
-        /// Gives its holdings to in-sync copies. Goes to `closing`.
-        case stopping(until: Instant)
-        /// Has nothing to give any more; clients are being let go. Goes to `farewell`.
-        case closing(isLeaving: Bool, until: Instant)
-        /// Everything is handed over; the others are being told.
-        case farewell(until: Instant)
-        case finished
-    }
-
     private let inPlace = InPlace()
     package private(set) var configuration: ControlConfiguration
     package let shards: ShardTable
@@ -278,7 +266,7 @@ package struct ControlPlane: ~Copyable {
     /// Time alone makes no other ring, and changes nothing that the log is told of the members.
     private var areMembersSettled = false
 
-    var phase = Phase.running
+    package internal(set) var lifecycle: NodeLifecycle
     /// All that this node held had its copies once.
     var hadCopies = false
     var copiesAwaitedSince: Instant?
@@ -341,6 +329,7 @@ package struct ControlPlane: ~Copyable {
         self.shards = shards
         journal = MembershipJournal(entriesMax: configuration.membershipEventsMax)
         ring = WantedRing(brakeMilliseconds: configuration.brakeMilliseconds, now: now)
+        lifecycle = NodeLifecycle(configuration)
         self.memory = memory
         clusterVersion = version
         let life = Life(node: own.id, generation: own.generation)
@@ -533,10 +522,10 @@ package struct ControlPlane: ~Copyable {
             hasten(call.now.instant)
             tellShards(of: index, &call)
         case .order(let id, let order, let by):
-            let refusal = carryOut(order, by: by, &call)
-            call.turn.send(.orderReply(id: id, refusal: refusal), to: peer)
+            let outcome = carryOut(order, by: by, &call)
+            call.turn.send(.orderReply(id: id, refusal: outcome.replyText), to: peer)
         case .orderReply(let id, let refusal):
-            orders.receive(id, refusal: refusal)
+            orders.receive(id, OrderOutcome(replyText: refusal))
         case .keyRing(let ring): receive(ring, from: peer, &call)
         case .examine(let number, let round):
             answerExamination(number, round, from: peer, link: link, &call)
@@ -558,7 +547,7 @@ package struct ControlPlane: ~Copyable {
     // MARK: - Time
 
     package var nextDeadline: Instant {
-        if case .finished = phase { return .distantFuture }
+        if lifecycle.isFinished { return .distantFuture }
         var next = min(membership.nextDeadline, ticking.due, reporting.due)
         if nextLog == nil { next = min(next, log.nextDeadline, proposals.nextDeadline) }
         if let examiner { next = min(next, examiner.nextRound) }
@@ -569,13 +558,13 @@ package struct ControlPlane: ~Copyable {
 
     /// Whether `advance` has something to do, for a node that is awake anyway.
     package func mayAdvance(to now: Instant) -> Bool {
-        if case .finished = phase { return false }
+        if lifecycle.isFinished { return false }
         return ticking.mayRun(at: now) || reporting.mayRun(at: now) || (nextLog == nil && log.mayAdvance(to: now))
             || nextDeadline <= now
     }
 
     package mutating func advance(_ call: inout ControlCall) {
-        if case .finished = phase { return }
+        if lifecycle.isFinished { return }
         let lateness = call.now.instant.milliseconds(since: ticking.due)
         if lateness >= configuration.stallMilliseconds {
             outcome.stalls += 1
@@ -601,7 +590,7 @@ package struct ControlPlane: ~Copyable {
 
     /// Whether nothing is on its way that waits for ticks.
     private func isQuiet(_ now: Instant) -> Bool {
-        guard case .running = phase, hadCopies, !drains.isRunning, !orders.isWaiting,
+        guard !lifecycle.isStopping, hadCopies, !drains.isRunning, !orders.isWaiting,
             now.milliseconds(since: membersChangedAt) >= Self.quietAfterMilliseconds
         else { return false }
         var isQuiet = true
@@ -648,7 +637,7 @@ package struct ControlPlane: ~Copyable {
 
     /// Whether there is nobody whose absence has to last for something to follow, and the ring is what it is to be.
     private var areAllWell: Bool {
-        guard case .running = phase, case .joined = membership.phase, ring.isSettled else { return false }
+        guard !lifecycle.isStopping, case .joined = membership.phase, ring.isSettled else { return false }
         return membership.members.allSatisfy { $0.liveness == .alive }
     }
 

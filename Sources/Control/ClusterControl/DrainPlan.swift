@@ -79,30 +79,20 @@ package struct DrainPlan: Sendable {
         among members: [MemberView],
         replicas: Int,
         isForced: Bool
-    ) -> String? {
+    ) -> AdminRefusal? {
         let record = member.record
-        guard record.isLiving else { return "\(record.name) is down: restart it, or remove it with 'henge forget'" }
+        guard record.isLiving else { return .memberDown(name: record.name) }
         if record.lifecycle == .draining { return nil }
-        guard record.lifecycle == .up else { return "the node is \(record.lifecycle) and cannot be drained" }
+        guard record.lifecycle == .up else { return .drainWhileNotUp(record.lifecycle) }
         if record.isWitness { return nil }
         let others = members.filter {
             $0.record.id != record.id && $0.record.lifecycle == .up && $0.record.isLiving && !$0.record.isWitness
         }
-        if others.isEmpty { return "no other node is up to take over the slices" }
+        if others.isEmpty { return .noOtherNode }
         if isForced { return nil }
-        if others.count <= replicas {
-            return
-                """
-                \(others.count == 1 ? "1 node" : "\(others.count) nodes") would remain, but each slice needs \
-                \(replicas + 1) (primary and replicas); start another node, or pass --force
-                """
-        }
+        if others.count <= replicas { return .tooFewNodes(remaining: others.count, replicas: replicas) }
         let free = others.reduce(0) { $0 + $1.record.memoryBytes - min($1.record.memoryBytes, $1.report.bytes) }
         guard free < member.report.bytes else { return nil }
-        return
-            """
-            the other nodes have only \(Readable.bytes(Int(clamping: free))) free, but \(record.name) stores \
-            \(Readable.bytes(Int(clamping: member.report.bytes))); add memory or a node, or pass --force
-            """
+        return .tooLittleMemory(name: record.name, storedBytes: member.report.bytes, freeBytes: free)
     }
 }

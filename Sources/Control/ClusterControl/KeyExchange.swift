@@ -38,11 +38,6 @@ package struct KeyRingView: Hashable, Sendable {
 
 /// The ring in use, the one that is being stored, and what others said they have.
 struct KeyExchange: Sendable {
-    /// Why a change is not made, and what to do instead.
-    struct Refusal: Error, Hashable {
-        var reason: String
-    }
-
     /// Nil where the cluster has no key.
     private(set) var ring: KeyRing?
     private var storing: KeyRing?
@@ -65,9 +60,9 @@ struct KeyExchange: Sendable {
     /// Carries out an operator's change.
     ///
     /// - Returns: the ring that is to be stored; nil where nothing changes.
-    mutating func change(_ change: KeyRingChange, _ view: KeyRingView) throws(Refusal) -> KeyRing? {
+    mutating func change(_ change: KeyRingChange, _ view: KeyRingView) throws(AdminRefusal) -> KeyRing? {
         guard var ring = newest else { return nil }
-        if let reason = objection(to: change, ring, view) { throw Refusal(reason: reason) }
+        if let refusal = objection(to: change, ring, view) { throw refusal }
         do throws(KeyRingError) {
             switch change {
             case .install(let key): try ring.install(key)
@@ -75,32 +70,24 @@ struct KeyExchange: Sendable {
             case .remove(let id, _): try ring.remove(id)
             }
         } catch {
-            throw Refusal(reason: "\(error)")
+            throw .keyRing(error)
         }
         return store(ring)
     }
 
     /// Who would lose touch by a change that is not forced.
-    private func objection(to change: KeyRingChange, _ ring: KeyRing, _ view: KeyRingView) -> String? {
+    private func objection(to change: KeyRingChange, _ ring: KeyRing, _ view: KeyRingView) -> AdminRefusal? {
         switch change {
         case .install, .use(_, isForced: true), .remove(_, isForced: true): return nil
         case .use(let id, _):
             let lacking = view.lacking(id).filter(\.isLiving)
             if ring[id] == nil || lacking.isEmpty { return nil }
-            return "key \(id) is not installed on \(Self.names(lacking)) yet: wait, or pass --force"
+            return .keyNotInstalled(id, on: lacking)
         case .remove(let id, _):
             let lacking = view.members.filter { $0.keys?.first != ring.primary }
             if id == ring.primary || ring[id] == nil || lacking.isEmpty { return nil }
-            return
-                """
-                key \(ring.primary) is not yet used for encryption on \(Self.names(lacking)), which might be unable \
-                to rejoin: wait, run 'henge forget' for nodes that will not return, or pass --force
-                """
+            return .keyNotInUse(ring.primary, on: lacking)
         }
-    }
-
-    private static func names(_ members: [KeyRingView.Member]) -> String {
-        members.map { $0.isLiving ? $0.name : $0.name + " (down)" }.joined(separator: ", ")
     }
 
     /// Takes a member's ring.

@@ -5,8 +5,8 @@ struct OrderBook: Sendable {
     /// How long an answer is waited for.
     static let patienceMilliseconds: UInt64 = 5000
 
-    /// What came of an order; an empty refusal is success.
-    typealias Result = (id: UInt64, refusal: String)
+    /// What came of an order.
+    typealias Result = (id: UInt64, outcome: OrderOutcome)
 
     private struct Open: Sendable {
         var peer: PeerNumber
@@ -31,11 +31,11 @@ struct OrderBook: Sendable {
     }
 
     /// What came of an order is known without another node's answer.
-    mutating func settle(_ id: UInt64, refusal: String) { results.append((id, refusal)) }
+    mutating func settle(_ id: UInt64, _ outcome: OrderOutcome) { results.append((id, outcome)) }
 
     /// Another node has answered. Nobody waits for an answer that comes too late.
-    mutating func receive(_ id: UInt64, refusal: String) {
-        if open.removeValue(forKey: id) != nil { settle(id, refusal: refusal) }
+    mutating func receive(_ id: UInt64, _ outcome: OrderOutcome) {
+        if open.removeValue(forKey: id) != nil { settle(id, outcome) }
     }
 
     /// Gives up on answers that will not come: their time is over, or `isGone` says so of the node.
@@ -43,7 +43,7 @@ struct OrderBook: Sendable {
         for id in open.keys.sorted() {
             guard let order = open[id], order.until <= now || isGone(order.peer) else { continue }
             open[id] = nil
-            settle(id, refusal: "\(name(order.peer)) did not answer")
+            settle(id, .refused(.noAnswer(name: name(order.peer))))
         }
     }
 

@@ -53,10 +53,6 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
     private var acceptLoggedAt: Instant?
     private var loginsLoggedAt: Instant?
     private var memberListener: Registration?
-    private var isClosing = false
-    private var wereClientsOpened = false
-    private var stopSignals = 0
-    private var stopAction: RuntimeConfiguration.StopAction
     /// Workers that may still be sending what the node answered in the life that is over.
     private var unconfirmed = 0
     private var end = NodeEnd.stopped
@@ -73,7 +69,6 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
         self.shared = shared
         self.plane = plane
         call = ControlCall(now: loop.now)
-        stopAction = shared.configuration.onStop
         self.datagrams = datagrams
         self.clusterListener = clusterListener
         self.observer = observer
@@ -101,6 +96,11 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
             lane: .control,
             worker: 0
         )
+        switch shared.configuration.onStop {
+        case .handOver: self.plane.setStopAction(.handOver)
+        case .drain: self.plane.setStopAction(.drain)
+        case .none: self.plane.setStopAction(.none)
+        }
         if let datagrams { try watch(datagrams) { [unowned self] in receiveDatagrams(datagrams) } }
         try watch(clusterListener) { [unowned self] in acceptMembers() }
         memberListener = registrations.last
@@ -126,7 +126,7 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
             case .ask(let body): body(&plane, loop.now)
             case .order(_, _, _, let reply), .forget(_, let reply), .form(let reply), .keys(_, let reply),
                 .upgrade(_, let reply):
-                reply(.refused("the node has stopped"))
+                reply(.refused(.nodeStopped))
             case .releaseBrake(let reply): reply(BrakeRelease())
             case .examine(let reply): reply(nil)
             case .inquire(_, _, let reply): reply(.some(nil))
@@ -135,7 +135,7 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
                 break
             }
         }
-        for reply in orders.values { reply(.refused("the node has stopped")) }
+        for reply in orders.values { reply(.refused(.nodeStopped)) }
         orders = [:]
         for reply in inquiries.values { reply(.some(nil)) }
         inquiries = [:]
@@ -194,7 +194,7 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
         shared.controlTurnedAt.store(loop.now.instant.nanoseconds, ordering: .relaxed)
         var next = min(plane.nextDeadline, linkTable.nextDeadline)
         if let acceptAgainAt { next = min(next, acceptAgainAt) }
-        if isClosing || !wereClientsOpened || !greetings.isEmpty {
+        if plane.lifecycle.needsPolling || !greetings.isEmpty {
             next = min(next, loop.now.instant.advanced(byMilliseconds: 20))
         }
         return next
@@ -244,7 +244,7 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
         case .examine(let reply):
             examinations.append(reply)
             tell { $0.examine(&$1) }
-        case .stopByHandOver: stopAction = .handOver
+        case .stopByHandOver: plane.setStopAction(.handOver)
         case .stop: stop()
         }
     }
@@ -280,9 +280,7 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
     }
 
     private func answerOrders() {
-        for (id, refusal) in plane.takeOrderResults() {
-            orders.removeValue(forKey: id)?(refusal.isEmpty ? .accepted : .refused(refusal))
-        }
+        for (id, outcome) in plane.takeOrderResults() { orders.removeValue(forKey: id)?(outcome) }
         for (id, answer) in plane.takeAnswers() { inquiries.removeValue(forKey: id)?(.some(answer)) }
         if let examination = plane.takeExamination() {
             for reply in examinations { reply(examination) }
@@ -291,21 +289,13 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
     }
 
     private func stop() {
-        stopSignals += 1
-        guard stopSignals == 1 else {
-            observer.endsAtOnce()
-            return
-        }
-        observer.stopping()
-        switch stopAction {
-        case .handOver: tell { $0.stop(&$1) }
-        case .drain:
-            let refusal = tell { $0.carryOut(.drain, by: "a signal, with --on-stop drain", &$1) }
-            if !refusal.isEmpty {
-                observer.log(.drainRefused(refusal))
-                tell { $0.stop(&$1) }
+        for action in tell({ $0.receiveStopSignal(&$1) }) {
+            switch action {
+            case .reportStopping: observer.stopping()
+            case .reportDrainRefused(let refusal): observer.log(.drainRefused(refusal.description))
+            case .exit: finish()
+            case .abort: observer.endsAtOnce()
             }
-        case .none: finish()
         }
     }
 
@@ -599,15 +589,14 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
 
     /// Opens the client port when the node may serve, and finishes closing it.
     private func refreshClients() {
-        if isClosing {
-            if shared.connections.load(ordering: .relaxed) == 0 {
-                isClosing = false
-                tell { $0.clientsClosed(&$1) }
-            }
-            return
+        if plane.lifecycle.isDrainingClients {
+            if shared.connections.load(ordering: .relaxed) == 0 { tell { $0.clientsClosed(&$1) } }
+        } else if plane.becomeReady(now: loop.now) {
+            openClientListeners()
         }
-        guard !wereClientsOpened, plane.mayOpen(now: loop.now) else { return }
-        wereClientsOpened = true
+    }
+
+    private func openClientListeners() {
         for place in shared.configuration.clientPlaces {
             do throws(SystemError) {
                 var listener = try ClientListener(place)
@@ -683,8 +672,6 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
 
     private func closeClients() {
         closeClientListeners()
-        wereClientsOpened = true
-        isClosing = true
         for worker in shared.workers { worker.post(.drainClients) }
     }
 }

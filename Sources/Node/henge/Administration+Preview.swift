@@ -43,8 +43,8 @@ extension Administration {
 
     private func previewForm() async -> Preview {
         let command = "henge form"
-        if case .refused(let reason) = await node.outcomeOfForming() {
-            return Preview(refusal: reason, command: command)
+        if case .refused(let refusal) = await node.outcomeOfForming() {
+            return Preview(refusal: refusal.description, command: command)
         }
         return Preview(
             lines: [.init("after", "\(nodeSettings.name) continues as a cluster with the nodes that it can reach")],
@@ -56,7 +56,7 @@ extension Administration {
         let (name, replicas) = (member.record.name, snapshot.replicas)
         let command = "henge drain \(name)" + (force ? " --force" : "")
         if let refusal = DrainPlan.refusal(of: member, among: snapshot.members, replicas: replicas, isForced: force) {
-            return Preview(refusal: refusal, command: command)
+            return Preview(refusal: refusal.description, command: command)
         }
         let plan = DrainPlan(of: member, snapshot, replicas: replicas)
         let memory = plan.takers.map { taker in
@@ -97,8 +97,8 @@ extension Administration {
     private func previewForget(_ member: MemberView, _ snapshot: ClusterSnapshot) async -> Preview {
         let name = member.record.name
         let command = "henge forget \(name)"
-        if case .refused(let reason) = await node.outcomeOfForgetting(member.record.id.description) {
-            return Preview(refusal: reason, command: command)
+        if case .refused(let refusal) = await node.outcomeOfForgetting(member.record.id.description) {
+            return Preview(refusal: refusal.description, command: command)
         }
         let loss =
             snapshot.unavailable == 0

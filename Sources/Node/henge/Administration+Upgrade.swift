@@ -18,7 +18,9 @@ extension Administration {
             case .hold: .hold
             case .resume: .resume
             }
-        if case .refused(let reason) = await node.upgrade(order) { throw .refused(check: "upgrade", detail: reason) }
+        if case .refused(let refusal) = await node.upgrade(order) {
+            throw .refused(check: "upgrade", detail: refusal.description)
+        }
         return request == .finalize ? try await awaitFinalization() : try await upgradeState()
     }
 

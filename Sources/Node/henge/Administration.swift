@@ -160,7 +160,8 @@ final class Administration: NodeAdministration {
         switch await node.order(order, node: name, by: caller) {
         case .accepted: break
         case .unknownNode: throw .unknownNode(name, members: await memberNames())
-        case .refused(let reason): throw .refused(check: order == .undrain ? "state" : "copies", detail: reason)
+        case .refused(let refusal):
+            throw .refused(check: order == .undrain ? "state" : "copies", detail: refusal.description)
         }
         guard let task = await node.snapshot()?.drains.last(where: { $0.node == name }) else {
             throw .unavailable(
@@ -174,7 +175,7 @@ final class Administration: NodeAdministration {
         switch await node.forget(node: name) {
         case .accepted: return MembersReport(node: name, members: await memberNames())
         case .unknownNode: throw .unknownNode(name, members: await memberNames())
-        case .refused(let reason): throw .refused(check: "liveness", detail: reason)
+        case .refused(let refusal): throw .refused(check: "liveness", detail: refusal.description)
         }
     }
 
@@ -182,13 +183,13 @@ final class Administration: NodeAdministration {
         switch await node.form() {
         case .accepted: return MembersReport(node: nodeSettings.name, members: await memberNames())
         case .unknownNode: throw .unknownNode(nodeSettings.name)
-        case .refused(let reason): throw .refused(check: "cluster", detail: reason)
+        case .refused(let refusal): throw .refused(check: "cluster", detail: refusal.description)
         }
     }
 
     func keyRing() async throws(AdministrationError) -> KeyRingReport {
         guard let ring = await node.snapshot()?.keyRing else {
-            throw .refused(check: "key", detail: "the cluster has no key: start all its nodes with --cluster-key-file")
+            throw .refused(check: "key", detail: AdminRefusal.noClusterKey.description)
         }
         return KeyRingReport(
             node: nodeSettings.name,
@@ -221,7 +222,7 @@ final class Administration: NodeAdministration {
         }
         switch await node.change(change) {
         case .accepted, .unknownNode: return try await keyRing()
-        case .refused(let reason): throw .refused(check: "key", detail: reason)
+        case .refused(let refusal): throw .refused(check: "key", detail: refusal.description)
         }
     }
 

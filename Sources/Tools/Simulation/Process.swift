@@ -133,7 +133,6 @@ final class Process {
     var lostPowerAt: UInt64?
     /// Whether clients may connect.
     var isOpen = false
-    var isClosing = false
     var clients: [Client] = []
     var drainFinished = false
     /// Slices that nobody served when the drain was done.

@@ -112,7 +112,8 @@ extension World {
             thread.patient.removeAll(keepingCapacity: true)
         }
         let areOutdated = thread.index > 0 && !thread.dirty.isEmpty && areAnswersOutdated(process)
-        if thread.index > 0, cork(process, thread, isUrgent: areOutdated || process.isClosing) { return }
+        let isUrgent = areOutdated || process.control.lifecycle.isDrainingClients
+        if thread.index > 0, cork(process, thread, isUrgent: isUrgent) { return }
         let list = thread.dirty
         thread.dirty.removeAll(keepingCapacity: true)
         for connection in list {

@@ -278,16 +278,19 @@ extension World {
     package func order(_ order: NodeOrder, _ index: Int) {
         guard let process = nodes[index].process, process.isAlive else { return }
         let thread = process.threads[0]
-        let refusal = tell(process) { $0.carryOut(order, &$1) }
-        log("\(nodes[index].name) is told: \(order)\(refusal.isEmpty ? "" : ", and refuses: \(refusal)")")
-        if !refusal.isEmpty { monitor.refusals.append(refusal) }
+        if case .refused(let refusal) = tell(process, { $0.carryOut(order, &$1) }) {
+            log("\(nodes[index].name) is told: \(order), and refuses: \(refusal)")
+            monitor.refusals.append(refusal.description)
+        } else {
+            log("\(nodes[index].name) is told: \(order)")
+        }
         finishTurn(process, thread)
     }
 
     /// An operator's word to one node that another will not return.
     @discardableResult
     package func forget(_ index: Int, at asked: Int) -> OrderOutcome {
-        guard let process = nodes[asked].process, process.isAlive else { return .refused("nobody is there") }
+        guard let process = nodes[asked].process, process.isAlive else { return .refused(.nodeStopped) }
         let thread = process.threads[0]
         let outcome = tell(process) { $0.forget(node: nodes[index].name, &$1) }
         log("\(nodes[asked].name) is told to forget \(nodes[index].name): \(outcome)")
@@ -298,7 +301,7 @@ extension World {
 
     /// An operator's word to one node that most of the voters will not return.
     package func form(at asked: Int) -> OrderOutcome {
-        guard let process = nodes[asked].process, process.isAlive else { return .refused("nobody is there") }
+        guard let process = nodes[asked].process, process.isAlive else { return .refused(.nodeStopped) }
         let outcome = tell(process) { $0.form(&$1) }
         log("\(nodes[asked].name) is told to go on alone: \(outcome)")
         finishTurn(process, process.threads[0])
@@ -334,15 +337,12 @@ extension World {
     // MARK: - Clients of a node
 
     func refreshClients(_ process: Process) {
-        if process.isClosing {
-            guard process.clients.isEmpty else { return }
-            process.isClosing = false
-            tell(process) { $0.clientsClosed(&$1) }
-            return
+        if process.control.lifecycle.isDrainingClients {
+            if process.clients.isEmpty { tell(process) { $0.clientsClosed(&$1) } }
+        } else if process.control.becomeReady(now: now(process)) {
+            process.isOpen = true
+            log("\(process.node.name) takes clients")
         }
-        guard !process.isOpen, !process.drainFinished, process.control.mayOpen(now: now(process)) else { return }
-        process.isOpen = true
-        log("\(process.node.name) takes clients")
     }
 
     func closeIdleClients(_ process: Process, _ thread: SimulatedThread) {

@@ -12,7 +12,7 @@ extension World {
 
     @discardableResult
     func upgrade(_ order: UpgradeOrder, at index: Int) -> OrderOutcome {
-        guard let process = nodes[index].process else { return .refused("the node is not running") }
+        guard let process = nodes[index].process else { return .refused(.nodeStopped) }
         let outcome = tell(process) { $0.upgrade(order, &$1) }
         log("\(nodes[index].name) gets 'upgrade \(order)': \(outcome)")
         finishTurn(process, process.threads[0])

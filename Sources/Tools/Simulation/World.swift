@@ -362,7 +362,7 @@ package final class World {
         var next: UInt64
         if thread.index == 0 {
             next = process.node.time(of: process.control.nextDeadline)
-            if process.isClosing || !process.isOpen { next = min(next, time + 20_000_000) }
+            if !process.isOpen { next = min(next, time + 20_000_000) }
         } else {
             next = process.node.time(of: process.workers[thread.index - 1].plane.nextDeadline)
         }
@@ -503,7 +503,6 @@ package final class World {
             }
             end(process, isOrderly: true)
         case .closeClients:
-            process.isClosing = true
             process.isOpen = false
             for index in process.workers.indices { post(.drainClients, to: index + 1, of: process) }
         case .finished:

@@ -1,0 +1,171 @@
+import CacheNode
+package import ClusterCore
+import ClusterLog
+import Membership
+import PeerProtocol
+import SliceTable
+
+// Feeds `NodeLifecycle` and carries out its actions.
+
+/// What the shell has to do at once after a stop signal, before it delivers the call's effects.
+package enum StopSignalAction: Hashable, Sendable {
+    /// Report that the node is stopping.
+    case reportStopping
+    /// The node could not be drained, and hands its slices over instead.
+    case reportDrainRefused(AdminRefusal)
+    /// Exit with 0, without a hand-over.
+    case exit
+    /// Exit with an error, without any cleanup.
+    case abort
+}
+
+extension ControlPlane {
+    // MARK: - Events from the shell
+
+    /// Makes the node ready if it can serve clients. Returns true once: the shell opens the client listeners then.
+    package mutating func becomeReady(now: Now) -> Bool {
+        lifecycle.isStarting && mayOpen(now: now) && lifecycle.becomeReady()
+    }
+
+    /// Sets what the first stop signal does. The default is a hand-over.
+    package mutating func setStopAction(_ action: NodeLifecycle.StopAction) { lifecycle.setStopAction(action) }
+
+    package mutating func receiveStopSignal(_ call: inout ControlCall) -> [StopSignalAction] {
+        switch lifecycle.receiveStopSignal() {
+        case .abort: return [.abort]
+        case .begin(.none): return [.reportStopping, .exit]
+        case .begin(.handOver): stop(&call)
+        case .begin(.drain):
+            if case .refused(let refusal) = carryOut(.drain, by: "a signal, with --on-stop drain", &call) {
+                stop(&call)
+                return [.reportStopping, .reportDrainRefused(refusal)]
+            }
+        }
+        return [.reportStopping]
+    }
+
+    /// Begins an orderly end: slices go to in-sync copies, and copies are made of those that have none.
+    package mutating func stop(_ call: inout ControlCall) {
+        carryOut(lifecycle.stop(now: call.now.instant), &call)
+    }
+
+    /// No client is connected any more.
+    package mutating func clientsClosed(_ call: inout ControlCall) {
+        carryOut(lifecycle.clientsClosed(now: call.now.instant), &call)
+    }
+
+    // MARK: - Time
+
+    mutating func advanceLifecycle(_ call: inout ControlCall) {
+        guard lifecycle.isStopping else {
+            if membership.ownRecord.lifecycle == .joining { advanceJoining(&call) }
+            if !hadCopies { awaitCopies(call.now) }
+            if drains.isRunning { advanceDrain(&call) }
+            return
+        }
+        var held = 0
+        var isHandOverDone = false
+        if lifecycle.isHandingOver {
+            held = log.table.heldCount(by: peers[Int(Self.own.value)].life)
+            isHandOverDone = (held == 0 && !log.hasVoteToPassOn) || !isAnyoneLeft
+        }
+        guard let action = lifecycle.advance(to: call.now.instant, isHandOverDone: isHandOverDone) else { return }
+        if held > 0 { call.effects.append(.log(.leftBehind(slices: held))) }
+        carryOut(action, &call)
+    }
+
+    mutating func carryOut(_ action: NodeLifecycle.Action?, _ call: inout ControlCall) {
+        switch action {
+        case nil: break
+        case .handOver:
+            call.effects.append(.log(.handingOver(slices: census().held)))
+            for index in peers.indices where index > 1 && peers[index].isControlConnected && !peers[index].isGone {
+                call.turn.send(.stopping, to: PeerNumber(UInt32(index)))
+            }
+            shards.withEach { $0.stop() }
+            hasten(call.now.instant)
+            advanceLifecycle(&call)
+        case .closeClients: call.effects.append(.closeClients)
+        case .stopServing(let isLeaving):
+            refreshLease(&call)
+            endOwnLife(&call)
+            withMembership(&call) {
+                if isLeaving {
+                    $0.setLifecycle(.left, now: $1, effects: &$2)
+                } else {
+                    $0.announceDown(now: $1, effects: &$2)
+                }
+            }
+        case .finish: call.effects.append(.finished)
+        }
+    }
+
+    // MARK: - Conditions
+
+    /// A joiner becomes a settled member once it has every slice that the ring wants it to have.
+    private mutating func advanceJoining(_ call: inout ControlCall) {
+        guard case .joined = membership.phase, leaseUntil > call.now.instant, ring.isMade,
+            let own = log.table.slot(of: peers[Int(Self.own.value)].life)
+        else { return }
+        for slice in 0..<Slice.count where ring.owners(of: slice).contains(Self.own) {
+            let row = log.table[slice]
+            // One that nobody has is begun by somebody soon, or waits for its last copy.
+            guard row.copies.contains(own) || (row.copies.isEmpty && row.holder != nil) else { return }
+        }
+        withMembership(&call) { $0.setLifecycle(.up, now: $1, effects: &$2) }
+        call.effects.append(.log(.up))
+    }
+
+    /// A node takes clients, and calls itself ready, once all slices are served and have their copies, and all voters are
+    /// there: what is acknowledged in a cluster's first second would else be lost with one node, or nobody could serve it.
+    /// Later on, a missing copy is no reason to turn clients away.
+    ///
+    /// Who formed the cluster looks at all slices; who comes to it, at what it holds: others may be short of copies for
+    /// reasons that do not concern it. Owners that are away are not waited for, and nobody for longer than absent copies are
+    /// before they are made elsewhere.
+    private mutating func awaitCopies(_ now: Now) {
+        guard membership.ownRecord.lifecycle != .joining, leaseUntil > now.instant, !holders.contains(.none),
+            census().held == holders.count(where: { $0 == Self.own })
+        else { return }
+        let since = copiesAwaitedSince ?? now.instant
+        copiesAwaitedSince = since
+        if now.instant.milliseconds(since: since) < configuration.changeable.fillDelayMilliseconds {
+            guard log.hasItsVoters, ring.isCurrent || !hasFormed else { return }
+            for slice in 0..<Slice.count where hasFormed || holders[slice] == Self.own {
+                let copies = log.table[slice].copies
+                for owner in ring.owners(of: slice) where owner != holders[slice] && isOwnerExpected(owner) {
+                    guard let slot = log.table.slot(of: peers[Int(owner.value)].life), copies.contains(slot) else {
+                        return
+                    }
+                }
+            }
+        }
+        hadCopies = true
+    }
+
+    /// Whether a member can have copies, as far as gossip tells.
+    private func isOwnerExpected(_ owner: PeerNumber) -> Bool {
+        guard let record = peers[Int(owner.value)].record, record.liveness == .alive, !record.isWitness else {
+            return false
+        }
+        return record.lifecycle == .up || record.lifecycle == .joining
+    }
+
+    /// Whether another member could take what a node that stops still holds.
+    private var isAnyoneLeft: Bool {
+        peers.indices.contains { index in
+            guard index > 1, !peers[index].isStopping, isReachable(index) else {
+                return false
+            }
+            return isOwnerExpected(PeerNumber(UInt32(index)))
+        }
+    }
+
+    /// Whether clients may come: to a settled member with a lease, which had its copies, in a cluster whose slices are held.
+    private func mayOpen(now: Now) -> Bool {
+        guard case .joined = membership.phase, leaseUntil > now.instant,
+            membership.ownRecord.lifecycle != .joining, !membership.ownRecord.isWitness, hadCopies
+        else { return false }
+        return !holders.contains(.none)
+    }
+}
