@@ -80,7 +80,7 @@ final class SimulatedThread {
 
     init(index: Int, rules: NodeRules) {
         self.index = index
-        rules = LinkRules(
+        self.rules = LinkRules(
             clusterName: World.clusterName,
             rules: rules.replication,
             clusterRules: rules.cluster
