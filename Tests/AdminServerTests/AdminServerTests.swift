@@ -10,7 +10,7 @@ private let anywhere = AdminPlace.address(HostAndPort(host: "127.0.0.1", port: 0
 
 private func start(_ limits: AdminLimits = AdminLimits()) async throws -> (AdminServer, AdminPlace) {
     let server = try await AdminServer.start(
-        on: anywhere,
+        on: AdminListener(binding: anywhere),
         hostNames: ["n1"],
         version: "9.9",
         administration: FakeNode(),
@@ -69,7 +69,7 @@ private func get(
         let path = "/tmp/henge-admin-\(UInt64.random(in: 0 ... .max)).sock"
         let gate = AdminGate(nil)
         let server = try await AdminServer.start(
-            on: .socket(path: path),
+            on: AdminListener(binding: .socket(path: path)),
             hostNames: [],
             version: "9.9",
             administration: FakeNode(),
@@ -119,7 +119,7 @@ private func get(
         let barrier = Barrier()
         let node = FakeNode(beforeMetrics: { await barrier.wait() })
         let server = try await AdminServer.start(
-            on: anywhere,
+            on: AdminListener(binding: anywhere),
             hostNames: [],
             version: "9.9",
             administration: node,
@@ -140,7 +140,7 @@ private func get(
         let (server, address) = try await start()
         do {
             _ = try await AdminServer.start(
-                on: address,
+                on: AdminListener(binding: address),
                 hostNames: [],
                 version: "9.9",
                 administration: FakeNode(),

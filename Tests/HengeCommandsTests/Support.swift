@@ -336,7 +336,7 @@ func serving<Result>(
 ) async throws -> Result {
     let place = AdminPlace.socket(path: "/tmp/henge-test-\(UInt64.random(in: 0 ... .max)).sock")
     let server = try await AdminServer.start(
-        on: place,
+        on: AdminListener(binding: place),
         hostNames: [],
         version: "9.9",
         administration: node,

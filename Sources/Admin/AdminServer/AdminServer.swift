@@ -1,13 +1,10 @@
 private import ClusterCore
-package import Glibc
+import Glibc
 package import Logging
 private import NIOConcurrencyHelpers
 import NIOCore
 import NIOHTTP1
 import NIOPosix
-
-private import struct Reactor.LocalListener
-private import struct Reactor.SystemError
 
 // The admin port of a node.
 //
@@ -33,17 +30,12 @@ package struct AdminLimits: Hashable, Sendable {
     package init() {}
 }
 
-/// The port could not be opened.
-package struct ListenError: Error, Hashable, Sendable, CustomStringConvertible {
-    package let description: String
-}
-
 /// A running admin port.
 package final class AdminServer: Sendable {
     private let loop: any EventLoop
     private let channel: any Channel
     private let connections: ConnectionTable
-    private let local: LocalListener?
+    private let listener: AdminListener
 
     /// The port that is open; the one that was asked for, unless that was 0. 0 for a socket.
     package let port: UInt16
@@ -52,29 +44,25 @@ package final class AdminServer: Sendable {
         loop: any EventLoop,
         channel: any Channel,
         connections: ConnectionTable,
-        local: LocalListener?,
+        listener: AdminListener,
         port: UInt16
     ) {
         self.loop = loop
         self.channel = channel
         self.connections = connections
-        self.local = local
+        self.listener = listener
         self.port = port
     }
 
-    /// Opens the port and serves until `stop`.
+    /// Serves on a listener until `stop`, which closes it.
     ///
     /// - Parameters:
-    ///   - place: where to listen; port 0 takes any free one.
-    ///   - mode: the permissions of a socket's file.
     ///   - gate: who may do what; one for all ports of a node.
     ///   - hostNames: names by which the port may be addressed, beside `localhost` and every IP address: the node's
     ///     name and the host's.
     ///   - version: the program's version, for `/version`.
-    /// - Throws: what was attempted and why it failed: an address in use, a name that does not resolve.
     package static func start(
-        on place: AdminPlace,
-        mode: mode_t = 0o600,
+        on listener: AdminListener,
         hostNames: [String],
         version: String,
         administration: any NodeAdministration,
@@ -83,6 +71,7 @@ package final class AdminServer: Sendable {
         logger: Logger,
         limits: AdminLimits = AdminLimits()
     ) async throws(ListenError) -> AdminServer {
+        let place = listener.place
         let names =
             switch place {
             case .address(let address), .secured(let address): hostNames + [address.host]
@@ -100,8 +89,6 @@ package final class AdminServer: Sendable {
         // its write must find a loop, if only to learn that the connection is gone.
         let loop = MultiThreadedEventLoopGroup.singleton.any()
         let bootstrap = ServerBootstrap(group: loop)
-            .serverChannelOption(.backlog, value: 64)
-            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .childChannelOption(.maxMessagesPerRead, value: 1)
             .childChannelInitializer { channel in
                 guard connections.add(channel) else { return channel.close() }
@@ -123,24 +110,13 @@ package final class AdminServer: Sendable {
                     )
                 }
             }
-        var local: LocalListener?
         do {
-            let channel: any Channel
-            switch place {
-            case .address(let address), .secured(let address):
-                channel = try await bootstrap.bind(host: address.host, port: Int(address.port)).get()
-            case .socket(let path):
-                let listener = try LocalListener(path: path, mode: mode)
-                local = listener
-                channel = try await bootstrap.withBoundSocket(listener.descriptor).get()
-            }
+            let channel = try await bootstrap.withBoundSocket(listener.descriptor).get()
+            listener.restoreBacklog()
             let port = UInt16(truncatingIfNeeded: channel.localAddress?.port ?? 0)
-            return AdminServer(loop: loop, channel: channel, connections: connections, local: local, port: port)
-        } catch let error as SystemError {
-            throw ListenError(description: "\(error)")
+            return AdminServer(loop: loop, channel: channel, connections: connections, listener: listener, port: port)
         } catch {
-            let reason = (error as? IOError).map { String(cString: strerror($0.errnoCode)) } ?? "\(error)"
-            throw ListenError(description: "cannot listen on \(place) for the admin port: \(reason)")
+            throw ListenError(error, at: place)
         }
     }
 
@@ -172,7 +148,7 @@ package final class AdminServer: Sendable {
     /// when all is closed; a second call does nothing.
     package func stop(graceSeconds: Int64 = 5) async {
         try? await channel.close().get()
-        local?.removeFile()
+        listener.removeFile()
         let (open, feeds) = connections.drain()
         // These have no end to wait for.
         for feed in feeds { feed.close(promise: nil) }

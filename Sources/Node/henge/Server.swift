@@ -158,8 +158,7 @@ enum Server {
             if scope == .everything { limits.valueBytesMax = min(settings.itemBytesMax, HTTPClient.bodyBytesMax) }
             servers.append(
                 try await AdminServer.start(
-                    on: place,
-                    mode: settings.adminSocketMode,
+                    on: AdminListener(binding: place, mode: settings.adminSocketMode),
                     hostNames: [settings.name],
                     version: Main.version,
                     administration: administration,
