@@ -1,5 +1,5 @@
 package import ClusterCore
-import Reactor
+package import Reactor
 import TLS
 
 /// A place where clients connect.
@@ -25,28 +25,30 @@ struct ArrivingClient: Sendable {
     var way: Way
 }
 
-/// A listener for clients.
-struct ClientListener {
-    let place: ClientPlace
+/// Supplies the listeners for clients: newly bound ones, or ones that the process has inherited.
+package protocol ClientListenerSource: Sendable {
+    /// Called on the control thread, once for each place, when the node may serve. The node closes the listener.
+    func listener(at place: ClientPlace) throws(SystemError) -> ClientListener
+}
+
+/// A listening socket for clients, non-blocking.
+package struct ClientListener {
     let descriptor: Int32
     private let local: LocalListener?
-    var registration: Registration?
 
-    init(_ place: ClientPlace) throws(SystemError) {
-        self.place = place
-        switch place {
-        case .open(let endpoint), .secured(let endpoint):
-            descriptor = try Socket.listen(on: endpoint)
-            local = nil
-        case .local(let path, let mode):
-            let listener = try LocalListener(path: path, mode: mode)
-            descriptor = listener.descriptor
-            local = listener
-        }
+    /// A TCP listener.
+    package init(descriptor: Int32) {
+        self.descriptor = descriptor
+        local = nil
+    }
+
+    package init(_ local: LocalListener) {
+        descriptor = local.descriptor
+        self.local = local
     }
 
     /// To be called once the loop does not watch it any more.
-    func close() {
+    package func close() {
         if let local { local.close() } else { Socket.close(descriptor) }
     }
 }

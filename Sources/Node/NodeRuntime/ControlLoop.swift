@@ -8,16 +8,9 @@ import Reactor
 import Sealing
 import Synchronization
 
-/// The control thread: gossip, links of the control lane, listeners, and the control plane.
-final class ControlLoop: LinkOwner, GossipStreamOwner {
-    /// Connections whose first frame has not come, at most; beyond it new ones are closed.
-    static let greetingsMax = 256
-    static let greetingMilliseconds: UInt64 = 5000
-    /// How long accepting pauses where descriptors or memory ran out.
-    static let acceptPauseMilliseconds: UInt64 = 100
-    /// How often at most the log says so.
-    static let acceptLogMilliseconds: UInt64 = 10_000
-
+/// The control thread: runs the control plane, and connects it with gossip, the acceptors, the links of the control lane
+/// and the node's storage.
+final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
     /// How often at most the log tells of logins that were refused.
     static let loginLogMilliseconds: UInt64 = 60_000
 
@@ -25,34 +18,22 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
     private(set) var hello: Hello
     let shared: SharedState
     private let observer: any NodeObserver
-    /// Nil where gossip goes over TCP alone.
-    private let datagrams: Int32?
-    private let clusterListener: Int32
+    private let storage: any NodeStorage
+    private let cluster: ClusterSockets
+    private let listeners: ListenerGroup
+    private let clients: ClientAcceptor
     private let resolver: Resolver
     private var plane: ControlPlane
     private var call: ControlCall
     private lazy var linkTable = LinkTable(owner: self)
-    private lazy var streams = GossipStreams(owner: self, ownEndpoint: shared.configuration.own.cluster)
-    /// Nil where the node has no cluster key.
-    private var sealer: GossipSealer?
-    private var packets: [GossipPacket] = []
-    private let receiver = DatagramReceiver()
-    private let sender = DatagramSender()
-    private var clientListeners: [ClientListener] = []
-    private var registrations: [Registration] = []
-    private var handlers: [Callback] = []
-    private var greetings: [ObjectIdentifier: Greeting] = [:]
-    private var calls: [ObjectIdentifier: ExchangeCall] = [:]
+    private lazy var gossip = GossipIO(owner: self, loop: loop, shared: shared, datagrams: cluster.datagrams)
+    private lazy var peers = PeerAcceptor(owner: self, loop: loop, group: listeners, shared: shared)
     private var messages: [ControlPort.Message] = []
     private var orders: [UInt64: @Sendable (OrderOutcome) -> Void] = [:]
     private var inquiries: [UInt64: @Sendable (PeerAnswer??) -> Void] = [:]
     /// Who waits for an examination.
     private var examinations: [@Sendable (Examination?) -> Void] = []
-    private var nextWorker = 0
-    private var acceptAgainAt: Instant?
-    private var acceptLoggedAt: Instant?
     private var loginsLoggedAt: Instant?
-    private var memberListener: Registration?
     /// Workers that may still be sending what the node answered in the life that is over.
     private var unconfirmed = 0
     private var end = NodeEnd.stopped
@@ -61,34 +42,22 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
         loop: EventLoop,
         shared: SharedState,
         plane: consuming ControlPlane,
-        datagrams: Int32?,
-        clusterListener: Int32,
+        cluster: ClusterSockets,
+        clients source: any ClientListenerSource,
+        storage: any NodeStorage,
         observer: any NodeObserver
     ) throws(SystemError) {
         self.loop = loop
         self.shared = shared
         self.plane = plane
         call = ControlCall(now: loop.now)
-        self.datagrams = datagrams
-        self.clusterListener = clusterListener
+        self.cluster = cluster
+        self.storage = storage
         self.observer = observer
+        listeners = ListenerGroup(loop: loop, shared: shared, log: observer.log)
+        clients = ClientAcceptor(source: source, group: listeners, shared: shared)
         resolver = try Resolver(waking: loop.waker)
         let configuration = shared.configuration
-        var random = SystemRandomNumberGenerator()
-        let startBits: UInt64 = random.next()
-        sealer = configuration.keyRing.map {
-            GossipSealer(
-                ring: $0,
-                clusterName: configuration.clusterName,
-                own: GossipDatagram.Origin(
-                    clusterTag: GossipDatagram.tag(ofCluster: configuration.clusterName),
-                    node: configuration.own.id,
-                    generation: configuration.own.generation
-                ),
-                startBits: startBits,
-                now: loop.now.instant
-            )
-        }
         hello = Hello(
             clusterName: configuration.clusterName,
             node: configuration.own.id,
@@ -101,18 +70,17 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
         case .drain: self.plane.setStopAction(.drain)
         case .none: self.plane.setStopAction(.none)
         }
-        if let datagrams { try watch(datagrams) { [unowned self] in receiveDatagrams(datagrams) } }
-        try watch(clusterListener) { [unowned self] in acceptMembers() }
-        memberListener = registrations.last
+        try gossip.start()
+        try peers.start(on: cluster.listener)
     }
 
     /// Runs until the node has stopped.
     func run() -> NodeEnd {
         loop.run { _ in self.turn() }
-        closeClientListeners()
+        clients.close()
         shared.logins?.stop()
         linkTable.closeAll()
-        streams.closeAll()
+        gossip.closeStreams()
         return end
     }
 
@@ -141,12 +109,6 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
         inquiries = [:]
         for reply in examinations { reply(nil) }
         examinations = []
-    }
-
-    private func watch(_ descriptor: Int32, _ body: @escaping () -> Void) throws(SystemError) {
-        let handler = Callback(body)
-        handlers.append(handler)
-        registrations.append(try loop.add(descriptor, interest: .readable, handler: handler))
     }
 
     /// Calls the control plane. What it hears in a long turn must not count as heard at the turn's begin, or somebody would
@@ -180,21 +142,21 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
         linkTable.connect(loop.now.instant)
         deliver()
         refreshClients()
-        dropLateGreetings()
+        listeners.advance(to: loop.now.instant)
+        peers.advance(to: loop.now.instant)
         answerOrders()
         deliver()
         linkTable.flush()
-        flushDatagrams()
-        streams.sweep(dependsOnTCP: datagrams == nil || plane.isUDPBlocked)
+        gossip.flush()
+        gossip.sweep(isUDPBlocked: plane.isUDPBlocked)
         for refusal in shared.takeUnsaid() {
             observer.log(.refused(refusal.cause.rawValue, from: "\(refusal.address)"))
         }
         tellOfRefusedLogins()
-        if let sealer { shared.note(sealer.statistics, sessions: sealer.sessionCount) }
+        gossip.publishStatistics()
         shared.controlTurnedAt.store(loop.now.instant.nanoseconds, ordering: .relaxed)
-        var next = min(plane.nextDeadline, linkTable.nextDeadline)
-        if let acceptAgainAt { next = min(next, acceptAgainAt) }
-        if plane.lifecycle.needsPolling || !greetings.isEmpty {
+        var next = min(plane.nextDeadline, linkTable.nextDeadline, listeners.nextDeadline, peers.nextDeadline)
+        if plane.lifecycle.needsPolling {
             next = min(next, loop.now.instant.advanced(byMilliseconds: 20))
         }
         return next
@@ -229,7 +191,7 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
         case .confirmed:
             unconfirmed -= 1
             if unconfirmed == 0 {
-                observer.beginLife { [shared] generation in shared.control.post(.begin(generation: generation)) }
+                storage.beginLife { [shared] generation in shared.control.post(.begin(generation: generation)) }
             }
         case .begin(let generation): begin(generation)
         case .releaseBrake(let reply):
@@ -317,21 +279,13 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
 
     private func carryOut(_ effect: ControlEffect) {
         switch effect {
-        case .datagram(let bytes, let endpoint):
-            if datagrams == nil {
-                streams.send(bytes, to: endpoint)
-            } else if sealer == nil {
-                send(bytes, to: endpoint)
-            } else {
-                sealer?.seal(bytes, to: endpoint, now: loop.now.instant, packets: &packets)
-                sendPackets()
-            }
-        case .stream(let bytes, let endpoint): streams.send(bytes, to: endpoint)
+        case .datagram(let bytes, let endpoint): gossip.send(datagram: bytes, to: endpoint)
+        case .stream(let bytes, let endpoint): gossip.stream(bytes, to: endpoint)
         case .resolve(let seed):
             if !resolver.resolve(seed) {
                 tell { $0.resolved(seed, to: [], &$1) }
             }
-        case .pull(let endpoint): pull(from: endpoint)
+        case .pull(let endpoint): gossip.pull(from: endpoint)
         case .publish(let topology):
             linkTable.adopt(topology)
             shared.replicas.store(topology.replicas, ordering: .relaxed)
@@ -339,9 +293,9 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
         case .lease(let until): shared.leaseUntil.store(until.nanoseconds, ordering: .releasing)
         case .adjustClock(let setting): shared.clock.store(setting)
         case .log(let event): observer.log(.control(event))
-        case .remember(let sawThree, let peers): observer.remember(sawThree: sawThree, peers: peers)
-        case .keep(let memory): observer.keep(memory)
-        case .storeVersion(let version): observer.store(version)
+        case .remember(let sawThree, let peers): storage.remember(sawThree: sawThree, peers: peers)
+        case .keep(let memory): storage.keep(memory)
+        case .storeVersion(let version): storage.store(version)
         case .restartAsNewNode(let reason):
             end = .needsNewIdentity(reason)
             finish()
@@ -350,15 +304,15 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
             loop.stop()
         case .closeClients: closeClients()
         case .storeKeys(let ring):
-            observer.store(ring.encoded) { [shared] isStored in
+            storage.store(ring.encoded) { [shared] isStored in
                 if isStored { shared.control.post(.stored(ring)) }
             }
         case .storeLog(let write, let number):
-            observer.store(write) { [shared] isStored in
+            storage.store(write) { [shared] isStored in
                 shared.control.post(isStored ? .logStored(number: number) : .logFailed)
             }
         case .replaceLog(let stored):
-            observer.replaceLog(by: stored) { [shared] isStored in
+            storage.replaceLog(by: stored) { [shared] isStored in
                 shared.control.post(isStored ? .logReplaced : .logFailed)
             }
         case .beginLife:
@@ -366,10 +320,9 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
             unconfirmed = shared.workers.count
             for worker in shared.workers { worker.post(.confirm) }
         case .useKeys(let ring):
-            sealer?.adopt(ring)
             shared.adopt(ring)
             linkTable.adopt(ring)
-            streams.adopt(ring)
+            gossip.adopt(ring)
         case .question(let id, let target, let peer):
             observer.answer(target) { [shared] answer in
                 shared.control.post(.answered(id: id, answer, to: peer))
@@ -378,186 +331,44 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
         }
     }
 
-    private func send(_ bytes: [UInt8], to endpoint: Endpoint) {
-        if sender.isFull { flushDatagrams() }
-        _ = bytes.withUnsafeBytes { sender.append($0, to: endpoint) }
-    }
-
-    private func flushDatagrams() {
-        if let datagrams { _ = sender.flush(to: datagrams) }
-    }
-
-    private func sendPackets() {
-        for packet in packets { send(packet.bytes, to: packet.endpoint) }
-        packets.removeAll(keepingCapacity: true)
-    }
-
     private func finish() {
         for worker in shared.workers { worker.post(.stop) }
         // What the links still hold leaves before the loop ends.
         linkTable.flush()
-        flushDatagrams()
+        gossip.flush()
         loop.stop()
     }
 
     // MARK: - Gossip
 
-    private func receiveDatagrams(_ datagrams: Int32) {
-        // Bounded, so that a flood of datagrams does not starve the links.
-        for _ in 0..<16 {
-            guard case .datagrams(let count) = receiver.receive(from: datagrams), count > 0 else { return }
-            for index in 0..<count {
-                guard let (source, bytes, age) = receiver.datagram(at: index) else { continue }
-                receive(bytes, from: source, ageNanoseconds: age)
-            }
+    func receive(datagram: UnsafeRawBufferPointer, from source: Endpoint, isStreamed: Bool, ageNanoseconds: UInt64) {
+        tell {
+            $0.receive(datagram: datagram, from: source, isStreamed: isStreamed, ageNanoseconds: ageNanoseconds, &$1)
         }
     }
 
-    private func receive(_ bytes: UnsafeRawBufferPointer, from source: Endpoint, ageNanoseconds: UInt64) {
-        guard sealer != nil else {
-            if GossipSealer.isSealed(bytes) { shared.refused(.sealed, at: source, isDatagram: true) }
-            tell { $0.receive(datagram: bytes, from: source, ageNanoseconds: ageNanoseconds, &$1) }
-            return
-        }
-        let opened = sealer?.open(bytes, from: source, now: loop.now.instant, packets: &packets)
-        sendPackets()
-        switch opened {
-        case .datagram(let datagram):
-            datagram.withUnsafeBytes { datagram in
-                tell { $0.receive(datagram: datagram, from: source, ageNanoseconds: ageNanoseconds, &$1) }
-            }
-        case .refused(let cause): shared.refused(cause, at: source, isDatagram: true)
-        case .nothing, nil: break
-        }
-    }
+    func exchangeRequest() -> [UInt8] { plane.exchangeRequest(now: loop.now.instant) }
 
-    func receiveStreamed(_ datagram: UnsafeRawBufferPointer, from endpoint: Endpoint) {
-        // Where gossip goes over TCP alone, it shows nothing about UDP.
-        let isStreamed = datagrams != nil
-        tell { $0.receive(datagram: datagram, from: endpoint, isStreamed: isStreamed, &$1) }
-    }
-
-    private func pull(from endpoint: Endpoint) {
-        guard calls.count < Self.greetingsMax else { return }
-        guard let call = try? ExchangeCall(to: endpoint, owner: self) else { return }
-        calls[ObjectIdentifier(call)] = call
-    }
-
-    fileprivate func exchangeRequest() -> [UInt8] { plane.exchangeRequest(now: loop.now.instant) }
-
-    fileprivate func exchange(_ bytes: UnsafeRawBufferPointer) -> [UInt8] {
+    func exchange(_ bytes: UnsafeRawBufferPointer) -> [UInt8] {
         tell { $0.exchange(with: bytes, &$1) }
     }
 
-    fileprivate func ended(_ call: ExchangeCall) {
-        calls[ObjectIdentifier(call)] = nil
+    func acceptGossip(_ descriptor: Int32, bytes: [UInt8], seal: SealedConnection?) {
+        gossip.accept(descriptor, bytes: bytes, seal: seal)
     }
 
     // MARK: - Members' connections
 
-    private func acceptMembers() {
-        while let descriptor = accept(from: clusterListener) {
-            guard greetings.count < Self.greetingsMax else {
-                Socket.close(descriptor)
-                continue
-            }
-            let greeting = Greeting(descriptor: descriptor, owner: self, since: loop.now.instant)
-            do throws(SystemError) {
-                try MemberSocket.prepare(descriptor)
-                greeting.registration = try loop.add(descriptor, interest: .readable, handler: greeting)
-                greetings[ObjectIdentifier(greeting)] = greeting
-            } catch {
-                Socket.close(descriptor)
-            }
-        }
-    }
+    func admit(_ caller: Hello) -> PeerNumber { tell { $0.admit(caller, &$1) } }
 
-    private func accept(from listener: Int32) -> Int32? {
-        switch try? Socket.accept(from: listener) {
-        case .connection(let descriptor, _): return descriptor
-        case .exhausted(let error):
-            pauseAccepting("\(error)")
-            return nil
-        case nil:
-            pauseAccepting("a listener failed")
-            return nil
-        case .wouldBlock: return nil
-        }
-    }
-
-    /// Out of descriptors or memory: the queues wait in the kernel for a while. All of them, or whichever is watched
-    /// would wake the loop again at once.
-    private func pauseAccepting(_ reason: String) {
-        shared.acceptPauses.add(1, ordering: .relaxed)
-        let now = loop.now.instant
-        if acceptLoggedAt.map({ now.milliseconds(since: $0) >= Self.acceptLogMilliseconds }) ?? true {
-            acceptLoggedAt = now
-            observer.log(.acceptPaused(reason))
-        }
-        acceptAgainAt = now.advanced(byMilliseconds: Self.acceptPauseMilliseconds)
-        watchListeners([])
-    }
-
-    private func watchListeners(_ interest: Interest) {
-        for listener in clientListeners {
-            if let registration = listener.registration { loop.change(registration, interest: interest) }
-        }
-        if let memberListener { loop.change(memberListener, interest: interest) }
-    }
-
-    private func dropLateGreetings() {
-        if let at = acceptAgainAt, at <= loop.now.instant {
-            acceptAgainAt = nil
-            watchListeners(.readable)
-        }
-        for greeting in greetings.values
-        where greeting.since.advanced(byMilliseconds: Self.greetingMilliseconds) <= loop.now.instant {
-            refuse(greeting)
-        }
-    }
-
-    fileprivate func refuse(_ greeting: Greeting) {
-        release(greeting)
-        Socket.close(greeting.descriptor)
-    }
-
-    private func release(_ greeting: Greeting) {
-        if let registration = greeting.registration { loop.remove(registration) }
-        greeting.registration = nil
-        greetings[ObjectIdentifier(greeting)] = nil
-    }
-
-    /// A connection has said who calls. `rest` came behind the first frame.
-    fileprivate func greeted(
-        _ greeting: Greeting,
-        _ caller: Hello,
-        rest: [UInt8],
-        seal: SealedConnection?
+    func acceptLink(
+        _ descriptor: Int32,
+        peer: PeerNumber,
+        hello: Hello,
+        bytes: [UInt8],
+        seal: SealedConnection.Handed?
     ) {
-        guard caller.clusterName == hello.clusterName else {
-            refuse(greeting)
-            return
-        }
-        if caller.lane == .exchange { return }
-        if caller.lane == .gossip {
-            release(greeting)
-            streams.accept(greeting.descriptor, bytes: rest, seal: seal.map { SealedConnection($0.handOver()) })
-            return
-        }
-        let peer = tell { $0.admit(caller, &$1) }
-        guard peer != .none else {
-            refuse(greeting)
-            return
-        }
-        release(greeting)
-        switch caller.lane {
-        case .control:
-            linkTable.accept(greeting.descriptor, peer: peer, hello: caller, bytes: rest, seal: seal?.handOver())
-        case .data:
-            let worker = shared.workers[Int(caller.worker) % shared.workers.count]
-            worker.post(.link(greeting.descriptor, peer, caller, rest, seal?.handOver()))
-        case .exchange, .gossip: break
-        }
+        linkTable.accept(descriptor, peer: peer, hello: hello, bytes: bytes, seal: seal)
     }
 
     /// Frames between control threads are few.
@@ -597,262 +408,19 @@ final class ControlLoop: LinkOwner, GossipStreamOwner {
     }
 
     private func openClientListeners() {
-        for place in shared.configuration.clientPlaces {
-            do throws(SystemError) {
-                var listener = try ClientListener(place)
-                let descriptor = listener.descriptor
-                let handler = Callback { [unowned self] in acceptClients(descriptor, place) }
-                handlers.append(handler)
-                listener.registration = try loop.add(descriptor, interest: .readable, handler: handler)
-                clientListeners.append(listener)
-            } catch {
-                end = .failed("\(error)")
-                loop.stop()
-                return
-            }
+        do throws(SystemError) {
+            try clients.open()
+        } catch {
+            end = .failed("\(error)")
+            loop.stop()
+            return
         }
+        storage.resetRestartCount()
         observer.clientsOpened()
     }
 
-    private func acceptClients(_ listener: Int32, _ place: ClientPlace) {
-        let way: ArrivingClient.Way
-        switch place {
-        case .open: way = .open
-        case .local: way = .local
-        case .secured:
-            guard let certificates = shared.certificates else {
-                preconditionFailure("clients come by TLS, and there is no certificate")
-            }
-            way = .secured(certificates)
-        }
-        while let descriptor = accept(from: listener) {
-            shared.connectionsTotal.add(1, ordering: .relaxed)
-            let count = shared.connections.add(1, ordering: .relaxed).newValue
-            guard count <= shared.connectionsMax.load(ordering: .relaxed) else {
-                shared.connections.subtract(1, ordering: .relaxed)
-                shared.connectionsRejected.add(1, ordering: .relaxed)
-                if case .secured = way {
-                } else {
-                    var answer = TransmitBuffer()
-                    answer.buffer.append("ERROR Too many open connections\r\n")
-                    _ = Socket.send(descriptor, from: &answer)
-                }
-                Socket.close(descriptor)
-                continue
-            }
-            let worker = workerForClient()
-            worker.connections.add(1, ordering: .relaxed)
-            worker.post(.client(ArrivingClient(descriptor: descriptor, way: way)))
-        }
-    }
-
-    /// The worker with the fewest clients, so that shares stay even when connections close; of equals, in turn.
-    private func workerForClient() -> WorkerPort {
-        var best = nextWorker % shared.workers.count
-        var fewest = Int.max
-        for offset in 0..<shared.workers.count {
-            let index = (nextWorker + offset) % shared.workers.count
-            let count = shared.workers[index].connections.load(ordering: .relaxed)
-            if count < fewest {
-                best = index
-                fewest = count
-            }
-        }
-        nextWorker = best + 1
-        return shared.workers[best]
-    }
-
-    private func closeClientListeners() {
-        for listener in clientListeners {
-            if let registration = listener.registration { loop.remove(registration) }
-            listener.close()
-        }
-        clientListeners = []
-    }
-
     private func closeClients() {
-        closeClientListeners()
+        clients.close()
         for worker in shared.workers { worker.post(.drainClients) }
-    }
-}
-
-/// A descriptor whose readiness is a call.
-private final class Callback: EventHandler {
-    private let body: () -> Void
-
-    init(_ body: @escaping () -> Void) {
-        self.body = body
-    }
-
-    override func ready(_ events: Ready) { body() }
-}
-
-/// A connection from somebody who has not said who it is; it may be a stranger's.
-private final class Greeting: EventHandler {
-    static let bytesMax = 256 * 1024
-
-    let descriptor: Int32
-    let since: Instant
-    private unowned let owner: ControlLoop
-    var registration: Registration?
-    private var input = ByteBuffer(capacity: 512)
-    private var isExchange = false
-    private var output = TransmitBuffer()
-    private let seal: SealedConnection?
-
-    init(descriptor: Int32, owner: ControlLoop, since: Instant) {
-        self.descriptor = descriptor
-        self.owner = owner
-        self.since = since
-        seal = owner.shared.sealer(.called).map { SealedConnection($0) }
-    }
-
-    override func ready(_ events: Ready) {
-        guard registration != nil else { return }
-        let received: Received
-        do throws(LinkSealingError) {
-            received =
-                try seal?.receive(descriptor, into: &input, max: 64 * 1024)
-                ?? Socket.receive(descriptor, into: &input, max: 64 * 1024)
-        } catch {
-            refuse(error.cause)
-            return
-        }
-        guard case .bytes = received, input.count <= Self.bytesMax else {
-            owner.refuse(self)
-            return
-        }
-        if seal == nil, LinkSealer.isSealed(input.bytes) {
-            refuse(.sealed)
-            return
-        }
-        // The handshake's answer; a fresh socket takes it at once.
-        _ = seal?.send(descriptor, from: &output)
-        do throws(MalformedBytes) {
-            try take()
-        } catch {
-            owner.refuse(self)
-        }
-    }
-
-    private func refuse(_ cause: SealingRefusal) {
-        if let endpoint = try? Socket.peerEndpoint(of: descriptor) { owner.shared.refused(cause, at: endpoint) }
-        owner.refuse(self)
-    }
-
-    private func take() throws(MalformedBytes) {
-        while registration != nil, let (kind, body, consumed) = try Frame.next(in: input.bytes) {
-            switch kind {
-            case .hello where !isExchange:
-                let hello = try Hello(body)
-                isExchange = hello.lane == .exchange
-                let rest = Array(input.bytes[consumed...])
-                owner.greeted(self, hello, rest: rest, seal: seal)
-            case .exchange where isExchange:
-                var reader = try ByteReader(behindFieldsOf: body)
-                let answer = owner.exchange(try reader.rest())
-                Frame.append(.exchangeReply, to: &output.buffer) { $0.append(answer) }
-                // A state is a few hundred kilobytes at most, which a fresh socket takes at once.
-                _ = seal?.send(descriptor, from: &output) ?? Socket.send(descriptor, from: &output)
-                owner.refuse(self)
-            default:
-                throw MalformedBytes()
-            }
-            if registration != nil { input.removeFirst(consumed) }
-        }
-    }
-}
-
-/// A membership exchange that this node began.
-private final class ExchangeCall: EventHandler {
-    static let bytesMax = 4 * 1024 * 1024
-
-    private let descriptor: Int32
-    private let endpoint: Endpoint
-    private unowned let owner: ControlLoop
-    private var registration: Registration?
-    private var isConnecting = true
-    private var output = TransmitBuffer()
-    private var input = ByteBuffer(capacity: 4096)
-    private let seal: SealedConnection?
-
-    init(to endpoint: Endpoint, owner: ControlLoop) throws(SystemError) {
-        self.endpoint = endpoint
-        self.owner = owner
-        descriptor = try MemberSocket.connect(to: endpoint)
-        seal = owner.shared.sealer(.caller).map { SealedConnection($0) }
-        super.init()
-        do throws(SystemError) {
-            registration = try owner.loop.add(descriptor, interest: [.readable, .writable], handler: self)
-        } catch {
-            Socket.close(descriptor)
-            throw error
-        }
-    }
-
-    override func ready(_ events: Ready) {
-        guard let registration else { return }
-        if isConnecting {
-            do throws(SystemError) {
-                try Socket.connectResult(descriptor, to: endpoint)
-                try MemberSocket.prepare(descriptor)
-            } catch {
-                end()
-                return
-            }
-            isConnecting = false
-            var hello = owner.hello
-            hello.lane = .exchange
-            hello.append(to: &output.buffer)
-            let request = owner.exchangeRequest()
-            Frame.append(.exchange, to: &output.buffer) { $0.append(request) }
-        }
-        guard flush(registration) else { return }
-        guard events.contains(.readable) || events.contains(.hangup) else { return }
-        let received: Received
-        do throws(LinkSealingError) {
-            received =
-                try seal?.receive(descriptor, into: &input, max: 64 * 1024)
-                ?? Socket.receive(descriptor, into: &input, max: 64 * 1024)
-        } catch {
-            owner.shared.refused(error.cause, at: endpoint)
-            end()
-            return
-        }
-        // The request could not be sealed before the handshake was done.
-        guard flush(registration) else { return }
-        if let found = try? Frame.next(in: input.bytes), found.kind == .exchangeReply {
-            if var reader = try? ByteReader(behindFieldsOf: found.body), let answer = try? reader.rest() {
-                _ = owner.exchange(answer)
-            }
-            end()
-            return
-        }
-        switch received {
-        case .bytes where input.count <= Self.bytesMax: break
-        case .wouldBlock: break
-        default: end()
-        }
-    }
-
-    /// Sends what can be sent; returns whether the connection lives.
-    private func flush(_ registration: Registration) -> Bool {
-        let sent = seal?.send(descriptor, from: &output) ?? Socket.send(descriptor, from: &output)
-        if case .failed = sent {
-            end()
-            return false
-        }
-        var interest: Interest = .readable
-        if case .wouldBlock = sent { interest = [.readable, .writable] }
-        owner.loop.change(registration, interest: interest)
-        return true
-    }
-
-    private func end() {
-        guard let registration else { return }
-        self.registration = nil
-        owner.loop.remove(registration)
-        Socket.close(descriptor)
-        owner.ended(self)
     }
 }

@@ -1,11 +1,10 @@
 import CacheNode
 import CacheStore
 package import ClusterControl
-package import ClusterCore
+import ClusterCore
 import Glibc
 import Membership
 package import PeerProtocol
-package import Raft
 package import Reactor
 import Sealing
 import Synchronization
@@ -13,19 +12,6 @@ import Synchronization
 /// Whoever runs a node hears of it here, from the control thread.
 package protocol NodeObserver: AnyObject, Sendable {
     func log(_ event: NodeEvent)
-    func remember(sawThree: Bool, peers: [Endpoint])
-    /// Stores this for the next start.
-    func keep(_ memory: ClusterMemory)
-    /// Stores the data directory's version, in order with the writes of the cluster log. If that fails, so do later writes.
-    func store(_ version: ClusterVersion)
-    /// Writes the cluster keys to disk, and says whether they are there; from any thread.
-    func store(_ keyRing: [UInt8], done: @escaping @Sendable (Bool) -> Void)
-    /// Brings a write of the cluster log to disk, after those before it, and says whether it is there; from any thread.
-    func store(_ write: LogWrite, done: @escaping @Sendable (Bool) -> Void)
-    /// Puts this in the place of the cluster log on disk, and says whether it is there.
-    func replaceLog(by stored: StoredLog, done: @escaping @Sendable (Bool) -> Void)
-    /// Draws the node's next generation, and calls back when it is on disk.
-    func beginLife(done: @escaping @Sendable (UInt64) -> Void)
     func clientsOpened()
     /// Reads the settings again, on another thread, and all files that they name. Nil: something cannot be used, so nothing
     /// changes; the log says why.
@@ -107,21 +93,26 @@ package final class Node: Sendable {
         }
     }
 
+    /// Sets up the process for a node. To be called before the node's sockets are opened.
+    package static func prepareProcess(for settings: LiveSettings, _ observer: any NodeObserver) {
+        SignalWatcher.ignoreBrokenPipes()
+        raiseDescriptorLimit(for: settings, observer)
+    }
+
     static func raiseDescriptorLimit(for settings: LiveSettings, _ observer: any NodeObserver) {
         let wanted = settings.connectionsMax + descriptorsReserved
         let limit = Descriptors.raiseLimit(to: wanted)
         if limit < wanted { observer.log(.fewDescriptors(limit: limit, wanted: wanted)) }
     }
 
-    /// Opens the sockets and starts the threads. Throws where a port is in use or a thread cannot be started.
-    package init(_ configuration: RuntimeConfiguration, observer: any NodeObserver) throws(SystemError) {
-        SignalWatcher.ignoreBrokenPipes()
-        Self.raiseDescriptorLimit(for: configuration.live, observer)
-        let datagrams = configuration.gossip == .tcp ? nil : try Socket.bindDatagrams(to: configuration.clusterListen)
-        let listener = try Socket.listen(on: configuration.clusterListen)
-        // The client port is opened when the node may serve; that it can be opened shows now.
-        for place in configuration.clientPlaces { try ClientListener(place).close() }
-
+    /// Starts the threads; `prepareProcess` comes first. Throws where a thread or its event loop cannot be created.
+    package init(
+        _ configuration: RuntimeConfiguration,
+        cluster: ClusterSockets,
+        clients: any ClientListenerSource,
+        storage: any NodeStorage,
+        observer: any NodeObserver
+    ) throws(SystemError) {
         var loops: [EventLoop] = []
         for _ in 0..<configuration.workers { loops.append(try EventLoop()) }
         let controlLoop = try EventLoop()
@@ -186,8 +177,9 @@ package final class Node: Sendable {
                     loop: loop,
                     shared: shared,
                     plane: planeParcel.open(),
-                    datagrams: datagrams,
-                    clusterListener: listener,
+                    cluster: cluster,
+                    clients: clients,
+                    storage: storage,
                     observer: observer
                 )
                 var isStopRequested = false
@@ -272,12 +264,12 @@ package final class Node: Sendable {
 
     /// What `forget` would answer.
     package func outcomeOfForgetting(_ name: String) async -> OrderOutcome {
-        await look { $0.outcomeOfForgetting(name, now: $1) } ?? .refused("the node has stopped")
+        await look { $0.outcomeOfForgetting(name, now: $1) } ?? .refused(.nodeStopped)
     }
 
     /// What `form` would answer.
     package func outcomeOfForming() async -> OrderOutcome {
-        await look { $0.outcomeOfForming(now: $1) } ?? .refused("the node has stopped")
+        await look { $0.outcomeOfForming(now: $1) } ?? .refused(.nodeStopped)
     }
 
     /// Serves a client of this process on a socket that does not block, with all rights to a tenant's keys or to nobody's, and
@@ -306,7 +298,7 @@ package final class Node: Sendable {
     package func order(_ order: NodeOrder, node: String, by caller: String) async -> OrderOutcome {
         await withCheckedContinuation { continuation in
             let isPosted = post(.order(order, node: node, by: caller) { continuation.resume(returning: $0) })
-            if !isPosted { continuation.resume(returning: .refused("the node has stopped")) }
+            if !isPosted { continuation.resume(returning: .refused(.nodeStopped)) }
         }
     }
 
@@ -314,7 +306,7 @@ package final class Node: Sendable {
     package func forget(node: String) async -> OrderOutcome {
         await withCheckedContinuation { continuation in
             let isPosted = post(.forget(node: node) { continuation.resume(returning: $0) })
-            if !isPosted { continuation.resume(returning: .refused("the node has stopped")) }
+            if !isPosted { continuation.resume(returning: .refused(.nodeStopped)) }
         }
     }
 
@@ -322,7 +314,7 @@ package final class Node: Sendable {
     package func form() async -> OrderOutcome {
         await withCheckedContinuation { continuation in
             let isPosted = post(.form { continuation.resume(returning: $0) })
-            if !isPosted { continuation.resume(returning: .refused("the node has stopped")) }
+            if !isPosted { continuation.resume(returning: .refused(.nodeStopped)) }
         }
     }
 
@@ -330,7 +322,7 @@ package final class Node: Sendable {
     package func upgrade(_ order: UpgradeOrder) async -> OrderOutcome {
         await withCheckedContinuation { continuation in
             let isPosted = post(.upgrade(order) { continuation.resume(returning: $0) })
-            if !isPosted { continuation.resume(returning: .refused("the node has stopped")) }
+            if !isPosted { continuation.resume(returning: .refused(.nodeStopped)) }
         }
     }
 
@@ -338,7 +330,7 @@ package final class Node: Sendable {
     package func change(_ change: KeyRingChange) async -> OrderOutcome {
         await withCheckedContinuation { continuation in
             let isPosted = post(.keys(change) { continuation.resume(returning: $0) })
-            if !isPosted { continuation.resume(returning: .refused("the node has stopped")) }
+            if !isPosted { continuation.resume(returning: .refused(.nodeStopped)) }
         }
     }
 

@@ -58,11 +58,11 @@ extension SharedState {
             latencies: latencies,
             store: store,
             tenants: tenants(),
-            handshakes: handshakes.load(ordering: .relaxed),
-            handshakesFailed: handshakesFailed.load(ordering: .relaxed),
+            handshakes: counters.handshakes.load(ordering: .relaxed),
+            handshakesFailed: counters.handshakesFailed.load(ordering: .relaxed),
             certificateExpiresAt: certificates?.expiresAt,
-            staleTurns: staleTurns.load(ordering: .relaxed),
-            linkCorkLimits: linkCorkLimits.load(ordering: .relaxed),
+            staleTurns: counters.staleTurns.load(ordering: .relaxed),
+            linkCorkLimits: counters.linkCorkLimits.load(ordering: .relaxed),
             longestPauseNanoseconds: longestPauseNanoseconds
         )
     }

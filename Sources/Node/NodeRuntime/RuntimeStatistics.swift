@@ -24,13 +24,13 @@ final class RuntimeStatistics: StatisticsSource {
         facts.systemMicroseconds = UInt64(usage.ru_stime.tv_sec) * 1_000_000 + UInt64(usage.ru_stime.tv_usec)
         facts.connections = UInt64(max(0, shared.connections.load(ordering: .relaxed)))
         facts.connectionsMax = UInt64(shared.connectionsMax.load(ordering: .relaxed))
-        facts.connectionsTotal = shared.connectionsTotal.load(ordering: .relaxed)
-        facts.connectionsRejected = shared.connectionsRejected.load(ordering: .relaxed)
-        facts.acceptPauses = shared.acceptPauses.load(ordering: .relaxed)
+        facts.connectionsTotal = shared.counters.connectionsTotal.load(ordering: .relaxed)
+        facts.connectionsRejected = shared.counters.connectionsRejected.load(ordering: .relaxed)
+        facts.acceptPauses = shared.counters.acceptPauses.load(ordering: .relaxed)
         facts.idleTimeoutSeconds = UInt64(shared.idleTimeoutSeconds.load(ordering: .relaxed))
-        facts.idleTimeouts = shared.idleTimeouts.load(ordering: .relaxed)
-        facts.bytesRead = shared.bytesRead.load(ordering: .relaxed)
-        facts.bytesWritten = shared.bytesWritten.load(ordering: .relaxed)
+        facts.idleTimeouts = shared.counters.idleTimeouts.load(ordering: .relaxed)
+        facts.bytesRead = shared.counters.bytesRead.load(ordering: .relaxed)
+        facts.bytesWritten = shared.counters.bytesWritten.load(ordering: .relaxed)
         facts.workers = UInt64(configuration.workers)
         facts.memoryBytes = UInt64(configuration.memoryBytes)
         facts.itemBytesMax = UInt64(configuration.itemBytesMax)
@@ -46,8 +46,8 @@ final class RuntimeStatistics: StatisticsSource {
         facts.verbosity = UInt64(configuration.verbosity)
         if let readAt = shared.certificatesReadAt {
             facts.tls = TLSFacts(
-                handshakes: shared.handshakes.load(ordering: .relaxed),
-                handshakesFailed: shared.handshakesFailed.load(ordering: .relaxed),
+                handshakes: shared.counters.handshakes.load(ordering: .relaxed),
+                handshakesFailed: shared.counters.handshakesFailed.load(ordering: .relaxed),
                 certificateSeconds: SystemClock.monotonic().milliseconds(since: readAt) / 1000
             )
         }

@@ -25,23 +25,11 @@ package final class SharedState: Sendable {
     let replicas: Atomic<Int>
     /// After how many seconds of silence a client is disconnected; 0 is never.
     let idleTimeoutSeconds: Atomic<Int>
-    let connectionsTotal = Atomic<UInt64>(0)
-    let connectionsRejected = Atomic<UInt64>(0)
-    let acceptPauses = Atomic<UInt64>(0)
-    /// Connections closed because their clients were silent for too long.
-    let idleTimeouts = Atomic<UInt64>(0)
-    let bytesRead = Atomic<UInt64>(0)
-    let bytesWritten = Atomic<UInt64>(0)
-    /// Connections closed because the node was paused in the middle of answering.
-    let staleTurns = Atomic<UInt64>(0)
-    let linkCorkLimits = Atomic<UInt64>(0)
     /// When the control loop last turned, for `/livez`.
     let controlTurnedAt = Atomic<UInt64>(0)
+    let counters = RuntimeCounters()
     package let startedAt: Instant
     private let sealing: Mutex<Sealing>
-    /// Handshakes of clients that were done, and connections to the TLS port that ended before.
-    let handshakes = Atomic<UInt64>(0)
-    let handshakesFailed = Atomic<UInt64>(0)
     /// Nil where there is no users file.
     let logins: Logins?
     private let access: Mutex<Access>

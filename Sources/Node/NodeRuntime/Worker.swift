@@ -58,6 +58,7 @@ final class Worker: LinkOwner, ValueSender {
     private var messages: [WorkerPort.Message] = []
     /// Answers of this turn that are being given out.
     private var completions: [Turn.Completion] = []
+    /// This thread's copy of the life cycle's decision to drain clients; only `drainClients` sets it.
     private var isDraining = false
     private var mustConfirm = false
     private var readBytes: UInt64 = 0
@@ -187,8 +188,8 @@ final class Worker: LinkOwner, ValueSender {
         }
         let areFramesWaiting = flushLinks(began: began, isUrgent: mustConfirm || isDraining)
         if readBytes > 0 || writtenBytes > 0 {
-            shared.bytesRead.add(readBytes, ordering: .relaxed)
-            shared.bytesWritten.add(writtenBytes, ordering: .relaxed)
+            shared.counters.bytesRead.add(readBytes, ordering: .relaxed)
+            shared.counters.bytesWritten.add(writtenBytes, ordering: .relaxed)
             readBytes = 0
             writtenBytes = 0
             port.counters.store(plane.pointee.plainCounters)
@@ -214,7 +215,7 @@ final class Worker: LinkOwner, ValueSender {
         let now = bytes > 0 ? loop.readMonotonicClock() : began
         switch linkCork.endTurn(began: began, now: now, eventCount: isUrgent ? 0 : loop.eventCount, bytes: bytes) {
         case .wait: return true
-        case .limit: shared.linkCorkLimits.add(1, ordering: .relaxed)
+        case .limit: shared.counters.linkCorkLimits.add(1, ordering: .relaxed)
         case .send: break
         }
         links.flush()
@@ -236,7 +237,7 @@ final class Worker: LinkOwner, ValueSender {
             permittedUntil: permittedUntil
         )
         guard areOutdated else { return false }
-        shared.staleTurns.add(1, ordering: .relaxed)
+        shared.counters.staleTurns.add(1, ordering: .relaxed)
         return true
     }
 
@@ -373,11 +374,11 @@ final class Worker: LinkOwner, ValueSender {
 
     /// A client has shown a certificate, or none.
     func shookHands(_ connection: ClientConnection, certificate name: String?) {
-        shared.handshakes.add(1, ordering: .relaxed)
+        shared.counters.handshakes.add(1, ordering: .relaxed)
         if let name { plane.pointee.open(connection.session, certificate: name) }
     }
 
-    func noteFailedHandshake() { shared.handshakesFailed.add(1, ordering: .relaxed) }
+    func noteFailedHandshake() { shared.counters.handshakesFailed.add(1, ordering: .relaxed) }
 
     /// Does what clients wait for that is no matter of the store.
     private func run(_ errands: [Errand]) {
@@ -493,7 +494,7 @@ final class Worker: LinkOwner, ValueSender {
         sweepAt = connections.isEmpty ? .distantFuture : now.advanced(byMilliseconds: Self.sweepMilliseconds)
     }
 
-    func countIdleTimeout() { shared.idleTimeouts.add(1, ordering: .relaxed) }
+    func countIdleTimeout() { shared.counters.idleTimeouts.add(1, ordering: .relaxed) }
 
     func countRead(_ count: Int) { readBytes &+= UInt64(count) }
     func countWritten(_ count: Int) { writtenBytes &+= UInt64(count) }

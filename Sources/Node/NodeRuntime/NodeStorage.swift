@@ -1,0 +1,23 @@
+package import ClusterControl
+package import ClusterCore
+package import Raft
+
+/// Keeps a node's identity, cluster log and keyring. Called on the control thread, so no call may wait for the disk.
+package protocol NodeStorage: AnyObject, Sendable {
+    /// Stores the known members, and whether the cluster has had three, for the next start.
+    func remember(sawThree: Bool, peers: [Endpoint])
+    /// Stores this for the next start.
+    func keep(_ memory: ClusterMemory)
+    /// Stores the data directory's version, in order with the writes of the cluster log. If that fails, so do later writes.
+    func store(_ version: ClusterVersion)
+    /// Writes the cluster keys to disk, and says whether they are there; from any thread.
+    func store(_ keyRing: [UInt8], done: @escaping @Sendable (Bool) -> Void)
+    /// Brings a write of the cluster log to disk, after those before it, and says whether it is there; from any thread.
+    func store(_ write: LogWrite, done: @escaping @Sendable (Bool) -> Void)
+    /// Puts this in the place of the cluster log on disk, and says whether it is there.
+    func replaceLog(by stored: StoredLog, done: @escaping @Sendable (Bool) -> Void)
+    /// Draws the node's next generation, and calls back when it is on disk.
+    func beginLife(done: @escaping @Sendable (UInt64) -> Void)
+    /// The node serves, so its earlier restarts with a new id no longer count against their limit.
+    func resetRestartCount()
+}

@@ -1,0 +1,193 @@
+import ClusterCore
+import PeerProtocol
+import Reactor
+import Sealing
+
+/// Decides which peers are admitted, and takes the connections that stay on the control thread.
+protocol PeerAcceptorOwner: AnyObject {
+    /// The caller's number; `.none` refuses it.
+    func admit(_ caller: Hello) -> PeerNumber
+    /// Takes another node's membership state, and returns the reply.
+    func exchange(_ bytes: UnsafeRawBufferPointer) -> [UInt8]
+    /// Takes a connection of the control lane; `bytes` came behind its `hello`.
+    func acceptLink(_ descriptor: Int32, peer: PeerNumber, hello: Hello, bytes: [UInt8], seal: SealedConnection.Handed?)
+    /// Takes a connection of the gossip lane; `bytes` came behind its `hello`.
+    func acceptGossip(_ descriptor: Int32, bytes: [UInt8], seal: SealedConnection?)
+}
+
+/// Accepts connections on the cluster port, completes their handshake, and passes each on by its lane.
+final class PeerAcceptor {
+    /// Connections whose first frame has not come, at most; beyond it new ones are closed.
+    static let greetingsMax = 256
+    static let greetingMilliseconds: UInt64 = 5000
+    /// How often the loop looks for handshakes that have timed out.
+    private static let pollMilliseconds: UInt64 = 20
+
+    fileprivate unowned let owner: any PeerAcceptorOwner
+    fileprivate let shared: SharedState
+    private let loop: EventLoop
+    private let group: ListenerGroup
+    private var greetings: [ObjectIdentifier: Greeting] = [:]
+
+    init(owner: any PeerAcceptorOwner, loop: EventLoop, group: ListenerGroup, shared: SharedState) {
+        self.owner = owner
+        self.loop = loop
+        self.group = group
+        self.shared = shared
+    }
+
+    /// Starts to accept. The listener stays open as long as the process.
+    func start(on listener: Int32) throws(SystemError) {
+        try group.add(listener) { [unowned self] in acceptMembers(listener) }
+    }
+
+    /// When `advance` should be called again.
+    var nextDeadline: Instant {
+        greetings.isEmpty ? .distantFuture : loop.now.instant.advanced(byMilliseconds: Self.pollMilliseconds)
+    }
+
+    /// Closes connections that have not completed their handshake in time.
+    func advance(to now: Instant) {
+        for greeting in greetings.values where greeting.since.advanced(byMilliseconds: Self.greetingMilliseconds) <= now
+        {
+            refuse(greeting)
+        }
+    }
+
+    private func acceptMembers(_ listener: Int32) {
+        while let descriptor = group.accept(from: listener) {
+            guard greetings.count < Self.greetingsMax else {
+                Socket.close(descriptor)
+                continue
+            }
+            let greeting = Greeting(descriptor: descriptor, acceptor: self, since: loop.now.instant)
+            do throws(SystemError) {
+                try MemberSocket.prepare(descriptor)
+                greeting.registration = try loop.add(descriptor, interest: .readable, handler: greeting)
+                greetings[ObjectIdentifier(greeting)] = greeting
+            } catch {
+                Socket.close(descriptor)
+            }
+        }
+    }
+
+    fileprivate func refuse(_ greeting: Greeting) {
+        release(greeting)
+        Socket.close(greeting.descriptor)
+    }
+
+    private func release(_ greeting: Greeting) {
+        if let registration = greeting.registration { loop.remove(registration) }
+        greeting.registration = nil
+        greetings[ObjectIdentifier(greeting)] = nil
+    }
+
+    /// A connection has said who calls. `rest` came behind the first frame.
+    fileprivate func greeted(
+        _ greeting: Greeting,
+        _ caller: Hello,
+        rest: [UInt8],
+        seal: SealedConnection?
+    ) {
+        guard caller.clusterName == shared.configuration.clusterName else {
+            refuse(greeting)
+            return
+        }
+        if caller.lane == .exchange { return }
+        if caller.lane == .gossip {
+            release(greeting)
+            owner.acceptGossip(greeting.descriptor, bytes: rest, seal: seal.map { SealedConnection($0.handOver()) })
+            return
+        }
+        let peer = owner.admit(caller)
+        guard peer != .none else {
+            refuse(greeting)
+            return
+        }
+        release(greeting)
+        switch caller.lane {
+        case .control:
+            owner.acceptLink(greeting.descriptor, peer: peer, hello: caller, bytes: rest, seal: seal?.handOver())
+        case .data:
+            let worker = shared.workers[Int(caller.worker) % shared.workers.count]
+            worker.post(.link(greeting.descriptor, peer, caller, rest, seal?.handOver()))
+        case .exchange, .gossip: break
+        }
+    }
+}
+
+/// A connection from somebody who has not said who it is; it may be a stranger's.
+private final class Greeting: EventHandler {
+    static let bytesMax = 256 * 1024
+
+    let descriptor: Int32
+    let since: Instant
+    private unowned let acceptor: PeerAcceptor
+    var registration: Registration?
+    private var input = ByteBuffer(capacity: 512)
+    private var isExchange = false
+    private var output = TransmitBuffer()
+    private let seal: SealedConnection?
+
+    init(descriptor: Int32, acceptor: PeerAcceptor, since: Instant) {
+        self.descriptor = descriptor
+        self.acceptor = acceptor
+        self.since = since
+        seal = acceptor.shared.sealer(.called).map { SealedConnection($0) }
+    }
+
+    override func ready(_ events: Ready) {
+        guard registration != nil else { return }
+        let received: Received
+        do throws(LinkSealingError) {
+            received =
+                try seal?.receive(descriptor, into: &input, max: 64 * 1024)
+                ?? Socket.receive(descriptor, into: &input, max: 64 * 1024)
+        } catch {
+            refuse(error.cause)
+            return
+        }
+        guard case .bytes = received, input.count <= Self.bytesMax else {
+            acceptor.refuse(self)
+            return
+        }
+        if seal == nil, LinkSealer.isSealed(input.bytes) {
+            refuse(.sealed)
+            return
+        }
+        // The handshake's answer; a fresh socket takes it at once.
+        _ = seal?.send(descriptor, from: &output)
+        do throws(MalformedBytes) {
+            try take()
+        } catch {
+            acceptor.refuse(self)
+        }
+    }
+
+    private func refuse(_ cause: SealingRefusal) {
+        if let endpoint = try? Socket.peerEndpoint(of: descriptor) { acceptor.shared.refused(cause, at: endpoint) }
+        acceptor.refuse(self)
+    }
+
+    private func take() throws(MalformedBytes) {
+        while registration != nil, let (kind, body, consumed) = try Frame.next(in: input.bytes) {
+            switch kind {
+            case .hello where !isExchange:
+                let hello = try Hello(body)
+                isExchange = hello.lane == .exchange
+                let rest = Array(input.bytes[consumed...])
+                acceptor.greeted(self, hello, rest: rest, seal: seal)
+            case .exchange where isExchange:
+                var reader = try ByteReader(behindFieldsOf: body)
+                let answer = acceptor.owner.exchange(try reader.rest())
+                Frame.append(.exchangeReply, to: &output.buffer) { $0.append(answer) }
+                // A state is a few hundred kilobytes at most, which a fresh socket takes at once.
+                _ = seal?.send(descriptor, from: &output) ?? Socket.send(descriptor, from: &output)
+                acceptor.refuse(self)
+            default:
+                throw MalformedBytes()
+            }
+            if registration != nil { input.removeFirst(consumed) }
+        }
+    }
+}

@@ -1,0 +1,18 @@
+import Synchronization
+
+/// Totals since the start, for statistics. Any thread may add to them and read them.
+struct RuntimeCounters: ~Copyable, Sendable {
+    let connectionsTotal = Atomic<UInt64>(0)
+    let connectionsRejected = Atomic<UInt64>(0)
+    let acceptPauses = Atomic<UInt64>(0)
+    /// Connections closed because their clients were silent for too long.
+    let idleTimeouts = Atomic<UInt64>(0)
+    let bytesRead = Atomic<UInt64>(0)
+    let bytesWritten = Atomic<UInt64>(0)
+    /// Connections closed because the node was paused in the middle of answering.
+    let staleTurns = Atomic<UInt64>(0)
+    let linkCorkLimits = Atomic<UInt64>(0)
+    /// Handshakes of clients that were done, and connections to the TLS port that ended before.
+    let handshakes = Atomic<UInt64>(0)
+    let handshakesFailed = Atomic<UInt64>(0)
+}

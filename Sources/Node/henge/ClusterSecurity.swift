@@ -1,0 +1,84 @@
+import ClusterCore
+import Glibc
+import HengeCommands
+import Logging
+import Sealing
+import Settings
+
+/// Which cluster keys a node starts with, and where it may listen if it has none.
+enum ClusterSecurity {
+    /// The keys of the data directory; at the first start the one of the settings; nil where there is neither.
+    static func keyRing(
+        _ files: NodeFiles,
+        _ settings: NodeSettings,
+        _ logger: Logger
+    ) throws(CommandError) -> KeyRing? {
+        var configured: ClusterKey?
+        if let file = settings.clusterKeyFile {
+            var status = stat()
+            if stat(file, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_mode & 0o007 != 0 {
+                throw CommandError(.usage, "the cluster key file is accessible to all users: run chmod o= \(file)")
+            }
+            do {
+                let text = try CommandContext.readFile(file, bytesMax: ClusterKeyText.fileBytesMax)
+                configured = try ClusterKeyText.read(file, text)
+            } catch {
+                throw CommandError(.usage, "cannot read the cluster key: \(error)")
+            }
+        }
+        if let stored = files.keyRingAtStart {
+            if let configured, stored[configured.id] == nil {
+                logger.warning(
+                    """
+                    the key in --cluster-key-file is not in the node's keyring, which takes precedence: update the \
+                    file
+                    """,
+                    metadata: [
+                        "file-key": "\(configured)",
+                        "ring-keys": "\(stored.ids.map(\.description).joined(separator: " "))",
+                    ]
+                )
+            }
+            return stored
+        }
+        guard let configured else { return nil }
+        let ring = KeyRing(configured)
+        try files.createKeyRing(ring)
+        return ring
+    }
+
+    /// Without a key, nobody beyond this machine is listened to unless the operator says so.
+    static func settings(
+        _ settings: NodeSettings,
+        _ keyRing: KeyRing?,
+        _ logger: Logger
+    ) throws(CommandError) -> NodeSettings {
+        guard keyRing == nil else { return settings }
+        let address = try Endpoint(resolving: settings.clusterListen).address
+        if address.isLoopback { return settings }
+        if settings.isInsecure {
+            logger.warning(
+                "cluster traffic is not encrypted: anyone who can reach the cluster port can take over the cluster",
+                metadata: ["cluster": "\(settings.clusterListen)", "because": "--insecure and no --cluster-key-file"]
+            )
+            return settings
+        }
+        let isMeantForOthers = settings.advertise != nil || settings.seeds.contains { !NodeSettings.isLoopback($0) }
+        guard address.isUnspecified, !isMeantForOthers else {
+            throw CommandError(
+                .usage,
+                """
+                cluster traffic on \(settings.clusterListen) would not be encrypted: pass the same \
+                --cluster-key-file to all nodes ('henge keyring generate' creates a key), or pass --insecure
+                """
+            )
+        }
+        var local = settings
+        local.clusterListen.host = if case .v6 = address { "::1" } else { "127.0.0.1" }
+        logger.warning(
+            "no cluster key: the cluster port listens on loopback only; pass --cluster-key-file or --insecure",
+            metadata: ["cluster": "\(local.clusterListen)"]
+        )
+        return local
+    }
+}

@@ -1,0 +1,219 @@
+import CacheNode
+import ClusterControl
+import ClusterCore
+import Logging
+import Membership
+import NodeRuntime
+import Synchronization
+
+/// Turns a node's events into log lines.
+final class EventLog: Sendable {
+    private let logger: Logger
+    /// The data directory, which some lines name.
+    private let directory: String
+    /// The node serves and is not about to end.
+    private let isSettled = Atomic<Bool>(false)
+
+    init(logger: Logger, dataDirectory: String) {
+        self.logger = logger
+        directory = dataDirectory
+    }
+
+    func serving() {
+        isSettled.store(true, ordering: .relaxed)
+        logger.notice("serving clients")
+    }
+
+    func stopping() {
+        isSettled.store(false, ordering: .relaxed)
+        logger.notice("stopping")
+    }
+
+    func exitingAtOnce() {
+        logger.warning("second signal received; exiting immediately")
+    }
+
+    func log(_ event: NodeEvent) {
+        switch event {
+        case .drainRefused(let reason):
+            logger.warning("drain refused; stopping without a drain", metadata: ["reason": "\(reason)"])
+        case .acceptPaused(let reason):
+            logger.warning("temporarily not accepting connections", metadata: ["reason": "\(reason)"])
+        case .fewDescriptors(let limit, let wanted):
+            logger.warning(
+                "the open file limit is below max-connections: raise LimitNOFILE or ulimit -n",
+                metadata: ["limit": "\(limit)", "wanted": "\(wanted)"]
+            )
+        case .refused(let cause, let address):
+            logger.warning(
+                "rejected packets or connections from a non-member or a node with different cluster keys",
+                metadata: ["cause": "\(cause)", "address": "\(address)"]
+            )
+        case .loginsRefused(let count, let last):
+            logger.warning(
+                "client authentication failed: wrong user name or password",
+                metadata: ["count": "\(count)", "last-from": "\(last)"]
+            )
+        case .control(let event): log(event)
+        }
+    }
+
+    private func log(_ event: ControlEvent) {
+        switch event {
+        case .membership(let event): log(event)
+        case .formed: logger.notice("bootstrapped a new cluster")
+        case .resumed: logger.notice("resumed an existing cluster")
+        case .joinedExisting: logger.notice("joined a cluster")
+        case .up: logger.notice("up: all slices resynced")
+        case .seeking(let text): logger.notice("not part of a cluster yet", metadata: ["reason": "\(text)"])
+        case .leaseGained: logger.info("serving lease acquired")
+        case .leaseLost:
+            // Whoever starts, stops or drains gives it up.
+            if isSettled.load(ordering: .relaxed) {
+                logger.warning("serving lease lost: no quorum")
+            } else {
+                logger.info("serving lease ended")
+            }
+        case .ringChanged(let hash, let members):
+            logger.info("ring changed", metadata: ["ring": "\(hexadecimal(hash))", "members": "\(members)"])
+        case .late(let name):
+            logger.info("replica on \(name) is lagging; writes continue without it", metadata: ["member": "\(name)"])
+        case .lifeEnded: logger.warning("this node was fenced; rejoining in a new generation with its local data")
+        case .separated:
+            logger.warning(
+                "no quorum; forking the cluster log and continuing with the reachable nodes (possible split brain)"
+            )
+        case .rejoins: logger.warning("split brain healed; discarding local data and rejoining the other side")
+        case .joinsOlderCluster:
+            logger.warning("found an older cluster with the same name and key; discarding local data and joining it")
+        case .forkDetected(let name):
+            logger.warning(
+                "forked log: this node's cluster log differs from the quorum's; discarding it and all items, and rejoining",
+                metadata: ["member": "\(name)"]
+            )
+        case .recovered:
+            logger.warning("the quorum is permanently lost; the cluster continues with all slices empty")
+        case .logUnreadable(let reason):
+            logger.error(
+                "cannot read the cluster log; this node neither serves nor votes until it is upgraded",
+                metadata: ["reason": "\(reason)"]
+            )
+        case .finalized(let version):
+            logger.notice(
+                "upgrade finalized; older programs can no longer join the cluster",
+                metadata: ["cluster-version": "\(version)"]
+            )
+        case .settingsChanged(let replicas, let partition):
+            logger.notice(
+                "cluster settings changed",
+                metadata: ["replicas": "\(replicas)", "partition": "\(partition.rawValue)"]
+            )
+        case .settingsDiffer(let difference):
+            logger.warning(
+                "this node's settings differ from the cluster's; following the cluster's",
+                metadata: ["difference": "\(difference)"]
+            )
+        case .logFailed:
+            logger.error(
+                "cannot write the cluster log to disk; this node does not vote until it is restarted",
+                metadata: ["data-dir": "\(directory)"]
+            )
+        case .drainStarted(let slices):
+            isSettled.store(false, ordering: .relaxed)
+            logger.notice("draining", metadata: ["slices": "\(slices)"])
+        case .drainCancelled:
+            isSettled.store(true, ordering: .relaxed)
+            logger.notice("drain cancelled")
+        case .drainBlocked(let reason): logger.warning("drain blocked: \(reason)")
+        case .drained: logger.notice("drained")
+        case .handingOver(let slices): logger.notice("handing off slices", metadata: ["slices": "\(slices)"])
+        case .leftBehind(let slices):
+            logger.warning("stopping before all slices were handed off", metadata: ["slices": "\(slices)"])
+        case .stalled(let milliseconds):
+            logger.warning("the process was paused", metadata: ["milliseconds": "\(milliseconds)"])
+        }
+    }
+
+    private func log(_ event: MembershipEvent) {
+        switch event {
+        case .joined(let record):
+            logger.notice(
+                "member \(record.name) joined",
+                metadata: ["member": "\(record.name)", "id": "\(record.id)", "cluster": "\(record.cluster)"]
+            )
+        case .restarted(let record):
+            logger.notice(
+                "member \(record.name) restarted",
+                metadata: ["member": "\(record.name)", "cluster": "\(record.cluster)"]
+            )
+        case .stopped(let name): logger.notice("member \(name) stopped", metadata: ["member": "\(name)"])
+        case .drainBegan(let name, let task, let caller):
+            logger.notice(
+                "drain of \(name) began",
+                metadata: ["member": "\(name)", "task": "\(task)", "by": "\(caller)"]
+            )
+        case .drainEnded(let name, let task, let result):
+            logger.notice(
+                "drain of \(name) ended",
+                metadata: ["member": "\(name)", "task": "\(task)", "result": "\(result)"]
+            )
+        case .suspected(_, let name, _): logger.info("member \(name) suspected", metadata: ["member": "\(name)"])
+        case .refuted(_, let name): logger.info("member \(name) is alive", metadata: ["member": "\(name)"])
+        case .down(_, let name): logger.warning("member \(name) is down", metadata: ["member": "\(name)"])
+        case .left(_, let name): logger.notice("member \(name) left", metadata: ["member": "\(name)"])
+        case .forgotten(_, let name): logger.notice("member \(name) forgotten", metadata: ["member": "\(name)"])
+        case .refutedOwn: logger.info("refuted a suspicion of this node")
+        case .rejectedCluster(let name, let endpoint):
+            logger.warning(
+                "rejected a node from another cluster",
+                metadata: ["cluster-name": "\(name)", "endpoint": "\(endpoint)"]
+            )
+        case .configurationDiffers(let name, let endpoint, let difference):
+            logger.error(
+                "settings that must match on all nodes differ",
+                metadata: ["member": "\(name)", "endpoint": "\(endpoint)", "difference": "\(difference)"]
+            )
+        case .rejectedName(let name, let endpoint):
+            logger.warning(
+                "rejected a node: its name is already in use",
+                metadata: ["name": "\(name)", "endpoint": "\(endpoint)"]
+            )
+        case .rejectedVersion(let name, let endpoint, let supported, let required):
+            logger.warning(
+                "refused a node whose program does not support the cluster version; upgrade that node",
+                metadata: [
+                    "name": "\(name)", "endpoint": "\(endpoint)", "supported": "\(supported)",
+                    "required": "\(required)",
+                ]
+            )
+        case .damped(_, let name):
+            logger.notice(
+                "member \(name) is temporarily kept out of the ring (damping): it was marked down recently",
+                metadata: ["member": "\(name)"]
+            )
+        case .undamped(_, let name):
+            logger.notice("member \(name) may rejoin the ring: damping ended", metadata: ["member": "\(name)"])
+        case .braked(let lost, let ringSize):
+            logger.warning(
+                "rebalancing paused: down members stay in the ring; resume with 'henge brake release'",
+                metadata: [
+                    "reason": lost.isEmpty
+                        ? "this node is unhealthy"
+                        : "\(lost.joined(separator: ", ")) of \(ringSize) members became unreachable at the same time"
+                ]
+            )
+        case .brakeEnded(let end):
+            logger.notice("rebalancing resumed: down members are removed from the ring", metadata: ["reason": "\(end)"])
+        case .stalled(let milliseconds):
+            logger.warning("gossip was paused", metadata: ["milliseconds": "\(milliseconds)"])
+        case .datagramsBlocked(let name, let endpoint):
+            logger.warning(
+                "UDP is blocked, but TCP works: open the cluster port for both, or pass --gossip tcp on all nodes",
+                metadata: ["member": "\(name ?? "-")", "endpoint": "\(endpoint)"]
+            )
+        case .datagramsPass(let name, let endpoint):
+            logger.notice("UDP works again", metadata: ["member": "\(name ?? "-")", "endpoint": "\(endpoint)"])
+        case .keysChanged(let ids): logger.notice("cluster keys changed", metadata: ["keys": "\(ids)"])
+        }
+    }
+}

@@ -1,0 +1,168 @@
+import ClusterControl
+import ClusterCore
+import Dispatch
+import HengeCommands
+import Logging
+import NodeRuntime
+import Raft
+import Reactor
+import Sealing
+
+/// A node's files (identity, cluster log and keyring) and the queues that write them.
+final class NodeFiles: NodeStorage {
+    private let directory: String
+    private let data: DataDirectory
+    private let logger: Logger
+    /// Saving waits for the disk, which the control thread, and with it the serving lease, must not.
+    private let disk = DispatchQueue(label: "henge.identity")
+    /// The cluster log waits for nothing else.
+    private let logDisk = DispatchQueue(label: "henge.log")
+
+    /// Locks the directory and stores the node's next generation. Every error has exit code 2.
+    init(opening directory: String, logger: Logger) throws(CommandError) {
+        data = try DataDirectory(opening: directory, logger: logger)
+        self.directory = directory
+        self.logger = logger
+    }
+
+    // MARK: - Before the node starts
+
+    var identity: NodeIdentity { data.identity.value }
+
+    var storedLog: StoredLog { data.log.stored }
+
+    /// The cluster keys that the directory held when it was opened; nil if there were none.
+    var keyRingAtStart: KeyRing? { data.keyRing }
+
+    /// Saves the keyring of a first start, and waits for the disk.
+    func createKeyRing(_ ring: KeyRing) throws(CommandError) {
+        do {
+            try KeyRingFile.save(ring.encoded, in: directory)
+        } catch {
+            throw CommandError(.usage, "cannot write the keyring in \(directory): \(error)")
+        }
+    }
+
+    // MARK: - While the node runs
+
+    func remember(sawThree: Bool, peers: [Endpoint]) {
+        let texts = peers.map(\.description).sorted()
+        update { identity in
+            // A cluster of one that others have left still knows them: forgetting is worth nothing.
+            if texts.isEmpty, identity.sawThree == sawThree { return }
+            identity.sawThree = sawThree
+            identity.peers = texts
+        }
+    }
+
+    func keep(_ memory: ClusterMemory) {
+        update { $0.memory = memory }
+    }
+
+    func resetRestartCount() {
+        update { $0.restarts = 0 }
+    }
+
+    /// Changes `node.json` without waiting for the disk.
+    private func update(_ change: (inout NodeIdentity) -> Void) {
+        guard data.identity.change(change) else { return }
+        disk.async { [identity = data.identity, logger] in
+            do {
+                try identity.save()
+            } catch {
+                logger.error("cannot save the known cluster members", metadata: ["error": "\(error)"])
+            }
+        }
+    }
+
+    func store(_ version: ClusterVersion) {
+        logDisk.async { [identity = data.identity, logFile = data.log, logger] in
+            // The version is lowered only after the log was cleared, and that may have failed.
+            if version < identity.value.version, logFile.hasFailed { return }
+            identity.change { $0.version = version }
+            do {
+                try identity.save()
+            } catch {
+                // An older program could still open the directory, and would overwrite a log that it cannot read.
+                logFile.disable()
+                logger.error(
+                    "cannot save the cluster version; repair the disk and restart this node",
+                    metadata: ["error": "\(error)"]
+                )
+            }
+        }
+    }
+
+    func store(_ keyRing: [UInt8], done: @escaping @Sendable (Bool) -> Void) {
+        disk.async { [directory, logger] in
+            do {
+                try KeyRingFile.save(keyRing, in: directory)
+                done(true)
+            } catch {
+                logger.error(
+                    "cannot save the cluster keys; the key change is not applied on this node",
+                    metadata: ["error": "\(error)"]
+                )
+                done(false)
+            }
+        }
+    }
+
+    func store(_ write: LogWrite, done: @escaping @Sendable (Bool) -> Void) {
+        logDisk.async { [logFile = data.log] in done(logFile.write(write)) }
+    }
+
+    func replaceLog(by stored: StoredLog, done: @escaping @Sendable (Bool) -> Void) {
+        logDisk.async { [logFile = data.log] in done(logFile.replace(by: stored)) }
+    }
+
+    func beginLife(done: @escaping @Sendable (UInt64) -> Void) {
+        data.identity.change { $0.raiseGeneration() }
+        let generation = identity.generation
+        disk.async { [identity = data.identity, logger] in
+            do {
+                try identity.save()
+            } catch {
+                // The clock makes the next start's generation higher all the same.
+                logger.error("cannot save the node's generation", metadata: ["error": "\(error)"])
+            }
+            done(generation)
+        }
+    }
+
+    // MARK: - After the node has ended
+
+    /// Returns when everything that was to be remembered is on disk.
+    func finishSaving() {
+        disk.sync {}
+        logDisk.sync {}
+    }
+
+    /// Prepares the data directory for a start as a new node. Throws if the node must not restart itself.
+    func reset(_ reason: NewIdentity, hasKeyFile: Bool) throws(CommandError) {
+        let cause =
+            switch reason {
+            case .clone(let original): "the data directory is a clone: the node at \(original) runs with the same id"
+            case .superseded: "the data directory is outdated: the cluster knows a higher generation of this node's id"
+            }
+        logger.warning(
+            "restarting as a new node",
+            metadata: ["cause": "\(cause)", "old-id": "\(identity.id)"]
+        )
+        let mayRestart: Bool
+        do throws(SystemError) {
+            mayRestart = try data.reset(reason, hasKeyFile: hasKeyFile)
+        } catch {
+            throw CommandError(.usage, "\(cause), and the node cannot take a new id: \(error)")
+        }
+        guard mayRestart else {
+            throw CommandError(
+                .usage,
+                """
+                \(cause); giving up after \(DataDirectory.restartsMax) restarts with a new id: make sure that nothing \
+                copies or restores \(directory), then start henge again
+                """
+            )
+        }
+    }
+}

@@ -1,0 +1,132 @@
+import CacheNode
+import ClusterControl
+import ClusterCore
+import HengeCommands
+import Membership
+import NodeRuntime
+import PeerProtocol
+import Reactor
+import Sealing
+import Settings
+
+extension RuntimeConfiguration {
+    /// Resolves addresses and checks what the settings cannot check alone.
+    static func make(
+        _ settings: NodeSettings,
+        _ files: NodeFiles,
+        _ keyRing: KeyRing?,
+        _ live: LiveSettings
+    ) throws(CommandError) -> RuntimeConfiguration {
+        if settings.isWitness, settings.seeds.isEmpty {
+            throw CommandError(.usage, "a witness cannot run alone: list the cluster's nodes in --seeds")
+        }
+        let advertised = try advertisedAddress(settings)
+        let cluster = try Endpoint(resolving: settings.clusterListen)
+        var (clients, secured): ([Endpoint], [Endpoint]) = ([], [])
+        for place in settings.clientListen { clients.append(try Endpoint(resolving: place)) }
+        for place in settings.tlsListen { secured.append(try Endpoint(resolving: place)) }
+        let local = settings.unixSocket.map { ClientPlace.local(path: $0, mode: UInt32(settings.unixMode)) }
+        let admin = try Endpoint(resolving: settings.adminListen)
+
+        var control = ControlConfiguration()
+        control.replication.replicas = settings.replicas
+        control.replication.partition = settings.partition
+        control.replication.reads = settings.reads
+        control.workers = settings.workers
+        control.usesDatagrams = settings.gossip != .tcp
+        var dataPlane = DataPlaneConfiguration()
+        dataPlane.itemBytesMax = settings.itemBytesMax
+        dataPlane.hasCertificates = !secured.isEmpty
+        var membership = MembershipConfiguration()
+        membership.clusterName = settings.clusterName
+        if keyRing != nil { membership.datagramBytesMax -= GossipSealer.overheadBytes }
+        membership.settings = "replicas=\(settings.replicas) partition=\(settings.partition.rawValue)"
+
+        let identity = files.identity
+        let own = MemberRecord(
+            id: identity.id,
+            generation: identity.generation,
+            name: settings.name,
+            zone: settings.zone,
+            weight: settings.isWitness ? 0 : UInt32(settings.weightThousandths),
+            client: clients.first.map { shown($0, advertised) } ?? Endpoint(advertised, port: 0),
+            securedClient: secured.first.map { shown($0, advertised) },
+            cluster: shown(cluster, advertised),
+            admin: shown(admin, advertised),
+            configurationHash: KeyHash.hash(Array(membership.settings.utf8)),
+            protocolVersion: Frame.version,
+            memoryBytes: settings.isWitness ? 0 : UInt64(settings.memoryBytes),
+            sawThree: identity.sawThree
+        )
+        var shards = 1
+        while shards * 2 <= settings.shardCount { shards *= 2 }
+        var random = SystemRandomNumberGenerator()
+        var configuration = RuntimeConfiguration(
+            name: settings.name,
+            clusterName: settings.clusterName,
+            clientPlaces: clients.map { .open($0) } + secured.map { .secured($0) } + (local.map { [$0] } ?? []),
+            clusterListen: cluster,
+            workers: settings.workers,
+            shards: shards,
+            memoryBytes: settings.memoryBytes,
+            itemBytesMax: settings.itemBytesMax,
+            live: live,
+            verbosity: settings.logLevel == .debug || settings.logLevel == .trace ? 1 : 0,
+            onStop: {
+                switch settings.onStop {
+                case .handOver: .handOver
+                case .drain: .drain
+                case .none: .none
+                }
+            }(),
+            control: control,
+            dataPlane: dataPlane,
+            membership: membership,
+            own: own,
+            seeds: settings.seeds,
+            remembered: identity.rememberedEndpoints,
+            randomSeed: random.next(),
+            gossip: settings.gossip == .tcp ? .tcp : .udp,
+            keyRing: keyRing
+        )
+        configuration.storedLog = files.storedLog
+        configuration.memory = identity.memory
+        configuration.storedVersion = identity.version
+        return configuration
+    }
+
+    /// Where others reach a socket that listens on every address.
+    private static func shown(_ endpoint: Endpoint, _ advertised: IPAddress) -> Endpoint {
+        endpoint.address.isUnspecified ? Endpoint(advertised, port: endpoint.port) : endpoint
+    }
+
+    /// The address that other nodes are told: the setting; what the node listens on; or this end of the route to a seed.
+    private static func advertisedAddress(_ settings: NodeSettings) throws(CommandError) -> IPAddress {
+        if let advertise = settings.advertise {
+            return try Endpoint(resolving: HostAndPort(host: advertise, port: settings.clusterListen.port)).address
+        }
+        let listening = try Endpoint(resolving: settings.clusterListen).address
+        guard listening.isUnspecified else { return listening }
+        for seed in settings.seeds {
+            guard case .success(let endpoints) = Resolver.look(up: seed) else { continue }
+            for endpoint in endpoints {
+                if let address = try? Socket.localAddress(toward: endpoint), !address.isUnspecified { return address }
+            }
+        }
+        // Without a seed that resolves: this end of the way out. Nothing is sent (a test network of RFC 5737).
+        let outside = Endpoint(.v4(203 << 24 | 113 << 8 | 1), port: settings.clusterListen.port)
+        return (try? Socket.localAddress(toward: outside)) ?? .v4(127 << 24 | 1)
+    }
+}
+
+extension Endpoint {
+    /// The first address of a place to listen on.
+    init(resolving place: HostAndPort) throws(CommandError) {
+        switch Resolver.look(up: place) {
+        case .success(let endpoints):
+            guard let first = endpoints.first else { throw CommandError(.usage, "cannot resolve \(place.host)") }
+            self = first
+        case .failure(let error): throw CommandError(.usage, "cannot listen on \(place): \(error)")
+        }
+    }
+}

@@ -1,0 +1,76 @@
+import CacheNode
+import ClusterControl
+import Membership
+import NodeRuntime
+import PeerProtocol
+import Settings
+import SystemdSupport
+
+/// Reports a node's state to the service manager. Does nothing where there is none.
+struct ServiceStatus: Sendable {
+    private let notifier: ServiceNotifier
+    /// What the service manager hears first of a stop.
+    private let stopStatus: String
+
+    init(notifier: ServiceNotifier, settings: NodeSettings) {
+        self.notifier = notifier
+        stopStatus =
+            switch settings.onStop {
+            case .handOver: "handing off slices"
+            case .drain: "draining"
+            case .none: "stopping"
+            }
+    }
+
+    /// The member and admin ports are open.
+    func started() { notifier.ready(status: "joining") }
+
+    func serving() { notifier.status("serving") }
+
+    func stopping() { notifier.stopping(status: stopStatus) }
+
+    /// Runs `prepare` between two watchdog notifications, because the node that sent them has ended.
+    func restartingAsNewNode(_ prepare: () throws -> Void) rethrows {
+        notifier.status("restarting as a new node")
+        notifier.watchdog()
+        try prepare()
+        notifier.watchdog()
+    }
+
+    /// Keeps the service manager informed: the state in words, and that the loops turn.
+    func report(on node: Node) async {
+        guard notifier.isActive else { return }
+        let interval = min(notifier.watchdogMicroseconds.map { $0 / 2 } ?? 2_000_000, 2_000_000)
+        var movedBefore: UInt64 = 0
+        while !Task.isCancelled {
+            if await node.isLively() { notifier.watchdog() }
+            if let snapshot = await node.snapshot() {
+                let text = Self.text(snapshot)
+                let moved = node.shared.shardCounters().snapshotBytes + (snapshot.ownDrain?.movedBytes ?? 0)
+                if snapshot.lifecycle == .draining, moved != movedBefore {
+                    notifier.extendTimeout(microseconds: 30_000_000, status: text)
+                } else {
+                    notifier.status(text)
+                }
+                movedBefore = moved
+            }
+            try? await Task.sleep(nanoseconds: interval * 1000)
+        }
+    }
+
+    /// The node's state in one line.
+    private static func text(_ snapshot: ClusterSnapshot) -> String {
+        let up = snapshot.members.count { $0.record.lifecycle == .up && $0.record.isLiving }
+        let text = "\(up)/\(snapshot.members.count) nodes"
+        if let drain = snapshot.ownDrain, drain.state == .running {
+            var progress = "draining, " + drain.progress
+            if !drain.blocked.isEmpty { progress += ", BLOCKED: \(drain.blocked)" }
+            return "\(progress); \(text)"
+        }
+        if snapshot.isReady {
+            let isWitness = snapshot.members.contains { $0.isOwn && $0.record.isWitness }
+            return text + (isWitness ? ", voting" : ", serving")
+        }
+        return text + ", " + snapshot.notReadyBecause.joined(separator: "; ")
+    }
+}
