@@ -226,6 +226,13 @@ let package = Package(
         tests("LoadGeneratorTests", ["ClusterCore", "LoadGenerator", "Reactor", histogram]),
         tests("MembershipTests", ["ClusterCore", "Membership", "MembershipSimulation"]),
         tests("MemcacheProtocolTests", ["ClusterCore", "MemcacheProtocol"]),
+        tests(
+            "NodeRuntimeTests",
+            [
+                "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "Membership", "NodeRuntime", "PeerProtocol",
+                "Reactor", "Sealing",
+            ]
+        ),
         tests("PeerProtocolTests", ["ClusterCore", "PeerProtocol", "Sealing", "SliceTable"]),
         tests("RaftTests", ["ClusterCore", "Raft", "RaftSimulation"]),
         tests("ReactorTests", ["ClusterCore", "Reactor"]),
