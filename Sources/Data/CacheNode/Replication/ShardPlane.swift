@@ -4,6 +4,19 @@ import MemcacheProtocol
 package import PeerProtocol
 import SliceTable
 
+// How the writes of a slice reach its copies.
+//
+// The cluster log names the holder of each slice and its copies (`SliceTable`). The holder decides every write, stamps it,
+// and sends the result to the copies; a client is answered when all that the log names have it. To go on without one, its
+// removal is recorded first. So any copy that the log names has every acknowledged write, and can take over.
+//
+// The simple idea that fails is "newest version wins" among copies: absence has no version (evicted, expired and deleted
+// look alike), so a copy that was away would bring deleted values back. Here the holder's content is the truth, and a copy's
+// content is a function of a prefix of its stream.
+//
+// The rules follow the family of primary-backup protocols with leases (Gray and Cheriton, "Leases", 1989; Lin et al.,
+// "PacificA", 2008).
+//
 // A shard of a node: a contiguous range of slices, their items, and what this node is for each of them.
 //
 // The shard is the unit that one lock protects. A write is decided, stamped, stored and put into its slice's streams

@@ -1,0 +1,23 @@
+/// What happens on the side of a split that has no majority.
+package enum PartitionPolicy: String, CaseIterable, Sendable {
+    /// `available` until the cluster has had three members, `safe` from then on.
+    case auto
+    /// The side without a majority serves nothing once its lease ended.
+    case safe
+    /// Both sides serve; after the heal one of them goes on.
+    case available
+}
+
+extension ClusterSettings {
+    package init(replicas: Int, partition: PartitionPolicy) {
+        let code: UInt8 =
+            switch partition {
+            case .auto: 0
+            case .safe: 1
+            case .available: 2
+            }
+        self.init(replicas: UInt8(replicas), partitionCode: code)
+    }
+
+    package var partition: PartitionPolicy { [.auto, .safe, .available][Int(partitionCode)] }
+}
