@@ -101,10 +101,10 @@ import Testing
         cluster.advance(0)
         #expect(try told(cluster, to: 1).map(\.count) == [1])
         cluster.network = []
-        for key in stream.keys.prefix(ShardPlane.accessesBatch - 1) { cluster.request(0, .get, key) }
+        for key in stream.keys.prefix(AccessReports.accessesBatch - 1) { cluster.request(0, .get, key) }
         cluster.advance(0)
         #expect(cluster.network.isEmpty)
-        for key in stream.keys.suffix(from: ShardPlane.accessesBatch - 1) { cluster.request(0, .get, key) }
+        for key in stream.keys.suffix(from: AccessReports.accessesBatch - 1) { cluster.request(0, .get, key) }
         cluster.advance(0)
         #expect(try told(cluster, to: 1).map(\.count) == [AccessesFrame.countMax, 1500 - AccessesFrame.countMax])
         #expect(try told(cluster, to: 1).flatMap { $0 } == stream.keys.map { KeyHash.hash($0) })

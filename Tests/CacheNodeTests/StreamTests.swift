@@ -292,8 +292,8 @@ import Testing
             for entry in cluster.take(to: 1).shuffled(using: &random) { try cluster.deliver(entry) }
             try cluster.run()
             #expect(cluster.content(1) == cluster.content(0), "seed \(seed)")
-            #expect(cluster.look(0) { $0.pendingCount } == 0, "seed \(seed)")
-            #expect(cluster.look(1) { $0.earlyCount } == 0, "seed \(seed)")
+            #expect(cluster.look(0) { $0.replies.count } == 0, "seed \(seed)")
+            #expect(cluster.look(1) { $0.reordering.count } == 0, "seed \(seed)")
         }
     }
 
@@ -330,10 +330,10 @@ import Testing
         cluster.request(0, .set, keys[1], "b")
         let entries = cluster.take(to: 1)
         for _ in 0..<3 { try cluster.deliver(entries[1]) }
-        #expect(cluster.look(1) { $0.earlyCount } == 1)
+        #expect(cluster.look(1) { $0.reordering.count } == 1)
         try cluster.deliver(entries[0])
         try cluster.run()
-        #expect(cluster.look(1) { $0.earlyCount } == 0)
+        #expect(cluster.look(1) { $0.reordering.count } == 0)
         #expect(cluster.content(1) == cluster.content(0))
     }
 
@@ -346,7 +346,7 @@ import Testing
         for message in cluster.take(to: 1).dropFirst() { try cluster.deliver(message) }
         #expect(!cluster.isInSync(1))
         try cluster.run()
-        #expect(cluster.look(1) { $0.earlyCount } == 0)
+        #expect(cluster.look(1) { $0.reordering.count } == 0)
         #expect(cluster.answers(0).isEmpty)
         cluster.pass(20)
         try cluster.settle([0, 1])

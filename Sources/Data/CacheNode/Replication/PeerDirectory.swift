@@ -43,16 +43,65 @@ struct PeerDirectory: Sendable {
     private var slots: [NodeSlot?] = []
     private var lives: [Life?] = []
 
-    subscript(number: PeerNumber) -> Peer? {
-        get { members[number] }
-        _modify { yield &members[number] }
+    /// By the slot of the member's life.
+    private var figures: [PeerFigures] = []
+    /// Something is to go on without a copy, as soon as the voters have answered this node once more.
+    private var wantsLease = false
+    private let writeDeadlineMilliseconds: UInt64
+    private let leaseMilliseconds: UInt64
+    private let lateMilliseconds: UInt64
+
+    init(_ configuration: ReplicationConfiguration) {
+        writeDeadlineMilliseconds = configuration.writeDeadlineMilliseconds
+        leaseMilliseconds = configuration.leaseMilliseconds
+        lateMilliseconds = configuration.lateMilliseconds
     }
+
+    // MARK: - Members
+
+    subscript(number: PeerNumber) -> Peer? { members[number] }
 
     subscript(slot slot: NodeSlot) -> Place { Int(slot) < places.count ? places[Int(slot)] : Place() }
 
     func slot(of number: PeerNumber) -> NodeSlot? { Int(number.value) < slots.count ? slots[Int(number.value)] : nil }
 
     func life(of number: PeerNumber) -> Life? { Int(number.value) < lives.count ? lives[Int(number.value)] : nil }
+
+    /// When a node was last known to be running: `now` while it is reachable, 0 if it is unknown.
+    func lastHeard(from node: NodeID, now: Instant) -> Instant {
+        members.values.first { $0.life.node == node }.map { $0.unreachableSince ?? now } ?? Instant(nanoseconds: 0)
+    }
+
+    /// Adds or replaces a member. Returns whether anything has changed.
+    mutating func update(
+        _ peer: PeerNumber,
+        _ life: Life,
+        slot: NodeSlot?,
+        isReachable: Bool,
+        isStopping: Bool,
+        now: Instant
+    ) -> Bool {
+        let known = members[peer]
+        let told = (life, slot, isReachable, isStopping)
+        if let known, (known.life, known.slot, known.isReachable, known.isStopping) == told { return false }
+        if let slot, known?.slot != slot {
+            while figures.count <= Int(slot) { figures.append(PeerFigures()) }
+            figures[Int(slot)] = PeerFigures()
+        }
+        members[peer] = Peer(
+            life: life,
+            slot: slot,
+            isReachable: isReachable,
+            unreachableSince: isReachable ? nil : known?.unreachableSince ?? now,
+            isStopping: isStopping
+        )
+        return true
+    }
+
+    /// Keeps new streams from being opened to a member that is about to be removed.
+    mutating func markUnreachable(_ peer: PeerNumber) { members[peer]?.isReachable = false }
+
+    mutating func remove(_ peer: PeerNumber) { members[peer] = nil }
 
     private mutating func refresh() {
         lives.removeAll(keepingCapacity: true)
@@ -75,5 +124,62 @@ struct PeerDirectory: Sendable {
                 isLate: peer.isLate
             )
         }
+    }
+
+    // MARK: - Late replicas
+
+    /// Records that a reply has waited too long for a member.
+    mutating func noteLate(_ peer: PeerNumber, now: Instant) { members[peer]?.lateAt = now }
+
+    /// Decides which members are late. Returns whether that has changed for any of them.
+    mutating func refreshLateness(_ context: Context) -> Bool {
+        var isChanged = false
+        for (number, peer) in members {
+            var isLate = false
+            if let since = peer.unreachableSince { isLate = isOverdue(since, context) }
+            if let at = peer.lateAt {
+                let isOver = context.now.instant.milliseconds(since: at) >= lateMilliseconds
+                if isOver { members[number]?.lateAt = nil }
+                // The lease tells whether it is the other that is late, or this node that is cut off.
+                let renewed = at.advanced(byMilliseconds: leaseMilliseconds)
+                isLate = isLate || (!isOver && (peer.isLate || context.leaseUntil >= renewed))
+                if !isLate, !isOver { wantsLease = true }
+            }
+            guard isLate != peer.isLate else { continue }
+            members[number]?.isLate = isLate
+            isChanged = true
+        }
+        return isChanged
+    }
+
+    /// Whether something has waited for a copy for too long, and it is not this node that is cut off: it has had its lease
+    /// renewed since. What it gives up alone could be lost with it, though the copy has all.
+    mutating func isOverdue(_ since: Instant, _ context: Context) -> Bool {
+        guard context.now.instant.milliseconds(since: since) >= writeDeadlineMilliseconds else {
+            return false
+        }
+        if context.leaseUntil >= since.advanced(byMilliseconds: leaseMilliseconds) { return true }
+        wantsLease = true
+        return false
+    }
+
+    /// Whether something waits for the node's lease to be renewed, once.
+    mutating func takeWantsLease() -> Bool {
+        defer { wantsLease = false }
+        return wantsLease
+    }
+
+    // MARK: - Statistics
+
+    func figures(of peer: PeerNumber) -> PeerFigures { slot(of: peer).map { figures[Int($0)] } ?? PeerFigures() }
+
+    /// Records how long a reply waited for the replica in a slot.
+    @inline(__always)
+    mutating func recordWait(nanoseconds: UInt64, for slot: NodeSlot) {
+        if Int(slot) < figures.count { figures[Int(slot)].waits.record(nanoseconds: nanoseconds) }
+    }
+
+    mutating func recordResync(bytes: Int, to slot: NodeSlot) {
+        if Int(slot) < figures.count { figures[Int(slot)].sentBytes += UInt64(bytes) }
     }
 }

@@ -21,10 +21,15 @@ struct RequestMemory: Sendable {
     private let entriesMax: Int
     private var entries: Deque<Entry> = []
     /// Everything after this is known.
-    private(set) var knownSince = Instant(nanoseconds: 0)
+    private var knownSince = Instant(nanoseconds: 0)
+    /// For each slice, since when its requests have been recorded.
+    private var recordedSince: [Instant]
+    private let firstSlice: Int
 
-    init(entriesMax: Int) {
+    init(slices: Range<Int>, entriesMax: Int) {
         self.entriesMax = entriesMax
+        recordedSince = Array(repeating: Instant(nanoseconds: 0), count: slices.count)
+        firstSlice = slices.lowerBound
     }
 
     mutating func note(_ entry: Entry) {
@@ -41,9 +46,35 @@ struct RequestMemory: Sendable {
         entries.last { $0.request.ticket == ticket && $0.slice == slice }?.request
     }
 
-    /// The slice's content is another node's from now on, and so is what became of requests.
-    mutating func forget(slice: Int) { entries.removeAll { $0.slice == slice } }
+    /// For how long every executed request of the slice has been recorded. An older request may have been forgotten.
+    func knownMilliseconds(of slice: Int, now: Instant) -> UInt64 {
+        now.milliseconds(since: max(knownSince, recordedSince[slice - firstSlice]))
+    }
 
-    /// What is known of a slice, oldest first.
-    func entries(of slice: Int) -> [Entry] { entries.filter { $0.slice == slice } }
+    /// Declares the outcome of the slice's earlier requests unknown, unless they are found.
+    mutating func restart(_ slice: Int, at instant: Instant) { recordedSince[slice - firstSlice] = instant }
+
+    /// Encodes what is known of a slice, oldest first, for the end of a resync. Times are sent as ages.
+    func append(_ slice: Int, to buffer: inout ByteBuffer, now: Instant) {
+        buffer.appendInteger(knownMilliseconds(of: slice, now: now))
+        for entry in entries where entry.slice == slice {
+            buffer.appendInteger(now.milliseconds(since: entry.at))
+            entry.request.append(to: &buffer)
+        }
+    }
+
+    /// The slice's content is another node's from now on, and so is what became of requests. Reads what `append` wrote.
+    mutating func replace(_ slice: Int, from reader: inout ByteReader, now: Instant) throws(MalformedBytes) {
+        func moment(_ ageMilliseconds: UInt64) -> Instant {
+            let age = min(ageMilliseconds, now.nanoseconds / 1_000_000)
+            return Instant(nanoseconds: now.nanoseconds - age * 1_000_000)
+        }
+        entries.removeAll { $0.slice == slice }
+        restart(slice, at: moment(try reader.integer()))
+        while reader.remaining > 0 {
+            let at = moment(try reader.integer())
+            guard let request = try CarriedOut(&reader) else { throw MalformedBytes() }
+            note(Entry(slice: slice, request: request, at: at))
+        }
+    }
 }

@@ -1,25 +1,28 @@
 import CacheStore
 import ClusterCore
-import DequeModule
 import SliceTable
 
 // What a request reads of its slice beside the store. There are too many slices for the processor's caches, and a replicated
 // write follows pointers from its slice's state: one by one, each of these lines would be waited for.
 
 extension ShardPlane {
+    /// The epoch of each slice, for `Shard.prefetchWrite`.
+    @inline(__always)
+    var servedEpochs: UnsafePointer<UInt32> { services.epochsAddress }
+
     /// Asks for the slice's words, and for its state where a write goes into a stream or comes from one.
     @inline(__always)
     func prefetchSlice(_ slice: Int, isWrite: Bool) {
         let local = slice &- slices.lowerBound
-        Prefetch.read(service + local)
-        guard copiedCount > 0 else { return }
-        Prefetch.read(underWay + local)
+        services.prefetchLevel(local)
+        guard accesses.hasListeners else { return }
+        replies.prefetch(local)
         if configuration.reads == .nearest {
             reading.prefetch(local)
             Prefetch.read(store.row(slice))
         }
         guard isWrite else { return }
-        Prefetch.read(answerers + local)
+        services.prefetchAnswerer(local)
         Prefetch.read(whole: states + local)
     }
 
@@ -27,9 +30,9 @@ extension ShardPlane {
     @inline(__always)
     func prefetchStreams(_ slice: Int) {
         let local = slice &- slices.lowerBound
-        guard service[local] == Service.replicated.rawValue else { return }
-        Prefetch.read(storageOf: &states[local].streams)
-        Prefetch.read(storageOf: &states[local].answers)
+        guard services.level(local) == .replicated else { return }
+        states[local].streams.prefetch()
+        states[local].answers.prefetch()
         states[local].keeper.withFollowers { Prefetch.read(storageOf: $0) }
     }
 }

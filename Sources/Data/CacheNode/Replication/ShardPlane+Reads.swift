@@ -56,8 +56,8 @@ extension ShardPlane {
         guard configuration.reads == .nearest else { return .none }
         let state = states + local
         let view = state.pointee.view
-        guard !isStopping, let own = view.own, view.row.copies.contains(own), let holder = view.row.holder,
-            let source = state.pointee.source, source.confirmed == nil, peers[slot: holder].number == source.peer,
+        guard placement.keepsReplica(view), let holder = view.row.holder,
+            let source = state.pointee.source, source.resync == nil, peers[slot: holder].number == source.peer,
             state.pointee.follows(source.id, of: source.peer, peers.life(of: source.peer))
         else {
             reading.follow(local, nil, stream: 0)
@@ -86,17 +86,13 @@ extension ShardPlane {
     ///   or this node prepares to serve a slice of which some copy may lack something.
     package mutating func permitReads(at copy: NodeSlot, appliedIndex: UInt64, _ now: Now) -> UInt64? {
         let known = configuration.rules.readPermitsNeedLog ? appliedIndex : .max
-        if dueCount > 0 {
-            for local in 0..<slices.count where due[local] != Waiting.nothing.rawValue {
-                if states[local].keeper.awaitsCopies(states[local].view) { return nil }
-            }
+        var start = 0
+        while let local = schedule.nextDue(from: start, mayResync: true) {
+            if states[local].keeper.awaitsCopies(states[local].view) { return nil }
+            start = local + 1
         }
         guard readers.permit(copy, appliedIndex: known, now: now.instant) else { return nil }
-        var settled = now.unixMilliseconds << 16
-        for slice in waiting { settled = min(settled, underWay[slice - slices.lowerBound]) }
-        // The wall clock may jump back, and what is written then must not pass for older.
-        settledVersion = max(settledVersion, settled)
-        return settled
+        return settleVersions(now)
     }
 
     /// A copy has applied the log up to an index: nobody has to wait for what it does not know.

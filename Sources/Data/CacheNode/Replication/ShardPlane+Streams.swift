@@ -23,34 +23,14 @@ extension ShardPlane {
     ) -> Bool {
         let state = states + (slice - slices.lowerBound)
         let mark = state.pointee.keeper.mark
-        // The payload is written once, into the first frame; the others copy it. What differs stands before it.
-        var payload: Range<Int>?
-        var kind = EntryFrame.Kind.stored
-        for index in state.pointee.streams.indices where state.pointee.streams[index].isFlowing {
-            let sequence = state.pointee.streams[index].next
-            state.pointee.streams[index].next += 1
-            turn.send(to: .peer(state.pointee.streams[index].peer)) { buffer in
-                let start = EntryFrame.begin(
-                    slice: slice,
-                    stream: state.pointee.streams[index].id,
-                    sequence: sequence,
-                    mark: mark,
-                    request: request,
-                    asker: state.pointee.streams[index].copy + 1 == answerers[slice - slices.lowerBound] ? asker : nil,
-                    kind: kind,
-                    in: &buffer
-                )
-                if let payload {
-                    buffer.appendOwn(payload)
-                } else {
-                    let first = buffer.count
-                    kind = write(store, &buffer)
-                    EntryFrame.replaceKind(kind, before: first, in: &buffer)
-                    payload = first..<buffer.count
-                }
-                Frame.end(start, in: &buffer)
-            }
-        }
+        state.pointee.streams.sendWrite(
+            slice,
+            mark: mark,
+            request: request,
+            asker: asker,
+            answerer: services.answerer(slice - slices.lowerBound),
+            &turn
+        ) { write(store, &$0) }
         state.pointee.keeper.write(
             EntryFrame.digest(hash: hash, version: version),
             isAnsweredByCopy: asker != nil && configuration.rules.countsReplicaReplies
@@ -62,15 +42,14 @@ extension ShardPlane {
     /// Has a copy that answers by itself say what it has: somebody waits for it.
     mutating func inquire(_ slice: Int, _ turn: inout Turn) {
         let state = states + (slice - slices.lowerBound)
-        guard let copy = state.pointee.taciturn else { return }
-        state.pointee.taciturn = nil
-        guard let stream = flowing(to: copy, state.pointee) else { return }
+        guard let copy = state.pointee.answers.takeDelayingReplica() else { return }
+        guard let stream = state.pointee.streams.flowing(to: copy) else { return }
         emit(slice, stream: stream, kind: .inquiry, &turn) { _ in }
     }
 
     /// Puts one entry that is no write into one stream. Returns its number.
     @discardableResult
-    mutating func emit(
+    func emit(
         _ slice: Int,
         stream index: Int,
         kind: EntryFrame.Kind,
@@ -78,114 +57,34 @@ extension ShardPlane {
         _ write: (inout ByteBuffer) -> Void
     ) -> UInt64 {
         let state = states + (slice - slices.lowerBound)
-        let stream = state.pointee.streams[index]
-        state.pointee.streams[index].next += 1
-        turn.send(to: .peer(stream.peer)) {
-            let start = EntryFrame.begin(
-                slice: slice,
-                stream: stream.id,
-                sequence: stream.next,
-                mark: state.pointee.keeper.mark,
-                kind: kind,
-                in: &$0
-            )
-            write(&$0)
-            Frame.end(start, in: &$0)
-        }
-        return stream.next
+        let mark = state.pointee.keeper.mark
+        return state.pointee.streams.send(slice, at: index, mark: mark, kind: kind, &turn, write)
     }
 
     /// A copy has applied a prefix of its stream, or has what was offered.
     package mutating func receive(_ acknowledgement: AcknowledgementFrame, from peer: PeerNumber, _ turn: inout Turn) {
         let slice = acknowledgement.slice
         let state = states + (slice - slices.lowerBound)
-        guard
-            let index = state.pointee.streams.firstIndex(where: {
-                $0.id == acknowledgement.stream && $0.peer == peer
-            })
-        else { return }
-        switch state.pointee.streams[index].state {
-        case .offered(let mark, _):
-            guard acknowledgement.position != nil else { return }
-            // Written to since: the other lacks something by now, and is asked again.
-            guard mark == state.pointee.keeper.mark else {
-                end(slice, stream: index)
-                settle(slice, &turn)
-                return
-            }
-            state.pointee.streams[index].state = .following
-        case .copying(_, _, let awaiting):
-            if acknowledgement.sequence >= awaiting {
-                sendSnapshot(slice, stream: index, &turn)
-            }
-        case .finishing: if acknowledgement.position != nil { state.pointee.streams[index].state = .following }
-        case .following: break
+        guard let index = state.pointee.streams.index(of: acknowledgement.stream, to: peer) else { return }
+        switch state.pointee.streams.acknowledge(acknowledgement, at: index, mark: state.pointee.keeper.mark) {
+        case .acknowledged: break
+        case .needsBatch: sendSnapshot(slice, stream: index, &turn)
+        case .outdated:
+            end(slice, stream: index)
+            settle(slice, &turn)
+            return
         }
         guard let position = acknowledgement.position else { return }
         let isFirst = state.pointee.keeper.acknowledge(
-            state.pointee.streams[index].copy,
+            state.pointee.streams.all[index].copy,
             stream: acknowledgement.stream,
             position: position,
             state.pointee.view
         )
-        complete(slice, by: state.pointee.streams[index].copy, &turn)
+        complete(slice, by: state.pointee.streams.all[index].copy, &turn)
         if isFirst || (!state.pointee.view.isHolder && state.pointee.answers.isEmpty) {
             settle(slice, &turn)
         }
-    }
-
-    /// The next batch of a slice's content, or its end.
-    func nextBatch(_ slice: Int, _ cursor: UInt64, _ inventory: [UInt64: UInt64], _ now: Now) -> ([UInt8], UInt64?) {
-        var batch = ByteBuffer(capacity: 1024)
-        let limit = configuration.snapshotBytesMax
-        let next = store.scan(slice: slice, from: cursor, now: now) { item in
-            if inventory[item.hash] == item.version, !item.isTombstone {
-                batch.append(1)
-                batch.appendInteger(item.hash)
-            } else {
-                batch.append(0)
-                item.append(to: &batch)
-            }
-            return batch.count < limit
-        }
-        return (batch.array(), next)
-    }
-
-    mutating func sendSnapshot(_ slice: Int, stream index: Int, _ turn: inout Turn) {
-        let state = states + (slice - slices.lowerBound)
-        guard case .copying(let cursor, let inventory, _) = state.pointee.streams[index].state else { return }
-        let (batch, next) = nextBatch(slice, cursor, inventory, turn.now)
-        counters.snapshotBytes += UInt64(batch.count)
-        let copy = Int(state.pointee.streams[index].copy)
-        if copy < peerFigures.count { peerFigures[copy].sentBytes += UInt64(batch.count) }
-        if !batch.isEmpty {
-            let sequence = emit(slice, stream: index, kind: .snapshot, &turn) { $0.append(batch) }
-            if let next {
-                state.pointee.streams[index].state = .copying(cursor: next, inventory: inventory, awaiting: sequence)
-                return
-            }
-        }
-        precondition(next == nil, "a scan of slice \(slice) stopped without an item")
-        let marks = marks(of: slice)
-        let deadline = store.row(slice).pointee.flushDeadline
-        if marks.flushAt != 0, deadline < marks.flushAt {
-            // The marks have no room for the deadline. Nodes of peer protocol 14 ignore the payload of an inquiry.
-            emit(slice, stream: index, kind: .inquiry, &turn) { buffer in
-                buffer.appendInteger(marks.flushAt)
-                buffer.appendInteger(deadline)
-            }
-        }
-        let (known, now) = (requests.entries(of: slice), turn.now.instant)
-        let knownSince = max(requests.knownSince, state.pointee.requestsKnownSince)
-        emit(slice, stream: index, kind: .snapshotEnd, &turn) { buffer in
-            marks.append(to: &buffer)
-            buffer.appendInteger(now.milliseconds(since: knownSince))
-            for entry in known {
-                buffer.appendInteger(now.milliseconds(since: entry.at))
-                entry.request.append(to: &buffer)
-            }
-        }
-        state.pointee.streams[index].state = .finishing
     }
 
     func marks(of slice: Int) -> SliceMarks {
@@ -193,7 +92,7 @@ extension ShardPlane {
         return SliceMarks(newest: row.newest, floor: row.floor, flushVersion: row.flushVersion, flushAt: row.flushAt)
     }
 
-    private mutating func set(_ marks: SliceMarks, of slice: Int) {
+    mutating func set(_ marks: SliceMarks, of slice: Int) {
         let row = store.row(slice)
         row.pointee.newest = max(row.pointee.newest, marks.newest)
         row.pointee.floor = max(row.pointee.floor, marks.floor)
@@ -228,15 +127,11 @@ extension ShardPlane {
         }
         let applied = state.pointee.source?.applied ?? 0
         if entry.sequence > applied + 1 {
-            if state.pointee.source?.early.contains(where: { $0.sequence == entry.sequence }) == true { return }
-            guard earlyCount < configuration.earlyEntriesMax else {
+            if !reordering.hold(entry.sequence, body: body, in: &state.pointee.source) {
                 counters.earlyOverflows += 1
                 leaveStream(slice)
                 refuse(slice, entry.stream, target, &turn)
-                return
             }
-            earlyCount += 1
-            state.pointee.source?.early.append((entry.sequence, Array(body)))
             return
         }
         if entry.sequence == applied + 1 {
@@ -244,11 +139,7 @@ extension ShardPlane {
                 refuseMismatch(slice, entry.stream, target, &turn)
                 return
             }
-            while state.pointee.source?.id == entry.stream, let next = state.pointee.source.map({ $0.applied + 1 }),
-                let index = state.pointee.source?.early.firstIndex(where: { $0.sequence == next }),
-                let early = state.pointee.source?.early.remove(at: index).body
-            {
-                earlyCount -= 1
+            while let early = reordering.takeNext(of: entry.stream, from: &state.pointee.source) {
                 let result = early.withUnsafeBytes { raw -> Result<Bool, MalformedBytes> in
                     do throws(MalformedBytes) {
                         return .success(try apply(try EntryFrame(raw), &turn))
@@ -263,7 +154,7 @@ extension ShardPlane {
             }
         }
         guard state.pointee.source?.id == entry.stream, let sequence = state.pointee.source?.applied else { return }
-        let isComplete = state.pointee.source?.confirmed == nil
+        let isComplete = state.pointee.source?.resync == nil
         let position = isComplete ? state.pointee.keeper.mark.position : nil
         // Who asked has been told already.
         turn.send(to: target, isUrgent: entry.asker == nil) {
@@ -280,18 +171,23 @@ extension ShardPlane {
     private mutating func refuseMismatch(_ slice: Int, _ stream: UInt64, _ target: Turn.Target, _ turn: inout Turn) {
         counters.sumMismatches += 1
         leaveStream(slice)
-        dropping.append(slice)
+        drops.add(slice)
         refuse(slice, stream, target, &turn)
     }
 
     /// Follows nobody any more; the content stays as a base.
     mutating func leaveStream(_ slice: Int) {
         let local = slice - slices.lowerBound
-        guard let source = states[local].source else { return }
-        earlyCount -= source.early.count
-        states[local].source = nil
+        guard states[local].source != nil else { return }
+        reordering.replace(&states[local].source, with: nil)
         states[local].keeper.abandonStream()
         refreshService(local)
+    }
+
+    /// Reads that a peer has told of, all of this shard's slices.
+    package mutating func receive(_ frame: AccessesFrame, _ range: Range<Int>, from peer: PeerNumber) {
+        let isReader = peers.slot(of: peer).map(readers.isReader) ?? false
+        accesses.receive(frame, range, from: peer, isReader: isReader, &store, &counters)
     }
 
     /// Carries out the next entry of the stream; false, and nothing done, where this copy has applied other writes before
@@ -299,7 +195,7 @@ extension ShardPlane {
     private mutating func apply(_ entry: EntryFrame, _ turn: inout Turn) throws(MalformedBytes) -> Bool {
         let slice = entry.slice
         let state = states + (slice - slices.lowerBound)
-        let isComplete = state.pointee.source?.confirmed == nil
+        let isComplete = state.pointee.source?.resync == nil
         guard !isComplete || entry.mark == state.pointee.keeper.mark else { return false }
         /// The key and version of a write.
         var written: (hash: UInt64, version: UInt64)?
@@ -346,29 +242,8 @@ extension ShardPlane {
             }
             store.scheduleFlush(slice: slice, atUnixMilliseconds: due, deadline: deadline)
             written = (0, due)
-        case .snapshot:
-            while reader.remaining > 0 {
-                let hash: UInt64
-                if try reader.integer(UInt8.self) == 1 {
-                    hash = try reader.integer()
-                } else {
-                    hash = put(try WireItem(&reader), slice: slice, now: turn.now)
-                }
-                state.pointee.source?.confirmed?.insert(hash)
-            }
-        case .snapshotEnd:
-            let marks = try SliceMarks(&reader)
-            try learnRequests(&reader, slice, now: turn.now.instant)
-            guard let confirmed = state.pointee.source?.confirmed else { throw MalformedBytes() }
-            if configuration.rules.resyncDropsSurplus {
-                removeAll(of: slice, except: confirmed, now: turn.now)
-            }
-            set(marks, of: slice)
-            state.pointee.source?.confirmed = nil
-            state.pointee.keeper.complete(entry.mark)
-            counters.learned += 1
-            revision += 1
-            refreshService(slice - slices.lowerBound)
+        case .snapshot: try applySnapshot(&reader, slice, now: turn.now)
+        case .snapshotEnd: try finishResync(&reader, slice, at: entry.mark, now: turn.now)
         case .handOver:
             let epoch = try reader.epoch()
             let marks = try SliceMarks(&reader)
@@ -390,7 +265,7 @@ extension ShardPlane {
         if let written {
             _ = state.pointee.keeper.take(EntryFrame.digest(hash: written.hash, version: written.version))
             // A key that the stream names is as the holder has it, whatever the base says.
-            if written.hash != 0 { state.pointee.source?.confirmed?.insert(written.hash) }
+            if written.hash != 0 { state.pointee.source?.resync?.confirm(written.hash) }
         }
         if entry.kind == .handOver { settle(slice, &turn) }
         return true
@@ -408,27 +283,8 @@ extension ShardPlane {
         turn.completions.append(Turn.Completion(origin: origin, reply: Reply(head)))
     }
 
-    /// What the holder knows of requests for the slice.
-    private mutating func learnRequests(
-        _ reader: inout ByteReader,
-        _ slice: Int,
-        now: Instant
-    ) throws(MalformedBytes) {
-        func moment(_ ageMilliseconds: UInt64) -> Instant {
-            let age = min(ageMilliseconds, now.nanoseconds / 1_000_000)
-            return Instant(nanoseconds: now.nanoseconds - age * 1_000_000)
-        }
-        requests.forget(slice: slice)
-        states[slice - slices.lowerBound].requestsKnownSince = moment(try reader.integer())
-        while reader.remaining > 0 {
-            let at = moment(try reader.integer())
-            guard let request = try CarriedOut(&reader) else { throw MalformedBytes() }
-            requests.note(RequestMemory.Entry(slice: slice, request: request, at: at))
-        }
-    }
-
     /// Stores what the holder has, unless it is of another slice; the hash of its key.
-    private mutating func put(_ item: WireItem, slice: Int, now: Now) -> UInt64 {
+    mutating func put(_ item: WireItem, slice: Int, now: Now) -> UInt64 {
         let hash = KeyHash.hash(item.key)
         guard Slice.index(of: hash) == slice else { return hash }
         if item.isTombstone {
@@ -438,20 +294,5 @@ extension ShardPlane {
             _ = store.put(item.view(hash: hash), now: now)
         }
         return hash
-    }
-
-    /// Drops what the holder does not have.
-    private mutating func removeAll(of slice: Int, except confirmed: Set<UInt64>, now: Now) {
-        var surplus: [(hash: UInt64, key: [UInt8])] = []
-        var cursor: UInt64? = 0
-        while let position = cursor {
-            cursor = store.scan(slice: slice, from: position, now: now) { item in
-                if !confirmed.contains(item.hash) { surplus.append((item.hash, Array(item.key))) }
-                return true
-            }
-        }
-        for item in surplus {
-            item.key.withUnsafeBytes { store.remove(hash: item.hash, key: $0) }
-        }
     }
 }

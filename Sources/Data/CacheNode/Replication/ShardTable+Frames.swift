@@ -43,7 +43,7 @@ extension ShardTable {
         var start = 0
         while start < accesses.count {
             let index = index(of: Slice.index(of: accesses[start]))
-            let most = min(accesses.count, start + ShardPlane.accessesRunMax)
+            let most = min(accesses.count, start + AccessReports.accessesRunMax)
             var end = start + 1
             while end < most, self.index(of: Slice.index(of: accesses[end])) == index { end += 1 }
             let shard = lock(index)

@@ -1,6 +1,6 @@
 import CacheStore
-package import ClusterCore
-package import PeerProtocol
+import ClusterCore
+import PeerProtocol
 
 // Access hints, from a slice's holder to its copies, and back where copies answer reads.
 //
@@ -13,17 +13,52 @@ package import PeerProtocol
 // frequency rises in the same way. Nothing waits for a hint and none is repeated: one that is lost, late or for
 // somebody else changes what a copy evicts, never what it answers.
 
-extension ShardPlane {
+/// Sends a shard's reads to the other nodes that have its slices, and applies theirs.
+struct AccessReports: ~Copyable {
     /// Hashes after which they are told at once, and not only when `accessesMilliseconds` have passed. Each time
     /// wakes the control thread of every copy, while the longer a copy waits the more it evicts that is read.
     static let accessesBatch = 128
     /// For how many milliseconds fewer hashes may wait. Longer: fuller frames, and copies that lag more.
     static let accessesMilliseconds: UInt64 = 50
     /// Hashes that a copy notes under one hold of its lock, at most.
-    package static let accessesRunMax = 64
+    static let accessesRunMax = 64
+
+    private static let severalPeers = PeerNumber(.max)
+
+    /// To whom the writes of each slice flow that is served here: nobody, one member, or `severalPeers`; and how many have
+    /// somebody.
+    private var listeners: SliceColumn<PeerNumber>
+    private var copiedCount = 0
+    /// Whose stream is followed, by the member's number; 0: nobody's.
+    private var sources: SliceColumn<UInt32>
+    /// When reads that copies were not told of yet are told, however few.
+    private var accessesDueAt = Instant(nanoseconds: 0)
+    private let firstSlice: Int
+
+    init(slices: Range<Int>) {
+        listeners = SliceColumn(repeating: .none, count: slices.count)
+        sources = SliceColumn(repeating: 0, count: slices.count)
+        firstSlice = slices.lowerBound
+    }
+
+    /// Whether the reads of any slice are reported.
+    @inline(__always)
+    var hasListeners: Bool { copiedCount > 0 }
+
+    /// The listener of a slice that this node serves.
+    static func listener(of streams: OutStreams) -> PeerNumber {
+        var result = PeerNumber.none
+        for stream in streams.all where stream.isFlowing {
+            result = result == .none ? stream.peer : severalPeers
+        }
+        return result
+    }
 
     /// Follows from a change of role or streams: whether copies elsewhere have to be told of the slice's reads.
-    mutating func setListener(_ local: Int, _ peer: PeerNumber) {
+    ///
+    /// - Parameter source: the primary whose stream this node follows.
+    mutating func update(_ local: Int, listener peer: PeerNumber, source: PeerNumber?, _ store: inout Shard) {
+        sources[local] = source?.value ?? 0
         copiedCount += (peer == .none ? 0 : 1) - (listeners[local] == .none ? 0 : 1)
         listeners[local] = peer
         guard store.recordsAccesses != (copiedCount > 0) else { return }
@@ -34,13 +69,19 @@ extension ShardPlane {
     }
 
     /// Tells the copies of what was read since the last time, where that is enough or long enough ago.
-    mutating func tellAccesses(_ now: Instant, _ turn: inout Turn) {
-        let count = store.recordedAccessCount
+    mutating func send(
+        from store: inout Shard,
+        _ states: UnsafePointer<SliceState>,
+        _ peers: PeerDirectory,
+        _ counters: inout ShardPlane.Counters,
+        _ turn: inout Turn
+    ) {
+        let (count, now) = (store.recordedAccessCount, turn.now.instant)
         guard count > 0, count >= Self.accessesBatch || accessesDueAt <= now else { return }
         accessesDueAt = now.advanced(byMilliseconds: Self.accessesMilliseconds)
         var hashes: [UInt64] = []
         store.takeAccesses { hashes = Array($0) }
-        for hash in hashes { Prefetch.read(listeners + (Slice.index(of: hash) - slices.lowerBound)) }
+        for hash in hashes { listeners.prefetch(Slice.index(of: hash) - firstSlice) }
         // By peer, in the order in which they come up: a few of them, so that looking through all is fine.
         var batches: [(peer: PeerNumber, hashes: [UInt64])] = []
         func note(_ hash: UInt64, for peer: PeerNumber) {
@@ -51,19 +92,25 @@ extension ShardPlane {
             }
         }
         for hash in hashes {
-            let local = Slice.index(of: hash) - slices.lowerBound
+            let local = Slice.index(of: hash) - firstSlice
             // Most slices have one copy: what else is known of them is not looked at.
             switch listeners[local] {
             case .none: continue
             case Self.severalPeers:
-                for stream in states[local].streams where stream.isFlowing { note(hash, for: stream.peer) }
+                for stream in states[local].streams.all where stream.isFlowing { note(hash, for: stream.peer) }
             case let peer: note(hash, for: peer)
             }
         }
-        for batch in batches { tell(batch.peer, batch.hashes, &turn) }
+        for batch in batches { Self.tell(batch.peer, batch.hashes, peers, &counters, &turn) }
     }
 
-    private mutating func tell(_ peer: PeerNumber, _ hashes: [UInt64], _ turn: inout Turn) {
+    private static func tell(
+        _ peer: PeerNumber,
+        _ hashes: [UInt64],
+        _ peers: PeerDirectory,
+        _ counters: inout ShardPlane.Counters,
+        _ turn: inout Turn
+    ) {
         guard peers[peer]?.isReachable == true, !turn.congested.contains(peer) else {
             counters.accessesDropped += UInt64(hashes.count)
             return
@@ -78,16 +125,22 @@ extension ShardPlane {
 
     /// Reads that a peer has told of, all of this shard's slices. They count where the peer is the holder that this
     /// node copies, or a copy that answers reads; elsewhere they are late, and nothing follows.
-    package mutating func receive(_ accesses: AccessesFrame, _ range: Range<Int>, from peer: PeerNumber) {
+    func receive(
+        _ accesses: AccessesFrame,
+        _ range: Range<Int>,
+        from peer: PeerNumber,
+        isReader: Bool,
+        _ store: inout Shard,
+        _ counters: inout ShardPlane.Counters
+    ) {
         for index in range {
             store.prefetchPage(hash: accesses[index])
-            Prefetch.read(sources + (Slice.index(of: accesses[index]) - slices.lowerBound))
+            sources.prefetch(Slice.index(of: accesses[index]) - firstSlice)
         }
         for index in range { store.prefetchIndex(hash: accesses[index]) }
-        let isReader = peers.slot(of: peer).map(readers.isReader) ?? false
         for index in range {
             let hash = accesses[index]
-            let local = Slice.index(of: hash) - slices.lowerBound
+            let local = Slice.index(of: hash) - firstSlice
             // From the slice's holder, or from a copy where clients read.
             let isCopy = isReader && (listeners[local] == peer || listeners[local] == Self.severalPeers)
             if sources[local] == peer.value || isCopy {

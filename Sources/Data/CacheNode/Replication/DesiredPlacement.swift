@@ -1,0 +1,79 @@
+import ClusterCore
+import SliceTable
+
+/// Decides where a shard's slices should be: where the ring puts them or, once this node is stopping, on any node that can
+/// take them.
+struct DesiredPlacement {
+    /// Who should have the slices by the ring; nil where this node has heard of none.
+    private var wish: (own: PeerNumber, copies: Int, owners: [PeerNumber])?
+    /// The node is about to end, and gives away what it has.
+    private var isStopping = false
+    private let substitutesOwners: Bool
+
+    init(_ configuration: ReplicationConfiguration) {
+        substitutesOwners = configuration.clusterRules.substitutesOwners
+    }
+
+    /// Takes a new ring.
+    ///
+    /// - Parameter owners: `copies` nodes for each slice of the cluster, the preferred primary first.
+    mutating func follow(own: PeerNumber, copies: Int, owners: [PeerNumber]) { wish = (own, copies, owners) }
+
+    /// Hands off every slice from now on.
+    mutating func stop() { isStopping = true }
+
+    /// Whether the ring puts the slice on this node; true while there is no ring.
+    func isOwner(_ slice: Int) -> Bool {
+        guard let wish else { return true }
+        return (0..<wish.copies).contains { wish.owners[slice * wish.copies + $0] == wish.own }
+    }
+
+    /// Whether the log lists this node as an in-sync replica, and the node is not about to leave.
+    func keepsReplica(_ view: SliceView) -> Bool {
+        guard !isStopping, let own = view.own else { return false }
+        return view.row.copies.contains(own)
+    }
+
+    /// Who should have the slice, whoever should serve it first, as the log names them; those who have it, where the log does
+    /// not know all of them yet.
+    func owners(of slice: Int, _ own: NodeSlot, copies: CopySet, _ peers: PeerDirectory) -> SlotList {
+        // Who ends gives the slice to whoever has it already, if anybody does.
+        if isStopping, let heir = copies.first(where: { $0 != own && peers[slot: $0].canLearn }) {
+            return SlotList(first: heir, copies.removing(own))
+        }
+        guard let wish else { return SlotList(first: own, copies) }
+        let mayGo = !isOwner(slice)
+        var owners = SlotList()
+        for place in (slice * wish.copies)..<((slice + 1) * wish.copies) {
+            let peer = wish.owners[place]
+            if peer == .none { continue }
+            if peer == wish.own {
+                owners.append(own)
+            } else if let slot = peers.slot(of: peer) {
+                owners.append(slot)
+            } else if !mayGo || peers[peer]?.canLearn == true {
+                return SlotList(first: own, copies)
+            }
+        }
+        let isTaken = owners.contains { $0 == own ? !isStopping : peers[slot: $0].canLearn }
+        if !isTaken, mayGo, isStopping, let substitute = substitute(for: slice, peers) {
+            return SlotList(first: substitute, CopySet())
+        }
+        return owners.isEmpty ? SlotList(first: own, copies) : owners
+    }
+
+    /// The next live member of the ring, for a slice whose owners are all gone or stopping.
+    private func substitute(for slice: Int, _ peers: PeerDirectory) -> NodeSlot? {
+        guard let wish, substitutesOwners else { return nil }
+        // The owners of the following slices are a sample of the ring, so the search is short and spreads the load.
+        let start = (slice + 1) * wish.copies
+        for place in start..<(start + Self.substituteSearchMax) {
+            guard let slot = peers.slot(of: wish.owners[place % wish.owners.count]) else { continue }
+            if peers[slot: slot].canLearn { return slot }
+        }
+        return nil
+    }
+
+    /// With a tenth of the ring alive, a search of this length fails for fewer than one slice in 100 billion.
+    private static let substituteSearchMax = 256
+}

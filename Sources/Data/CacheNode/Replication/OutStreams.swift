@@ -1,0 +1,190 @@
+import CacheStore
+import ClusterCore
+import PeerProtocol
+import SliceTable
+
+/// A holder's stream to one copy, or to a node that is to be one.
+struct OutStream {
+    enum State {
+        /// Nothing is sent before the other says what it has.
+        case offered(SliceMark, since: Instant)
+        /// Sending the content.
+        case copying(ResyncSender)
+        /// All content is sent.
+        case finishing
+        /// The other has all that was there before the stream.
+        case following
+    }
+
+    let copy: NodeSlot
+    let peer: PeerNumber
+    let id: UInt64
+    fileprivate(set) var state: State
+    /// The number of the next entry.
+    fileprivate(set) var next: UInt64 = 1
+
+    /// Whether writes are sent on it.
+    var isFlowing: Bool {
+        if case .offered = state { false } else { true }
+    }
+
+    var isLearning: Bool {
+        if case .following = state { false } else { true }
+    }
+}
+
+/// The streams from a slice's primary to its replicas. It numbers their entries and writes the frames.
+struct OutStreams {
+    /// What an acknowledgement means for its stream.
+    enum Progress {
+        /// Its position counts, if it has one.
+        case acknowledged
+        /// The same, and the replica is ready for the next batch of its resync.
+        case needsBatch
+        /// It accepts an offer, but the slice was written to since. The stream has to be offered again.
+        case outdated
+    }
+
+    private(set) var all: [OutStream] = []
+    /// No offers before this moment: somebody refused.
+    private var retryAt = Instant(nanoseconds: 0)
+
+    /// The number of replicas that are not known to have the content from before their streams.
+    var resyncCount: Int { all.reduce(into: 0) { $0 += $1.isLearning ? 1 : 0 } }
+
+    var hasOpenOffer: Bool { all.contains { !$0.isFlowing } }
+
+    @inline(__always)
+    func index(of id: UInt64, to peer: PeerNumber) -> Int? { all.firstIndex { $0.id == id && $0.peer == peer } }
+
+    func flowing(to copy: NodeSlot) -> Int? { all.firstIndex { $0.copy == copy && $0.isFlowing } }
+
+    /// The index of the first offer that has been unanswered for at least `milliseconds`.
+    func overdueOffer(after milliseconds: UInt64, now: Instant) -> Int? {
+        all.firstIndex { stream in
+            guard case .offered(_, let since) = stream.state else { return false }
+            return now.milliseconds(since: since) >= milliseconds
+        }
+    }
+
+    @inline(__always)
+    mutating func prefetch() { Prefetch.read(storageOf: &all) }
+
+    // MARK: - Opening and closing
+
+    func mayOffer(now: Instant) -> Bool { retryAt <= now }
+
+    mutating func delayOffers(until instant: Instant) { retryAt = instant }
+
+    /// Adds a stream that is offered at `mark`.
+    mutating func open(_ id: UInt64, to copy: NodeSlot, peer: PeerNumber, at mark: SliceMark, now: Instant) {
+        all.append(OutStream(copy: copy, peer: peer, id: id, state: .offered(mark, since: now)))
+    }
+
+    mutating func remove(at index: Int) -> OutStream { all.remove(at: index) }
+
+    mutating func removeAll() { all = [] }
+
+    /// Removes the streams that belong to none of `followers`.
+    mutating func removeAll(except followers: [SliceKeeper.Follower]) {
+        all.removeAll { stream in !followers.contains { $0.copy == stream.copy && $0.stream == stream.id } }
+    }
+
+    // MARK: - Progress
+
+    /// Starts the resync of a stream, or stores its progress.
+    mutating func setResync(_ resync: ResyncSender, at index: Int) { all[index].state = .copying(resync) }
+
+    /// Records that the whole content has been sent.
+    mutating func finishResync(at index: Int) { all[index].state = .finishing }
+
+    /// - Parameter mark: the slice's current mark.
+    @inline(__always)
+    mutating func acknowledge(
+        _ acknowledgement: AcknowledgementFrame,
+        at index: Int,
+        mark: @autoclosure () -> SliceMark
+    ) -> Progress {
+        switch all[index].state {
+        case .offered(let offered, _):
+            guard acknowledgement.position != nil else { break }
+            guard offered == mark() else { return .outdated }
+            all[index].state = .following
+        case .copying(let resync): if resync.isReady(acknowledged: acknowledgement.sequence) { return .needsBatch }
+        case .finishing: if acknowledgement.position != nil { all[index].state = .following }
+        case .following: break
+        }
+        return .acknowledged
+    }
+
+    // MARK: - Entries
+
+    /// Puts a write into every flowing stream.
+    ///
+    /// - Parameter answerer: the slot, plus one, of the replica that replies to `asker`.
+    @inline(__always)
+    mutating func sendWrite(
+        _ slice: Int,
+        mark: SliceMark,
+        request: CarriedOut?,
+        asker: Asker?,
+        answerer: NodeSlot,
+        _ turn: inout Turn,
+        _ write: (inout ByteBuffer) -> EntryFrame.Kind
+    ) {
+        // The payload is written once, into the first frame; the others copy it. What differs stands before it.
+        var payload: Range<Int>?
+        var kind = EntryFrame.Kind.stored
+        for index in all.indices where all[index].isFlowing {
+            let sequence = all[index].next
+            all[index].next += 1
+            turn.send(to: .peer(all[index].peer)) { buffer in
+                let start = EntryFrame.begin(
+                    slice: slice,
+                    stream: all[index].id,
+                    sequence: sequence,
+                    mark: mark,
+                    request: request,
+                    asker: all[index].copy + 1 == answerer ? asker : nil,
+                    kind: kind,
+                    in: &buffer
+                )
+                if let payload {
+                    buffer.appendOwn(payload)
+                } else {
+                    let first = buffer.count
+                    kind = write(&buffer)
+                    EntryFrame.replaceKind(kind, before: first, in: &buffer)
+                    payload = first..<buffer.count
+                }
+                Frame.end(start, in: &buffer)
+            }
+        }
+    }
+
+    /// Puts one entry that is no write into one stream. Returns its number.
+    mutating func send(
+        _ slice: Int,
+        at index: Int,
+        mark: SliceMark,
+        kind: EntryFrame.Kind,
+        _ turn: inout Turn,
+        _ write: (inout ByteBuffer) -> Void
+    ) -> UInt64 {
+        let stream = all[index]
+        all[index].next += 1
+        turn.send(to: .peer(stream.peer)) {
+            let start = EntryFrame.begin(
+                slice: slice,
+                stream: stream.id,
+                sequence: stream.next,
+                mark: mark,
+                kind: kind,
+                in: &$0
+            )
+            write(&$0)
+            Frame.end(start, in: &$0)
+        }
+        return stream.next
+    }
+}

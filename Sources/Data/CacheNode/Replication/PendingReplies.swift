@@ -1,0 +1,156 @@
+import CacheStore
+import ClusterCore
+import DequeModule
+import PeerProtocol
+import SliceTable
+
+/// An answer that waits until the copies have a write: the client's own, which has taken effect here, or another that the
+/// answer shows.
+struct PendingAnswer {
+    /// Copies must be so far.
+    var position: UInt64
+    /// Of a write that copies may lack until then.
+    var version: UInt64
+    var origin: Origin
+    var reply: Reply
+    var since: Instant
+    /// The copy that tells who asked, as soon as it has the write.
+    var answerer: NodeSlot?
+}
+
+/// The replies of a shard that wait until the replicas have a write.
+struct PendingReplies: ~Copyable {
+    /// The replies of one slice, oldest first. It is stored in the `SliceState`, which a write has in the cache already.
+    struct Queue {
+        fileprivate var answers: Deque<PendingAnswer> = []
+        /// A copy that has answered by itself since it was asked last what it has.
+        fileprivate var taciturn: NodeSlot?
+
+        var isEmpty: Bool { answers.isEmpty }
+        var count: Int { answers.count }
+        var first: PendingAnswer? { answers.first }
+
+        /// Returns, once, the replica that replies in the primary's place and therefore delays its acknowledgements.
+        mutating func takeDelayingReplica() -> NodeSlot? { taciturn.take() }
+
+        @inline(__always)
+        mutating func prefetch() { Prefetch.read(storageOf: &answers) }
+    }
+
+    /// Offsets of the slices whose replies wait. A slice stays listed for a while after its last reply has left.
+    private(set) var waiting: [Int] = []
+    private(set) var count = 0
+    /// For each slice the version of the oldest write that some copy may lack; `max` where there is none.
+    private var underWay: SliceColumn<UInt64>
+    private let countMax: Int
+    private let readsAwaitReplicas: Bool
+    private(set) var longestWaitNanoseconds: UInt64 = 0
+
+    init(slices: Int, _ configuration: ReplicationConfiguration) {
+        underWay = SliceColumn(repeating: .max, count: slices)
+        countMax = configuration.pendingWritesMax
+        readsAwaitReplicas = configuration.rules.readsAwaitReplicas
+    }
+
+    /// Whether another reply may wait.
+    @inline(__always)
+    var hasRoom: Bool { count < countMax }
+
+    /// Whether the replicas have every write of the slice.
+    @inline(__always)
+    func isReplicated(_ local: Int) -> Bool { count == 0 || underWay[local] == .max }
+
+    /// The version of the slice's oldest write that a replica may lack; `max` if there is none.
+    @inline(__always)
+    func oldestVersion(_ local: Int) -> UInt64 { underWay[local] }
+
+    /// The same for the whole shard.
+    func oldestVersion() -> UInt64 {
+        var oldest = UInt64.max
+        for local in waiting { oldest = min(oldest, underWay[local]) }
+        return oldest
+    }
+
+    @inline(__always)
+    func prefetch(_ local: Int) { underWay.prefetch(local) }
+
+    /// An answer waits for all writes of the slice so far, of which `version` is one that no copy is known to have.
+    mutating func suspend(
+        _ local: Int,
+        _ state: inout SliceState,
+        _ version: UInt64,
+        _ reply: Reply,
+        _ origin: Origin,
+        _ now: Instant,
+        answerer: NodeSlot? = nil
+    ) {
+        if let answerer { state.answers.taciturn = answerer }
+        if state.answers.isEmpty {
+            waiting.append(local)
+            underWay[local] = readsAwaitReplicas ? version : .max
+        }
+        let position = state.keeper.mark.position
+        state.answers.answers.append(
+            PendingAnswer(
+                position: position,
+                version: version,
+                origin: origin,
+                reply: reply,
+                since: now,
+                answerer: answerer
+            )
+        )
+        count += 1
+    }
+
+    /// Answers what every copy that counts has. Only under a valid lease: who has none may hear late that a copy has ended,
+    /// and would answer what nobody else has. `copy`: whose acknowledgement has come.
+    mutating func complete(
+        _ local: Int,
+        _ state: inout SliceState,
+        by copy: NodeSlot?,
+        _ peers: inout PeerDirectory,
+        _ turn: inout Turn
+    ) {
+        guard !state.answers.isEmpty, state.mayAnswer, turn.mayServe else { return }
+        let acknowledged = state.acknowledgedPosition
+        var completed = 0
+        while let position = state.answers.answers.first?.position, position <= acknowledged {
+            let first = state.answers.answers.removeFirst()
+            completed += 1
+            let waited = turn.now.instant.nanoseconds(since: first.since)
+            longestWaitNanoseconds = max(longestWaitNanoseconds, waited)
+            if let copy { peers.recordWait(nanoseconds: waited, for: copy) }
+            // Where the copy that was to answer is gone, it may have said nothing.
+            if let answerer = first.answerer, state.has(answerer, upTo: first.position) { continue }
+            turn.completions.append(Turn.Completion(origin: first.origin, reply: first.reply))
+        }
+        guard completed > 0 else { return }
+        count -= completed
+        guard readsAwaitReplicas else { return }
+        underWay[local] = state.answers.answers.first?.version ?? .max
+    }
+
+    /// Replies `unknown` to everything that waits in a slice, and returns the number of replies.
+    mutating func abandon(_ local: Int, _ queue: inout Queue, _ turn: inout Turn) -> Int {
+        let abandoned = queue.count
+        while let answer = queue.answers.popFirst() {
+            turn.completions.append(Turn.Completion(origin: answer.origin, reply: Reply(ReplyHead(.unknown))))
+        }
+        count -= abandoned
+        underWay[local] = .max
+        return abandoned
+    }
+
+    /// Removes the slices from `waiting` that are known to have no replies without reading their states.
+    mutating func unlistReplicated() {
+        guard readsAwaitReplicas else { return }
+        waiting.removeAll { underWay[$0] == .max }
+    }
+
+    /// Removes a slice without replies from `waiting`; the last slice takes its index.
+    mutating func unlist(at index: Int) {
+        waiting.swapAt(index, waiting.count - 1)
+        waiting.removeLast()
+    }
+}

@@ -1,0 +1,41 @@
+/// The entries that the replicas in a shard hold back because an earlier entry of the stream is missing.
+///
+/// The primary's workers send on different connections, so the entries of one stream can overtake each other.
+struct ReorderBuffer {
+    /// The entries of one stream.
+    struct Queue {
+        fileprivate var entries: [(sequence: UInt64, body: [UInt8])] = []
+    }
+
+    /// The number of entries in all streams.
+    private(set) var count = 0
+    private let countMax: Int
+
+    init(countMax: Int) {
+        self.countMax = countMax
+    }
+
+    /// Keeps an entry of `source`, unless it is a duplicate. Returns false if there is no room for it.
+    mutating func hold(_ sequence: UInt64, body: UnsafeRawBufferPointer, in source: inout InStream?) -> Bool {
+        if source?.early.entries.contains(where: { $0.sequence == sequence }) != false { return true }
+        guard count < countMax else { return false }
+        count += 1
+        source?.early.entries.append((sequence, Array(body)))
+        return true
+    }
+
+    /// Removes the entry that follows the last applied one, if it has arrived and `source` is still that stream.
+    mutating func takeNext(of stream: UInt64, from source: inout InStream?) -> [UInt8]? {
+        guard count > 0, source?.id == stream, let applied = source?.applied,
+            let index = source?.early.entries.firstIndex(where: { $0.sequence == applied + 1 })
+        else { return nil }
+        count -= 1
+        return source?.early.entries.remove(at: index).body
+    }
+
+    /// Replaces the stream that a slice follows, and discards the entries of the old one.
+    mutating func replace(_ source: inout InStream?, with new: InStream?) {
+        count -= source?.early.entries.count ?? 0
+        source = new
+    }
+}

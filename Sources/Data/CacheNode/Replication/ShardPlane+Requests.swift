@@ -1,0 +1,313 @@
+package import CacheStore
+package import ClusterCore
+import MemcacheProtocol
+package import PeerProtocol
+import SliceTable
+
+// How a shard executes requests.
+
+/// What became of a request.
+package enum Execution {
+    /// Decided; a view in the outcome is valid until the shard changes.
+    case done(Outcome)
+    /// Taken effect here; the answer follows as a completion when the copies have it.
+    case pending
+    /// This node does not serve the slice now; it may know who does.
+    case elsewhere(PeerNumber)
+    /// Too many writes wait for copies.
+    case busy
+}
+
+/// What became of the flush of a slice.
+enum FlushExecution {
+    case done
+    /// Taken effect here; a completion follows when the copies have it.
+    case pending
+    /// This node does not serve the slice now, or too many writes wait.
+    case elsewhere
+}
+
+extension ShardPlane {
+    /// Whether a plain read of the slice may be answered from here, whatever it finds.
+    @inline(__always)
+    func mayRead(_ slice: Int, _ context: Context) -> Bool {
+        let local = slice &- slices.lowerBound
+        return services.level(local) != .none && context.mayServe && replies.isReplicated(local)
+    }
+
+    /// Whether an answer about the key would show a write that some copy may lack. Were this node lost then, what a client
+    /// has seen would vanish.
+    private func showsWriteUnderWay(_ slice: Int, hash: UInt64, key: UnsafeRawBufferPointer, now: Now) -> Bool {
+        let local = slice - slices.lowerBound
+        if replies.isReplicated(local) { return false }
+        let oldest = replies.oldestVersion(local)
+        if store.row(slice).pointee.flushVersion >= oldest { return true }
+        return store.peek(hash: hash, key: key, now: now).map { $0.version >= oldest } ?? false
+    }
+
+    /// The epoch in which this node serves the slice, where it does and the request was sent in an earlier one; else 0.
+    ///
+    /// A write may have lain on a connection through a split, or a pause, while whoever sent it asked another holder
+    /// and heard that it was done. Carried out now, it would undo what came after it. Reads that nobody waits for any
+    /// more do no harm.
+    func laterEpoch(than epoch: UInt32, slice: Int) -> UInt32 {
+        let served = services.epoch(slice - slices.lowerBound)
+        return served > epoch && configuration.rules.refusesLateWrites ? served : 0
+    }
+
+    /// Runs a request on the slice that it concerns. `frame.key` and `frame.value` need to live for the call only. `peer`: who
+    /// asked, if not this node.
+    package mutating func execute(
+        _ frame: RequestFrame,
+        hash: UInt64,
+        origin: Origin,
+        from peer: PeerNumber = .none,
+        _ turn: inout Turn
+    ) -> Execution {
+        let now = turn.now
+        let slice = Slice.index(of: hash)
+        let local = slice - slices.lowerBound
+        let level = services.level(local)
+        guard level != .none, turn.mayServe else {
+            if configuration.reads == .nearest, let outcome = readCopy(frame, slice, hash: hash, &turn) {
+                return .done(outcome)
+            }
+            return .elsewhere(hint(local))
+        }
+        if let outcome = read(frame, hash: hash, now) {
+            return answer(outcome, frame, slice, hash: hash, origin: origin, &turn)
+        }
+        guard level != .reads else { return .elsewhere(.none) }
+        guard replies.hasRoom else { return .busy }
+        if frame.ageMilliseconds > 0, let reply = recall(frame, slice, hash: hash, now) {
+            reanswer(slice, reply, origin, &turn)
+            return .pending
+        }
+        store.settle(slice: slice, now: now)
+        let version = stamp(slice, now)
+        let operation = frame.operation(hash: hash, now: now)
+        let (decided, change) = store.apply(operation, version: version, now: now)
+        let outcome = Self.told(decided, frame)
+        guard change != .none else {
+            return answer(outcome, frame, slice, hash: hash, origin: origin, &turn)
+        }
+        let isNoted = frame.ticket != 0 && (frame.isCarriedOutOnce || outcome.isWin)
+        let request = isNoted ? CarriedOut(ticket: frame.ticket, outcome.head) : nil
+        if let request { requests.note(RequestMemory.Entry(slice: slice, request: request, at: now.instant)) }
+        guard level == .replicated else { return .done(outcome) }
+        if case .notFound = outcome, !configuration.rules.replicatesAbsentDeletes {
+            return .done(outcome)
+        }
+        let asker = peer == .none ? nil : asker(frame, outcome.head, slice, origin, peer)
+        let isWaited = emit(
+            slice,
+            hash: hash,
+            version: version,
+            request: request,
+            asker: asker,
+            &turn
+        ) { store, buffer in
+            // A stored item whose expiry is this very second is gone again already.
+            if change != .removed, let item = store.peek(hash: hash, key: frame.key, now: now) {
+                guard case .altered(let before) = change else {
+                    item.append(to: &buffer)
+                    return .stored
+                }
+                buffer.appendInteger(before)
+                item.append(to: &buffer, withValue: false)
+                return .altered
+            }
+            buffer.appendInteger(version)
+            buffer.append(frame.key)
+            return .removed
+        }
+        guard isWaited, configuration.rules.awaitsReplicas else { return .done(outcome) }
+        replies.suspend(
+            local,
+            &states[local],
+            version,
+            Reply(outcome.head, value: outcome.value(for: frame)),
+            origin,
+            now.instant,
+            answerer: asker == nil ? nil : services.answerer(local) - 1
+        )
+        return .pending
+    }
+
+    /// Whom the only copy is to answer in this node's place, as soon as it has the write: that saves a message, and this node
+    /// a turn. Nobody where the copy could not say all, or might not reach who asks.
+    private func asker(
+        _ frame: RequestFrame,
+        _ head: ReplyHead,
+        _ slice: Int,
+        _ origin: Origin,
+        _ peer: PeerNumber
+    ) -> Asker? {
+        guard frame.answerableTo > 0, services.answerer(slice - slices.lowerBound) > 0, frame.ticket != 0,
+            head.flags == 0,
+            frame.isCarriedOutOnce, head.facts == nil, let slot = peers.slot(of: peer)
+        else { return nil }
+        let place = peers[slot: slot]
+        return place.number == peer
+            ? Asker(slot: slot, tag: place.tag, worker: frame.answerableTo, id: origin.id) : nil
+    }
+
+    /// The answer to a request that may have been carried out already; nil where it was not.
+    private func recall(_ frame: RequestFrame, _ slice: Int, hash: UInt64, _ now: Now) -> Reply? {
+        guard configuration.rules.executesOnce else { return nil }
+        let known = requests.find(frame.ticket, slice: slice)
+        guard frame.isCarriedOutOnce else { return known.flatMap { recallWin(frame, $0, hash: hash, now) } }
+        guard let known else {
+            let isKnown = requests.knownMilliseconds(of: slice, now: now.instant) > UInt64(frame.ageMilliseconds)
+            return isKnown ? nil : Reply(ReplyHead(.forgotten))
+        }
+        var head = ReplyHead(known.status, number: known.number, unique: known.unique)
+        if known.status == .number { head.facts = store.peek(hash: hash, key: frame.key, now: now)?.facts(now: now) }
+        return Reply(head)
+    }
+
+    /// Tells the winner once more that it has won; nil where the value has been made meanwhile, or is gone.
+    private func recallWin(_ frame: RequestFrame, _ known: CarriedOut, hash: UInt64, _ now: Now) -> Reply? {
+        guard let item = store.peek(hash: hash, key: frame.key, now: now), item.unique == known.unique,
+            item.marks.contains(.won)
+        else { return nil }
+        var facts = item.facts(now: now)
+        facts.isWinner = true
+        facts.marks.remove(.won)
+        let outcome = Self.told(.told(item, facts), frame)
+        return Reply(outcome.head, value: outcome.value(for: frame))
+    }
+
+    /// Answers once more, as soon as copies have what is under way: the write may be among it.
+    private mutating func reanswer(_ slice: Int, _ reply: Reply, _ origin: Origin, _ turn: inout Turn) {
+        let local = slice - slices.lowerBound
+        if let oldest = states[local].answers.first?.version {
+            replies.suspend(local, &states[local], oldest, reply, origin, turn.now.instant)
+        } else {
+            turn.completions.append(Turn.Completion(origin: origin, reply: reply))
+        }
+    }
+
+    /// What has changed nothing is answered at once, or together with the write that it shows.
+    private mutating func answer(
+        _ outcome: Outcome,
+        _ frame: RequestFrame,
+        _ slice: Int,
+        hash: UInt64,
+        origin: Origin,
+        _ turn: inout Turn
+    ) -> Execution {
+        guard showsWriteUnderWay(slice, hash: hash, key: frame.key, now: turn.now) else { return .done(outcome) }
+        guard replies.hasRoom else { return .busy }
+        inquire(slice, &turn)
+        let reply = Reply(outcome.head, value: outcome.value(for: frame))
+        let local = slice - slices.lowerBound
+        replies.suspend(local, &states[local], replies.oldestVersion(local), reply, origin, turn.now.instant)
+        return .pending
+    }
+
+    /// What a request finds that changes nothing; nil for one that may change something.
+    mutating func read(_ frame: RequestFrame, hash: UInt64, _ now: Now) -> Outcome? {
+        switch frame.verb {
+        case .get:
+            return store.find(hash: hash, key: frame.key, now: now).map { .hit($0) } ?? .miss
+        case .inspect:
+            guard let item = store.peek(hash: hash, key: frame.key, now: now), !item.isTombstone else {
+                return .miss
+            }
+            return .told(item, item.facts(now: now))
+        case .metaGet:
+            guard frame.isRead else { return nil }
+            let leavesNoTrace = frame.terms.options.contains(.leavesNoTrace)
+            let found = store.look(hash: hash, key: frame.key, leavesNoTrace: leavesNoTrace, now: now)
+            guard let item = found else { return .miss }
+            // Somebody is to be told to make it anew, which is a write, or may have been told.
+            if item.awaitsWinner || (frame.ageMilliseconds > 0 && item.marks.contains(.won)) { return nil }
+            return Self.told(.told(item, item.facts(now: now)), frame)
+        case .getAndTouch, .set, .add, .replace, .append, .prepend, .compareAndSet, .increment, .decrement, .touch,
+            .delete, .discard, .flush:
+            return nil
+        }
+    }
+
+    /// A meta get that names the CAS unique of what it has is told so, instead of the value.
+    private static func told(_ outcome: Outcome, _ frame: RequestFrame) -> Outcome {
+        guard case .told(let item, var facts) = outcome, frame.terms.options.contains(.compares),
+            frame.unique == item.unique
+        else { return outcome }
+        facts.isKnown = true
+        return .told(item, facts)
+    }
+
+    /// Flushes a slice, at once or at the moment that `exptime` names; or what one tenant has in it, at once. The completion of
+    /// one that is pending says `done`.
+    mutating func flush(
+        _ slice: Int,
+        exptime: Int64,
+        tenant: UInt32? = nil,
+        origin: Origin,
+        _ turn: inout Turn
+    ) -> FlushExecution {
+        let local = slice - slices.lowerBound
+        let level = services.level(local)
+        guard level == .alone || level == .replicated, turn.mayServe, replies.hasRoom else {
+            return .elsewhere
+        }
+        store.settle(slice: slice, now: turn.now)
+        let version = stamp(slice, turn.now)
+        let expiry = Exptime.absoluteSeconds(exptime, now: turn.now.unixSeconds)
+        // A time in the past, or none, flushes at once.
+        let deadline: UInt64? = if tenant == nil, case .at(let seconds) = expiry { UInt64(seconds) * 1000 } else { nil }
+        // If the slice's versions are ahead of the clock, the boundary between flushed and later versions is ahead by as
+        // much. Writes before the deadline stay below it, and the flush raises the slice's versions above it.
+        let lead = max(version >> 16, turn.now.unixMilliseconds) - turn.now.unixMilliseconds
+        let due = deadline.map { $0 + lead }
+        if let tenant {
+            store.flush(slice: slice, tenant: tenant, version: version)
+        } else if let due, let deadline {
+            store.scheduleFlush(slice: slice, atUnixMilliseconds: due, deadline: deadline)
+        } else {
+            flushNow(slice, version)
+        }
+        guard level == .replicated else { return .done }
+        let isWaited = emit(slice, hash: 0, version: due ?? version, &turn) { store, buffer in
+            buffer.appendInteger(due ?? version)
+            if let deadline {
+                // Nodes of peer protocol 14 ignore these two fields.
+                buffer.appendInteger(deadline)
+                buffer.appendInteger(store.row(slice).pointee.flushVersion)
+            }
+            if let tenant { buffer.appendInteger(tenant) }
+            return tenant != nil ? .flushTenant : due == nil ? .flush : .flushAt
+        }
+        guard isWaited else { return .done }
+        replies.suspend(local, &states[local], version, Reply(ReplyHead(.done)), origin, turn.now.instant)
+        return .pending
+    }
+
+    /// Flushes a slice at once. The newest flush counts: one that was to come later does not come any more.
+    mutating func flushNow(_ slice: Int, _ version: UInt64) {
+        store.scheduleFlush(slice: slice, atUnixMilliseconds: 0)
+        store.flush(slice: slice, version: version)
+    }
+
+    @inline(__always)
+    private func stamp(_ slice: Int, _ now: Now) -> UInt64 {
+        stamps.next(store.row(slice), epoch: services.epoch(slice - slices.lowerBound), now)
+    }
+
+    /// Sends the replies whose writes all in-sync replicas have. `copy`: whose acknowledgement has come.
+    @inline(__always)
+    mutating func complete(_ slice: Int, by copy: NodeSlot? = nil, _ turn: inout Turn) {
+        let local = slice - slices.lowerBound
+        replies.complete(local, &states[local], by: copy, &peers, &turn)
+    }
+
+    /// Whom to ask about a slice that is not served here.
+    private func hint(_ local: Int) -> PeerNumber {
+        let view = states[local].view
+        // Who is to serve it next asks the one before to be patient.
+        guard let slot = view.isHolder ? view.row.previous : view.row.holder, slot != view.own else { return .none }
+        return peers[slot: slot].number
+    }
+}

@@ -1,0 +1,77 @@
+import CacheStore
+import ClusterCore
+import PeerProtocol
+import SliceTable
+
+// The resync of a slice. The replica sends an inventory, the primary sends the content in batches while new writes keep
+// flowing, and a last entry carries the slice's marks and its recorded requests.
+
+extension ShardPlane {
+    // MARK: - The primary's side
+
+    /// Sends the next batch of a stream's resync, and after the last batch its end.
+    mutating func sendSnapshot(_ slice: Int, stream index: Int, _ turn: inout Turn) {
+        let state = states + (slice - slices.lowerBound)
+        guard case .copying(var resync) = state.pointee.streams.all[index].state else { return }
+        let batch = resync.nextBatch(of: slice, in: store, bytesMax: configuration.snapshotBytesMax, now: turn.now)
+        counters.snapshotBytes += UInt64(batch.bytes.count)
+        peers.recordResync(bytes: batch.bytes.count, to: state.pointee.streams.all[index].copy)
+        if !batch.bytes.isEmpty {
+            resync.noteSent(sequence: emit(slice, stream: index, kind: .snapshot, &turn) { $0.append(batch.bytes) })
+        }
+        guard batch.isLast else {
+            state.pointee.streams.setResync(resync, at: index)
+            return
+        }
+        let marks = marks(of: slice)
+        let deadline = store.row(slice).pointee.flushDeadline
+        if marks.flushAt != 0, deadline < marks.flushAt {
+            // The marks have no room for the deadline. Nodes of peer protocol 14 ignore the payload of an inquiry.
+            emit(slice, stream: index, kind: .inquiry, &turn) { buffer in
+                buffer.appendInteger(marks.flushAt)
+                buffer.appendInteger(deadline)
+            }
+        }
+        let now = turn.now.instant
+        emit(slice, stream: index, kind: .snapshotEnd, &turn) { buffer in
+            marks.append(to: &buffer)
+            requests.append(slice, to: &buffer, now: now)
+        }
+        state.pointee.streams.finishResync(at: index)
+    }
+
+    // MARK: - The replica's side
+
+    /// Applies one batch.
+    mutating func applySnapshot(_ reader: inout ByteReader, _ slice: Int, now: Now) throws(MalformedBytes) {
+        while reader.remaining > 0 {
+            let hash: UInt64
+            if try reader.integer(UInt8.self) == 1 {
+                hash = try reader.integer()
+            } else {
+                hash = put(try WireItem(&reader), slice: slice, now: now)
+            }
+            states[slice - slices.lowerBound].source?.resync?.confirm(hash)
+        }
+    }
+
+    /// Applies the last entry, after which this node has what the primary had at `mark`.
+    mutating func finishResync(
+        _ reader: inout ByteReader,
+        _ slice: Int,
+        at mark: SliceMark,
+        now: Now
+    ) throws(MalformedBytes) {
+        let state = states + (slice - slices.lowerBound)
+        let marks = try SliceMarks(&reader)
+        try requests.replace(slice, from: &reader, now: now.instant)
+        guard let resync = state.pointee.source?.resync else { throw MalformedBytes() }
+        if configuration.rules.resyncDropsSurplus { resync.removeSurplus(of: slice, from: &store, now: now) }
+        set(marks, of: slice)
+        state.pointee.source?.resync = nil
+        state.pointee.keeper.complete(mark)
+        counters.learned += 1
+        invalidateCensus()
+        refreshService(slice - slices.lowerBound)
+    }
+}

@@ -1,0 +1,33 @@
+import CacheStore
+
+/// One value for each slice of a shard, indexed by the slice's offset in the shard (`local`). Indices are not checked.
+///
+/// A `SliceState` spans several cache lines. Values that every request reads, or that are scanned for all slices, are
+/// stored densely in columns instead.
+struct SliceColumn<Value>: ~Copyable {
+    private let values: UnsafeMutablePointer<Value>
+    let count: Int
+
+    init(repeating value: Value, count: Int) {
+        self.count = count
+        values = .allocate(capacity: count)
+        values.initialize(repeating: value, count: count)
+    }
+
+    deinit {
+        values.deinitialize(count: count)
+        values.deallocate()
+    }
+
+    subscript(local: Int) -> Value {
+        @inline(__always) get { values[local] }
+        @inline(__always) set { values[local] = newValue }
+    }
+
+    /// Valid as long as the column exists.
+    @inline(__always)
+    var baseAddress: UnsafePointer<Value> { UnsafePointer(values) }
+
+    @inline(__always)
+    func prefetch(_ local: Int) { Prefetch.read(values + local) }
+}

@@ -1,0 +1,56 @@
+/// The slices of a shard that the next timer tick has to look at.
+struct SliceSchedule: ~Copyable {
+    /// What in a slice the clock's next turn looks at.
+    enum Waiting: UInt8 {
+        case nothing = 0
+        case time = 1
+        /// A copy is to learn the slice, and too many learn others.
+        case place = 2
+    }
+
+    /// For each slice its `Waiting`, and for how many there is some.
+    private var due: SliceColumn<Waiting>
+    private var dueCount = 0
+    /// The clock's next turn looks at all slices: the ring, a member or the node itself changed.
+    private var areAllDue = false
+    /// Whether the node had a lease whenever a slice was looked at since the clock's last turn.
+    private var couldServe = false
+
+    init(slices: Int) {
+        due = SliceColumn(repeating: .nothing, count: slices)
+    }
+
+    var isIdle: Bool { dueCount == 0 && !areAllDue }
+
+    subscript(local: Int) -> Waiting {
+        get { due[local] }
+        set {
+            dueCount += (newValue == .nothing ? 0 : 1) - (due[local] == .nothing ? 0 : 1)
+            due[local] = newValue
+        }
+    }
+
+    mutating func markAllDue() { areAllDue = true }
+
+    /// Records that a slice was looked at without a lease, so that it is looked at again with one.
+    mutating func noteMissingLease() { couldServe = false }
+
+    /// Starts a tick. Returns whether it has to look at all slices, as it does when the lease was gained or lost.
+    mutating func beginTick(hasLease: Bool) -> Bool {
+        defer { (areAllDue, couldServe) = (false, hasLease) }
+        return areAllDue || hasLease != couldServe
+    }
+
+    /// The first slice from `start` on that waits for time or, if `mayResync`, for a resync slot.
+    func nextDue(from start: Int, mayResync: Bool) -> Int? {
+        guard dueCount > 0 else { return nil }
+        for local in start..<due.count {
+            switch due[local] {
+            case .nothing: continue
+            case .place: if mayResync { return local }
+            case .time: return local
+            }
+        }
+        return nil
+    }
+}

@@ -1,0 +1,82 @@
+import ClusterCore
+import SliceTable
+
+/// How this node serves each slice of a shard. It is derived from the slices' states, and read first by every request.
+struct SliceServices: ~Copyable {
+    enum Level {
+        case none
+        case reads
+        /// Reads and writes; nobody has to be told.
+        case alone
+        /// Reads and writes, which go into streams.
+        case replicated
+    }
+
+    private var levels: SliceColumn<Level>
+    /// The epoch in which each slice is served; 0: not.
+    private var epochs: SliceColumn<UInt32>
+    /// For each slice the only copy that answers wait for, where it follows: its slot plus one, else 0.
+    private var answerers: SliceColumn<NodeSlot>
+
+    init(slices: Int) {
+        levels = SliceColumn(repeating: .none, count: slices)
+        epochs = SliceColumn(repeating: 0, count: slices)
+        answerers = SliceColumn(repeating: 0, count: slices)
+    }
+
+    @inline(__always)
+    func level(_ local: Int) -> Level { levels[local] }
+
+    /// 0 if the slice is not served.
+    @inline(__always)
+    func epoch(_ local: Int) -> UInt32 { epochs[local] }
+
+    /// The slot, plus one, of the replica that may reply in the primary's place; 0 if there is none.
+    @inline(__always)
+    func answerer(_ local: Int) -> NodeSlot { answerers[local] }
+
+    @inline(__always)
+    var epochsAddress: UnsafePointer<UInt32> { epochs.baseAddress }
+
+    @inline(__always)
+    func prefetchLevel(_ local: Int) { levels.prefetch(local) }
+
+    @inline(__always)
+    func prefetchAnswerer(_ local: Int) { answerers.prefetch(local) }
+
+    /// Derives a slice's service from its state. Returns whether its level or epoch has changed.
+    ///
+    /// Writes at the level `alone` bypass the keeper, so its mark is invalidated when the slice reaches that level.
+    mutating func refresh(_ local: Int, _ state: inout SliceState, _ peers: PeerDirectory, life: Life) -> Bool {
+        let epoch = state.keeper.servingEpoch
+        var level = Level.none
+        if epoch > 0 {
+            let awaited = state.keeper.awaitedCopies(state.view)
+            // A copy that counts takes part from here on, or nobody knows what it has. And who lets go takes no more writes.
+            let areAllFlowing = awaited.allSatisfy { state.streams.flowing(to: $0) != nil }
+            if !state.view.isHolder || !areAllFlowing {
+                level = .reads
+            } else {
+                let isAlone = awaited.isEmpty && state.streams.all.isEmpty && !state.awaitsReaders
+                level = isAlone ? .alone : .replicated
+            }
+        }
+        answerers[local] = level == .replicated ? Self.answerer(state, peers) : 0
+        if level == .alone, levels[local] != .alone { state.keeper.stopCounting(as: life) }
+        let isChanged = level != levels[local] || epoch != epochs[local]
+        levels[local] = level
+        epochs[local] = epoch
+        return isChanged
+    }
+
+    /// See `answerers`. A copy that is late has not answered before the others go on without it; and one knows nothing of others
+    /// that may still answer reads.
+    private static func answerer(_ state: borrowing SliceState, _ peers: PeerDirectory) -> NodeSlot {
+        if state.awaitsReaders { return 0 }
+        let awaited = state.keeper.awaitedCopies(state.view)
+        guard awaited.count == 1, let copy = awaited.first, !peers[slot: copy].isLate,
+            state.streams.all.contains(where: { $0.copy == copy && !$0.isLearning })
+        else { return 0 }
+        return copy + 1
+    }
+}

@@ -1,0 +1,34 @@
+import CacheStore
+import ClusterCore
+
+/// Assigns the versions of a shard's writes. A version is a Unix time in milliseconds followed by 16 more bits.
+struct VersionStamps {
+    /// Copies take whatever is older for settled.
+    private var settledVersion: UInt64 = 0
+
+    /// The version of a write: later than everything that the slice has seen, and by the clock where that is later.
+    ///
+    /// The lowest bits are the epoch's. A holder that was replaced may have made writes that nobody else has; were one of its
+    /// versions given again, it would pass for the other value when that node learns what it lacks.
+    func next(_ row: UnsafeMutablePointer<SliceRow>, epoch: UInt32, _ now: Now) -> UInt64 {
+        let least = max(
+            now.unixMilliseconds << 16,
+            row.pointee.newest + 1,
+            row.pointee.floor + 1,
+            row.pointee.flushVersion + 1,
+            settledVersion
+        )
+        let version = least & ~0xff | UInt64(epoch & 0xff)
+        return version < least ? version + 0x100 : version
+    }
+
+    /// Returns a version before which all replicas have every write. No later write gets an earlier version.
+    ///
+    /// - Parameter oldestPending: the version of the oldest write that a replica may lack.
+    mutating func settle(oldestPending: UInt64, _ now: Now) -> UInt64 {
+        let settled = min(now.unixMilliseconds << 16, oldestPending)
+        // The wall clock may jump back, and what is written then must not pass for older.
+        settledVersion = max(settledVersion, settled)
+        return settled
+    }
+}

@@ -1,0 +1,51 @@
+import ClusterCore
+import SliceTable
+import Testing
+
+@testable import CacheNode
+
+@Suite struct DesiredPlacementTests {
+    /// Nodes 1 to 3 in the slots 1 to 3; this node is number 1.
+    private func peers(stopping: NodeSlot? = nil) -> PeerDirectory {
+        var peers = PeerDirectory(ReplicationConfiguration())
+        for slot: NodeSlot in [2, 3] {
+            _ = peers.update(
+                PeerNumber(UInt32(slot)),
+                Life(node: NodeID(high: 0, low: UInt64(slot)), generation: 1),
+                slot: slot,
+                isReachable: true,
+                isStopping: slot == stopping,
+                now: TestCluster.start.instant
+            )
+        }
+        return peers
+    }
+
+    private func placement(ring: [UInt32], copies: Int) -> DesiredPlacement {
+        var placement = DesiredPlacement(ReplicationConfiguration())
+        placement.follow(own: PeerNumber(1), copies: copies, owners: ring.map { PeerNumber($0) })
+        return placement
+    }
+
+    @Test func `a slice stays where it is until the ring and all of its nodes are known`() {
+        for placement in [DesiredPlacement(ReplicationConfiguration()), placement(ring: [9, 1], copies: 2)] {
+            #expect(placement.isOwner(0))
+            #expect(Array(placement.owners(of: 0, 1, copies: CopySet([1, 2]), peers())) == [1, 2])
+        }
+    }
+
+    @Test func `a stopping node prefers an existing replica to the ring's choice`() {
+        var placement = placement(ring: [1, 3], copies: 2)
+        #expect(Array(placement.owners(of: 0, 1, copies: CopySet([1, 2]), peers())) == [1, 3])
+        placement.stop()
+        #expect(Array(placement.owners(of: 0, 1, copies: CopySet([1, 2]), peers())) == [2])
+    }
+
+    @Test func `a stopping node finds a substitute if the ring's choice is stopping too`() {
+        var placement = placement(ring: [2, 3], copies: 1)
+        #expect(!placement.isOwner(0))
+        placement.stop()
+        #expect(Array(placement.owners(of: 0, 1, copies: CopySet([1]), peers())) == [2])
+        #expect(Array(placement.owners(of: 0, 1, copies: CopySet([1]), peers(stopping: 2))) == [3])
+    }
+}

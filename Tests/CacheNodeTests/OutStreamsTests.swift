@@ -1,0 +1,67 @@
+import ClusterCore
+import PeerProtocol
+import SliceTable
+import Testing
+
+@testable import CacheNode
+
+@Suite struct OutStreamsTests {
+    private let now = TestCluster.start
+
+    /// Streams 1 and 2, offered to the nodes of the same numbers at the empty mark.
+    private func offered() -> OutStreams {
+        var streams = OutStreams()
+        for id: UInt16 in [1, 2] {
+            streams.open(UInt64(id), to: id, peer: PeerNumber(UInt32(id)), at: SliceMark(), now: now.instant)
+        }
+        return streams
+    }
+
+    private func acknowledgement(sequence: UInt64 = 0, position: UInt64?) -> AcknowledgementFrame {
+        AcknowledgementFrame(slice: 0, stream: 1, sequence: sequence, position: position)
+    }
+
+    @Test func `an accepted offer is outdated if the slice was written to meanwhile`() {
+        var streams = offered()
+        let written = SliceMark(position: 1, sum: 1)
+        #expect(streams.acknowledge(acknowledgement(position: 0), at: 0, mark: written) == .outdated)
+        #expect(streams.acknowledge(acknowledgement(position: 0), at: 1, mark: SliceMark()) == .acknowledged)
+        #expect(streams.all.map(\.isFlowing) == [false, true])
+        #expect(streams.overdueOffer(after: 10, now: now.instant.advanced(byMilliseconds: 9)) == nil)
+        #expect(streams.overdueOffer(after: 10, now: now.instant.advanced(byMilliseconds: 10)) == 0)
+    }
+
+    @Test func `a resync has one batch in flight, and ends when the replica reports a position`() {
+        var streams = offered()
+        var resync = ResyncSender(inventory: [])
+        resync.noteSent(sequence: 5)
+        streams.setResync(resync, at: 0)
+        func acknowledge(_ sequence: UInt64, position: UInt64? = nil) -> OutStreams.Progress {
+            streams.acknowledge(acknowledgement(sequence: sequence, position: position), at: 0, mark: SliceMark())
+        }
+        #expect([acknowledge(4), acknowledge(5)] == [.acknowledged, .needsBatch])
+        streams.finishResync(at: 0)
+        _ = acknowledge(6)
+        #expect(streams.resyncCount == 2)
+        _ = acknowledge(7, position: 0)
+        #expect(streams.resyncCount == 1)
+    }
+
+    @Test func `a write is encoded once and numbered in each flowing stream`() {
+        var streams = offered()
+        var turn = Turn(Context(now: now, leaseUntil: .distantFuture))
+        var encodings = 0
+        for index in [0, 1] {
+            _ = streams.acknowledge(acknowledgement(position: 0), at: index, mark: SliceMark())
+            streams.sendWrite(0, mark: SliceMark(), request: nil, asker: nil, answerer: 0, &turn) { buffer in
+                encodings += 1
+                buffer.appendInteger(UInt64(1))
+                return .flush
+            }
+        }
+        let targets = turn.sends.map(\.target)
+        #expect(targets == [.peer(PeerNumber(1)), .peer(PeerNumber(1)), .peer(PeerNumber(2))])
+        #expect(encodings == 2)
+        #expect(streams.all.map(\.next) == [3, 2])
+    }
+}

@@ -1,0 +1,59 @@
+import ClusterCore
+import Testing
+
+@testable import CacheNode
+
+@Suite struct PeerDirectoryTests {
+    private let peer = PeerNumber(2)
+    private let life = Life(node: NodeID(high: 0, low: 2), generation: 1)
+    private let start = TestCluster.start.instant
+
+    private func directory(isReachable: Bool = true) -> PeerDirectory {
+        var peers = PeerDirectory(ReplicationConfiguration())
+        _ = peers.update(peer, life, slot: 1, isReachable: isReachable, isStopping: false, now: start)
+        return peers
+    }
+
+    /// The moment `milliseconds` after the start, with a lease that was or was not renewed since the start.
+    private func context(_ milliseconds: UInt64, isRenewed: Bool) -> Context {
+        Context(
+            now: Now(instant: start.advanced(byMilliseconds: milliseconds), unixMilliseconds: 0),
+            leaseUntil: start.advanced(byMilliseconds: isRenewed ? 700 : 699)
+        )
+    }
+
+    @Test func `an unreachable replica is late only after this node's lease was renewed`() {
+        var peers = directory(isReachable: false)
+        #expect(peers.refreshLateness(context(99, isRenewed: true)) == false)
+        #expect(peers.refreshLateness(context(100, isRenewed: false)) == false)
+        #expect([peers.takeWantsLease(), peers.takeWantsLease()] == [true, false])
+        #expect(peers.refreshLateness(context(100, isRenewed: true)) == true)
+        #expect(peers[slot: 1].isLate)
+    }
+
+    @Test func `a replica that delayed a reply stays late for a limited time`() {
+        var peers = directory()
+        peers.noteLate(peer, now: start)
+        #expect(peers.refreshLateness(context(1, isRenewed: true)) == true)
+        #expect(peers.refreshLateness(context(199, isRenewed: true)) == false)
+        #expect(peers.refreshLateness(context(200, isRenewed: true)) == true)
+        #expect(!peers[slot: 1].isLate)
+    }
+
+    @Test func `an update keeps the time since when a member is unreachable`() {
+        var peers = directory(isReachable: false)
+        let later = start.advanced(byMilliseconds: 50)
+        #expect(peers.update(peer, life, slot: 1, isReachable: false, isStopping: false, now: later) == false)
+        #expect(peers.update(peer, life, slot: 1, isReachable: false, isStopping: true, now: later) == true)
+        #expect(peers.lastHeard(from: life.node, now: later) == start)
+    }
+
+    @Test func `statistics start from zero when a slot is reused`() {
+        var peers = directory()
+        peers.recordResync(bytes: 10, to: 1)
+        #expect(peers.figures(of: peer).sentBytes == 10)
+        peers.remove(peer)
+        _ = peers.update(PeerNumber(3), life, slot: 1, isReachable: true, isStopping: false, now: start)
+        #expect(peers.figures(of: PeerNumber(3)).sentBytes == 0)
+    }
+}

@@ -1,0 +1,83 @@
+import ClusterCore
+import PeerProtocol
+import SliceTable
+import Testing
+
+@testable import CacheNode
+
+@Suite struct PendingRepliesTests {
+    /// A primary's slice with one in-sync replica, and replies that have room for two.
+    private final class Fixture {
+        var replies: PendingReplies
+        var state: SliceState
+        var peers = PeerDirectory(ReplicationConfiguration())
+        var turn = Turn(Context(now: TestCluster.start, leaseUntil: .distantFuture))
+
+        init(_ state: SliceState) {
+            var configuration = ReplicationConfiguration()
+            configuration.pendingWritesMax = 2
+            replies = PendingReplies(slices: 1, configuration)
+            self.state = state
+        }
+
+        var sent: [UInt64] { turn.completions.map(\.origin.id) }
+
+        func write(version: UInt64, isAnsweredByReplica: Bool = false) {
+            state.keeper.write(version)
+            let (origin, now) = (Origin(worker: 0, link: 0, id: version), turn.now.instant)
+            let answerer = isAnsweredByReplica ? state.streams.all[0].copy : nil
+            replies.suspend(0, &state, version, Reply(ReplyHead(.done)), origin, now, answerer: answerer)
+        }
+
+        func acknowledge(position: UInt64) {
+            let (stream, view) = (state.streams.all[0], state.view)
+            state.keeper.acknowledge(stream.copy, stream: stream.id, position: position, view)
+            replies.complete(0, &state, by: stream.copy, &peers, &turn)
+        }
+    }
+
+    private let slice: Fixture
+
+    init() throws {
+        slice = Fixture(try TestCluster.inSync(2).look(0) { $0.states[Keys.slice] })
+    }
+
+    @Test func `replies leave in order as the replica acknowledges their writes`() {
+        for version: UInt64 in [10, 20] { slice.write(version: version) }
+        #expect(slice.replies.hasRoom == false)
+        #expect(slice.replies.oldestVersion() == 10)
+        slice.acknowledge(position: 1)
+        #expect(slice.sent == [10])
+        #expect(slice.replies.oldestVersion() == 20)
+        slice.acknowledge(position: 2)
+        #expect(slice.sent == [10, 20])
+        #expect(slice.replies.isReplicated(0) == true)
+        slice.replies.unlistReplicated()
+        #expect(slice.replies.waiting == [])
+    }
+
+    @Test func `no reply leaves without a lease`() {
+        slice.write(version: 10)
+        slice.turn.context.leaseUntil = TestCluster.start.instant
+        slice.acknowledge(position: 1)
+        #expect(slice.sent.isEmpty)
+        #expect(slice.replies.count == 1)
+    }
+
+    @Test func `a reply that the replica has sent is not repeated`() {
+        slice.write(version: 10, isAnsweredByReplica: true)
+        #expect(slice.state.answers.takeDelayingReplica() == slice.state.streams.all[0].copy)
+        #expect(slice.state.answers.takeDelayingReplica() == nil)
+        slice.acknowledge(position: 1)
+        #expect(slice.sent.isEmpty)
+        #expect(slice.replies.count == 0)
+    }
+
+    @Test func `the writes of a lost slice have an unknown outcome`() {
+        for version: UInt64 in [10, 20] { slice.write(version: version) }
+        #expect(slice.replies.abandon(0, &slice.state.answers, &slice.turn) == 2)
+        #expect(slice.turn.completions.map(\.reply.head.status) == [.unknown, .unknown])
+        #expect(slice.replies.count == 0)
+        #expect(slice.replies.oldestVersion(0) == .max)
+    }
+}

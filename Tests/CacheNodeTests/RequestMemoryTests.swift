@@ -1,0 +1,43 @@
+import ClusterCore
+import PeerProtocol
+import Testing
+
+@testable import CacheNode
+
+@Suite struct RequestMemoryTests {
+    private func at(_ milliseconds: UInt64) -> Instant { Instant(nanoseconds: milliseconds * 1_000_000) }
+
+    private func entry(_ ticket: UInt64, slice: Int, at milliseconds: UInt64) -> RequestMemory.Entry {
+        RequestMemory.Entry(slice: slice, request: CarriedOut(ticket: ticket, ReplyHead(.done)), at: at(milliseconds))
+    }
+
+    @Test func `an overflow shortens the known time of all slices, a restart that of one`() {
+        var memory = RequestMemory(slices: 4..<6, entriesMax: 1)
+        memory.note(entry(1, slice: 4, at: 100))
+        memory.note(entry(2, slice: 4, at: 200))
+        memory.restart(5, at: at(300))
+        #expect(memory.find(1, slice: 4) == nil)
+        #expect([4, 5].map { memory.knownMilliseconds(of: $0, now: at(1000)) } == [900, 700])
+    }
+
+    @Test func `a resync replaces the requests of one slice and keeps ages across clocks`() throws {
+        var primary = RequestMemory(slices: 4..<6, entriesMax: 8)
+        var replica = primary
+        primary.restart(4, at: at(100))
+        primary.note(entry(1, slice: 4, at: 200))
+        replica.note(entry(2, slice: 4, at: 5000))
+        replica.note(entry(3, slice: 5, at: 5000))
+        var buffer = ByteBuffer()
+        primary.append(4, to: &buffer, now: at(300))
+        try buffer.array().withUnsafeBytes { bytes in
+            var reader = ByteReader(bytes)
+            try replica.replace(4, from: &reader, now: at(6000))
+        }
+        #expect(replica.knownMilliseconds(of: 4, now: at(6000)) == 200)
+        #expect(
+            [replica.find(1, slice: 4), replica.find(2, slice: 4), replica.find(3, slice: 5)].map { $0?.ticket } == [
+                1, nil, 3,
+            ]
+        )
+    }
+}

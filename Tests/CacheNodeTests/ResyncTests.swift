@@ -1,0 +1,70 @@
+import CacheStore
+import ClusterCore
+import PeerProtocol
+import Testing
+
+@testable import CacheNode
+
+@Suite struct ResyncTests {
+    private let cluster = TestCluster(1)
+    private let keys = Array(Keys.all.prefix(3))
+
+    init() {
+        for key in keys { cluster.plant(0, key, "value", version: 5) }
+    }
+
+    /// The sizes of all batches of a resync.
+    private func batches(inventory: [InventoryEntry], bytesMax: Int) -> [Int] {
+        var sender = ResyncSender(inventory: inventory)
+        var sizes: [Int] = []
+        while sizes.count < 10 {
+            let batch = cluster.look(0) {
+                sender.nextBatch(of: cluster.slice, in: $0.store, bytesMax: bytesMax, now: cluster.now)
+            }
+            if !batch.bytes.isEmpty { sizes.append(batch.bytes.count) }
+            if batch.isLast { break }
+        }
+        return sizes
+    }
+
+    private func inventory(countMax: Int) -> [InventoryEntry] {
+        cluster.look(0) {
+            ResyncReceiver.inventory(of: cluster.slice, in: $0.store, countMax: countMax, now: cluster.now)
+        }
+    }
+
+    @Test func `small batches add up to the whole slice`() {
+        let parts = batches(inventory: [], bytesMax: 1)
+        #expect(parts.count == keys.count)
+        #expect(batches(inventory: [], bytesMax: 1 << 20) == [parts.reduce(0, +)])
+    }
+
+    @Test func `only the hash is sent of an item that the replica has in the same version`() {
+        let equal = inventory(countMax: 3)
+        #expect(batches(inventory: equal, bytesMax: 1) == [9, 9, 9])
+        let older = equal.map { InventoryEntry(hash: $0.hash, version: 4) }
+        #expect(batches(inventory: older, bytesMax: 1) == batches(inventory: [], bytesMax: 1))
+    }
+
+    @Test func `an inventory that exceeds the limit is empty`() {
+        #expect(inventory(countMax: 2).isEmpty)
+    }
+
+    @Test func `the replica removes the items that were not confirmed`() {
+        var receiver = ResyncReceiver()
+        receiver.confirm(KeyHash.hash(keys[1]))
+        cluster.change(0) { shard, _ in receiver.removeSurplus(of: cluster.slice, from: &shard.store, now: cluster.now)
+        }
+        #expect(Array(cluster.content(0).keys) == [String(decoding: keys[1], as: UTF8.self)])
+    }
+
+    @Test func `the resyncs of all slices share the slots`() {
+        var slots = ResyncSlots(slices: 2, totalMax: 3)
+        #expect([slots.update(0, count: 2), slots.update(0, count: 2)] == [true, false])
+        _ = slots.update(1, count: 1)
+        #expect(slots.hasRoom == false)
+        _ = slots.update(0, count: 0)
+        #expect(slots.hasRoom == true)
+        #expect([slots.isResyncing(0), slots.isResyncing(1)] == [false, true])
+    }
+}
