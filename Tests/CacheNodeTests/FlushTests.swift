@@ -103,10 +103,10 @@ import Testing
 
     @Test func `no more flushes than a worker may have are under way, and the next ones wait`() throws {
         let worker = worker()
-        let clients = (0...DataPlane.flushesMax).map { _ in TestClient(worker) }
+        let clients = (0...FlushCoordinator<Int>.flushesMax).map { _ in TestClient(worker) }
         for client in clients { client.send("flush_all\r\n") }
         let asked = try takeInquiries(worker)
-        #expect(asked.count == 2 * DataPlane.flushesMax)
+        #expect(asked.count == 2 * FlushCoordinator<Int>.flushesMax)
         let last = try #require(clients.last)
         #expect(last.untaken > 0)
         for inquiry in asked.prefix(2) { respond(worker, inquiry, flushed: inquiry.slices.map(\.slice)) }
@@ -137,7 +137,7 @@ import Testing
             for entry in entries { FlushList.append(entry, to: &list) }
             let noKey = UnsafeRawBufferPointer(start: nil, count: 0)
             let frame = RequestFrame(id: 5, epoch: 0, verb: .flush, key: noKey, value: list.bytes)
-            worker.plane.receive(frame, hash: KeyHash.hash(frame.key), from: PeerNumber(2), link: 8, &worker.turn)
+            worker.receive(frame)
             defer { worker.turn.removeAll() }
             let (_, body, _) = try #require(try Frame.next(in: worker.turn.bytes.bytes))
             let response = try ResponseFrame(body)

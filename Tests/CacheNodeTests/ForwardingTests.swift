@@ -10,8 +10,8 @@ import Testing
     private let slice = Slice.index(of: KeyHash.hash(Array("far".utf8)))
 
     /// A node that serves everything but the slice of `far`, which another node holds.
-    private func worker(_ holder: PeerNumber? = PeerNumber(2)) -> TestWorker {
-        let worker = TestWorker(others: [slice: holder ?? .none])
+    private func worker(_ holder: PeerNumber? = PeerNumber(2), firstUse: UInt32 = 1) -> TestWorker {
+        let worker = TestWorker(others: [slice: holder ?? .none], firstUse: firstUse)
         worker.connect(2)
         worker.connect(3)
         return worker
@@ -99,8 +99,7 @@ import Testing
 
     /// As under load after hours, when each number of a request has been used that often.
     @Test func `requests are answered however many there were`() throws {
-        let worker = worker()
-        worker.plane.requests = RequestTable(firstUse: RequestTable.usesMax - 2)
+        let worker = worker(firstUse: RequestTable<Int>.usesMax - 2)
         let client = TestClient(worker)
         for _ in 0..<5 {
             client.send("get far\r\n")
@@ -379,7 +378,7 @@ import Testing
         Array(key.utf8).withUnsafeBytes { key in
             Array(value.utf8).withUnsafeBytes { value in
                 let frame = RequestFrame(id: 5, epoch: epoch, verb: verb, key: key, value: value)
-                worker.plane.receive(frame, hash: KeyHash.hash(frame.key), from: PeerNumber(2), link: 8, &worker.turn)
+                worker.receive(frame)
             }
         }
         try #require(worker.turn.sends.count == 1)

@@ -137,7 +137,7 @@ import Testing
         terms.options = .omitsValue
         Array("near".utf8).withUnsafeBytes {
             let frame = RequestFrame(id: 5, epoch: 9, verb: .metaGet, terms: terms, key: $0)
-            worker.plane.receive(frame, hash: KeyHash.hash(frame.key), from: PeerNumber(2), link: 8, &worker.turn)
+            worker.receive(frame)
         }
         let (_, body, _) = try #require(try Frame.next(in: worker.turn.bytes.bytes))
         let response = try ResponseFrame(body)

@@ -130,7 +130,9 @@ import Testing
         _ = client.ask("set a 0 0 1\r\nx\r\n")
         let request = "get a\r\n"
         let taken = receive(String(repeating: request, count: 10_000), client) / request.utf8.count
-        #expect(taken >= DataPlane.keysPerTurnMax && taken < DataPlane.keysPerTurnMax + BatchKey.countMax)
+        #expect(
+            taken >= SessionDispatcher.keysPerTurnMax && taken < SessionDispatcher.keysPerTurnMax + BatchKey.countMax
+        )
         #expect(client.session.wantsResume)
         let isRight = client.take() == String(repeating: "VALUE a 0 1\r\nx\r\nEND\r\n", count: taken)
         #expect(isRight)
@@ -194,7 +196,7 @@ import Testing
             slow = next
         }
         #expect(Array(session.output.unsent) == expected)
-        #expect(session.state.pointee.held.capacityBytes < 4 * ClientSession.heldBytesKept)
+        #expect(session.storage.pointee.replies.held.capacityBytes < 4 * ReplyQueue.heldBytesKept)
     }
 
     @Test func `an answer that is empty needs no room before its turn`() {
@@ -204,7 +206,9 @@ import Testing
         session.fill(places[3]) { _ in }
         session.fill(places[0]) { $0.append(0) }
         // The first answers have left, and the room that they had is given back.
-        #expect(session.state.pointee.places.allSatisfy { $0.end <= session.state.pointee.held.count })
+        #expect(
+            session.storage.pointee.replies.places.allSatisfy { $0.end <= session.storage.pointee.replies.held.count }
+        )
         session.fill(places[2]) { $0.append(2) }
         #expect(Array(session.output.unsent) == [0, 1, 2] && session.isIdle == false && !session.hasPlaces)
     }

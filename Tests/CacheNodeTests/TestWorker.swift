@@ -22,7 +22,12 @@ final class TestWorker {
     private var holders: [PeerNumber]
 
     /// A node that serves every slice, `others` excepted, which other nodes hold.
-    init(others: [Int: PeerNumber] = [:], configuration: DataPlaneConfiguration = DataPlaneConfiguration()) {
+    init(
+        others: [Int: PeerNumber] = [:],
+        configuration: DataPlaneConfiguration = DataPlaneConfiguration(),
+        hasStore: Bool = true,
+        firstUse: UInt32 = 1
+    ) {
         let shards = ShardTable(
             count: 2,
             store: StoreConfiguration(memoryBytes: 32 * 1024 * 1024),
@@ -33,9 +38,10 @@ final class TestWorker {
         self.shards = shards
         plane = DataPlane(
             worker: 0,
-            shards: shards,
+            shards: hasStore ? shards : nil,
             configuration: configuration,
-            topology: Self.topology(1, holders)
+            topology: Self.topology(1, holders),
+            firstUse: firstUse
         )
         serve((0..<Slice.count).filter { holders[$0] == Self.own })
     }
@@ -44,7 +50,7 @@ final class TestWorker {
         Life(node: NodeID(high: 0, low: UInt64(peer.value)), generation: 1)
     }
 
-    private static func topology(_ version: UInt64, _ holders: [PeerNumber], without gone: UInt32? = nil) -> Topology {
+    static func topology(_ version: UInt64, _ holders: [PeerNumber], without gone: UInt32? = nil) -> Topology {
         Topology(
             version: version,
             own: own,
@@ -90,6 +96,36 @@ final class TestWorker {
 
     func disconnect(_ peer: UInt32) {
         plane.disconnected(from: PeerNumber(peer), &turn)
+    }
+
+    /// Node 2 forwards a request on link 8.
+    func receive(_ frame: RequestFrame) {
+        var buffer = ByteBuffer()
+        frame.append(to: &buffer)
+        buffer.array().withUnsafeBytes { bytes in
+            do throws(MalformedBytes) {
+                let body = UnsafeRawBufferPointer(rebasing: bytes[Frame.headerBytes...])
+                try plane.receive(request: body, from: PeerNumber(2), link: 8, &turn)
+            } catch {
+                Issue.record("a request that cannot be decoded")
+            }
+        }
+    }
+
+    /// Serves the requests that another node has sent in its turn, and returns the bodies of the responses.
+    func serveRequests(of other: inout Turn) throws -> [[UInt8]] {
+        let requests = Self.takeBodies(&other)
+        for body in requests {
+            try body.withUnsafeBytes { try plane.receive(request: $0, from: PeerNumber(2), link: 8, &turn) }
+        }
+        return Self.takeBodies(&turn)
+    }
+
+    private static func takeBodies(_ turn: inout Turn) -> [[UInt8]] {
+        let bytes = turn.bytes.array()
+        let bodies = turn.sends.map { Array(bytes[($0.start + Frame.headerBytes)..<$0.end]) }
+        turn.removeAll()
+        return bodies
     }
 
     /// A request that was sent to another node.
@@ -162,6 +198,15 @@ final class TestClient {
     init(_ worker: TestWorker) {
         self.worker = worker
         session = ClientSession(token: 0, itemBytesMax: worker.plane.configuration.itemBytesMax)
+    }
+
+    /// Moves a client to another worker, as a restart would: only its state and its bytes are carried over.
+    init?(_ worker: TestWorker, continuing client: TestClient) {
+        guard let state = client.session.exportState() else { return nil }
+        self.worker = worker
+        session = worker.plane.restoreSession(state, token: 0)
+        input = client.input
+        session.output.buffer.append(client.session.output.array())
     }
 
     /// How many bytes the session has not taken.

@@ -24,7 +24,7 @@ final class ClientConnection: EventHandler {
     let session: ClientSession
     /// Nil where the client speaks in the clear.
     private let tls: TLSConnection?
-    /// What has come and is not taken yet. In memory of its own, see `ClientSession.State`.
+    /// What has come and is not taken yet. In memory of its own, see `ClientSession.Storage`.
     private let input: UnsafeMutablePointer<ByteBuffer>
     private(set) var isClosed = false
     /// The kernel may have something to be read.

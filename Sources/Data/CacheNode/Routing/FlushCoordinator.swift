@@ -1,7 +1,5 @@
-import Accounts
 import CacheStore
 import ClusterCore
-import MemcacheProtocol
 import PeerProtocol
 
 // A flush_all on its way through all slices.
@@ -17,9 +15,9 @@ import PeerProtocol
 // A flush of everything only notes a version. One of a tenant's items has to look at each item, so it goes in steps.
 
 /// One flush, asked for by a client, or by another node for the slices that this one holds.
-struct Flush {
+private struct Flush<Tag> {
     enum Asker {
-        case client(ClientSession, place: UInt64?, ReplyFormat)
+        case client(Tag)
         case node(link: UInt32, id: UInt64)
     }
 
@@ -39,10 +37,10 @@ struct Flush {
     }
 
     /// Behind `RequestFrame.flushBit` stand the flush's own number, and in so many bits the slice or the inquiry.
-    static let partBits = Slice.bits
+    static var partBits: UInt64 { Slice.bits }
 
     /// How many items the flush of a tenant looks at in a turn; each takes some 50 ns, for which all clients of the worker wait.
-    static let itemsPerTurnMax = 4096
+    static var itemsPerTurnMax: Int { 4096 }
 
     let number: UInt64
     let asker: Asker
@@ -74,11 +72,15 @@ struct Flush {
 
     /// Flushes what this node holds, as much as a turn has time for; whether some is left for the next.
     mutating func run(
-        _ shards: ShardTable,
-        _ roles: UnsafePointer<UInt8>,
+        _ shards: LocalShards?,
+        _ routes: borrowing RouteTable,
         worker: UInt16,
         _ turn: inout Turn
     ) -> Bool {
+        guard let shards else {
+            queue = []
+            return false
+        }
         var budget = tenant == nil ? Int.max : Self.itemsPerTurnMax
         while let next = queue.last {
             if budget <= 0 { return true }
@@ -86,8 +88,8 @@ struct Flush {
             budget -= run(next.slice, epoch: next.epoch, shards, worker: worker, &turn)
         }
         guard missingCount > 0 else { return false }
-        for slice in 0..<Slice.count
-        where slices[slice] == .missing && roles[slice] == DataPlane.Role.holder.rawValue {
+        for slice in 0..<Slice.count where slices[slice] == .missing {
+            guard routes.role(in: slice) == .primary else { continue }
             if budget <= 0 { return true }
             budget -= run(slice, shards, worker: worker, &turn)
         }
@@ -99,13 +101,13 @@ struct Flush {
     private mutating func run(
         _ slice: Int,
         epoch: UInt32 = .max,
-        _ shards: ShardTable,
+        _ shards: LocalShards,
         worker: UInt16,
         _ turn: inout Turn
     ) -> Int {
         let origin = Origin(worker: worker, link: 0, id: mark | UInt64(slice))
         var looked = 0
-        let execution: FlushExecution = shards.withShard(shards.index(of: slice)) { shard in
+        let execution: FlushExecution = shards.withShard(of: slice) { shard in
             guard shard.laterEpoch(than: epoch, slice: slice) == 0 else { return .elsewhere }
             if tenant != nil { looked = Int(shard.store.row(slice).pointee.count) }
             return shard.flush(slice, exptime: exptime, tenant: tenant, origin: origin, &turn)
@@ -126,48 +128,69 @@ struct Flush {
     }
 }
 
-extension DataPlane {
+/// The flushes that a worker has under way. Calls that can end a client's flush report it through `finish`, with the flush's
+/// tag and whether every slice was flushed.
+struct FlushCoordinator<Tag>: ~Copyable {
+    typealias Finish = (Tag, _ isComplete: Bool) -> Void
+
     /// How many flushes a worker has under way, at most; others wait. Each takes 16 KiB.
-    static let flushesMax = 64
+    static var flushesMax: Int { 64 }
     /// How long what is missing waits for its next try.
-    private static let flushRetryMilliseconds: UInt64 = 5
+    private static var retryMilliseconds: UInt64 { 5 }
+
+    private let worker: UInt16
+    private let shards: LocalShards?
+    private let timeoutMilliseconds: UInt64
+    /// Oldest first.
+    private var flushes: [Flush<Tag>] = []
+    private var flushCounter: UInt64 = 0
+    private var inquiryCounter: UInt64 = 0
+    /// When `advance` has something to do.
+    private(set) var nextDeadline = Instant.distantFuture
+
+    init(worker: UInt16, shards: LocalShards?, timeoutMilliseconds: UInt64) {
+        self.worker = worker
+        self.shards = shards
+        self.timeoutMilliseconds = timeoutMilliseconds
+    }
+
+    /// Whether another flush may begin.
+    var hasRoom: Bool { flushes.count < Self.flushesMax }
 
     static func isFlush(_ id: UInt64) -> Bool { id & RequestFrame.flushBit != 0 }
 
     private func index(ofFlush id: UInt64) -> Int? {
-        let number = (id & ~RequestFrame.flushBit) >> Flush.partBits
+        let number = (id & ~RequestFrame.flushBit) >> Flush<Tag>.partBits
         return flushes.firstIndex { $0.number == number }
     }
 
-    /// Begins a client's flush_all.
-    mutating func flush(_ request: Request, _ format: ReplyFormat, _ session: ClientSession, _ turn: inout Turn) {
-        counts(of: session).pointee.flushes += 1
-        var exptime = request.exptime
-        if case .at(let seconds) = Exptime.absoluteSeconds(exptime, now: turn.now.unixSeconds) {
-            exptime = Int64(seconds)
-        }
-        session.beganFlush()
-        let asker = Flush.Asker.client(session, place: session.reserve(for: format), format)
-        let flush = newFlush(asker, exptime: exptime, tenant: scope(of: session), missing: Slice.count, turn.context)
+    /// Begins a client's flush of all slices; there must be room.
+    ///
+    /// - Parameters:
+    ///   - tenant: whose items go; 0 are those without a tenant, nil is everything.
+    ///   - exptime: 0 for now, or absolute Unix seconds.
+    mutating func begin(
+        _ tag: Tag,
+        tenant: UInt32?,
+        exptime: Int64,
+        _ routes: borrowing RouteTable,
+        _ turn: inout Turn,
+        finish: Finish
+    ) {
+        let flush = newFlush(.client(tag), exptime: exptime, tenant: tenant, missing: Slice.count, turn.context)
         flushes.append(flush)
-        advanceFlushes(&turn)
-    }
-
-    /// Whose items a client's flush takes: where several share the cache, those of its own tenant, or of nobody.
-    private func scope(of session: ClientSession) -> UInt32? {
-        let tenant = session.state.pointee.tenant
-        return tenant == 0 && users?.tenants.isEmpty ?? true ? nil : tenant
-    }
-
-    /// Why a client's flush is refused; nil where it is not.
-    func refusalOfFlush(_ request: Request, _ session: ClientSession) -> ErrorReply? {
-        guard session.state.pointee.rights.contains(.flush) else { return .flushNotAllowed }
-        return request.exptime != 0 && scope(of: session) != nil ? .flushDelayNotAllowed : nil
+        advance(routes, &turn, finish: finish)
     }
 
     /// Flushes the slices that another node takes this one to hold.
-    mutating func flush(_ frame: RequestFrame, link: UInt32, _ turn: inout Turn) {
-        guard flushes.count < Self.flushesMax, let list = try? FlushList(frame.value) else {
+    mutating func serve(
+        _ frame: RequestFrame,
+        link: UInt32,
+        _ routes: borrowing RouteTable,
+        _ turn: inout Turn,
+        finish: Finish
+    ) {
+        guard hasRoom, let list = try? FlushList(frame.value) else {
             turn.send(to: .link(link)) { ResponseFrame(id: frame.id, ReplyHead(.busy)).append(to: &$0) }
             return
         }
@@ -180,47 +203,47 @@ extension DataPlane {
         )
         flush.queue = list.reversed()
         flushes.append(flush)
-        advanceFlushes(&turn)
+        advance(routes, &turn, finish: finish)
     }
 
     /// A flush of which so many slices, all or none, are this node's to see to.
     private mutating func newFlush(
-        _ asker: Flush.Asker,
+        _ asker: Flush<Tag>.Asker,
         exptime: Int64,
         tenant: UInt32?,
         missing: Int,
         _ context: Context
-    ) -> Flush {
+    ) -> Flush<Tag> {
         flushCounter += 1
         return Flush(
             number: flushCounter,
             asker: asker,
             tenant: tenant,
             exptime: exptime,
-            deadline: context.now.instant.advanced(byMilliseconds: configuration.requestMilliseconds),
+            deadline: context.now.instant.advanced(byMilliseconds: timeoutMilliseconds),
             slices: Array(repeating: missing > 0 ? .missing : .elsewhere, count: Slice.count),
             missingCount: missing
         )
     }
 
     /// Tries what is missing, and answers what is settled or has taken too long.
-    mutating func advanceFlushes(_ turn: inout Turn) {
-        flushRetryAt = .distantFuture
+    mutating func advance(_ routes: borrowing RouteTable, _ turn: inout Turn, finish: Finish) {
+        nextDeadline = .distantFuture
         var index = 0
         while index < flushes.count {
             var isLeft = false
             if turn.now.instant < flushes[index].deadline {
-                isLeft = flushes[index].run(shards, roles, worker: worker, &turn)
-                ask(index, &turn)
+                isLeft = flushes[index].run(shards, routes, worker: worker, &turn)
+                ask(index, routes, &turn)
             }
             if flushes[index].isSettled || turn.now.instant >= flushes[index].deadline {
-                answer(flushes.remove(at: index), &turn)
+                Self.answer(flushes.remove(at: index), &turn, finish)
                 continue
             }
-            let retryAt = turn.now.instant.advanced(byMilliseconds: Self.flushRetryMilliseconds)
+            let retryAt = turn.now.instant.advanced(byMilliseconds: Self.retryMilliseconds)
             let isWaiting = flushes[index].missingCount > 0
-            flushRetryAt = min(
-                flushRetryAt,
+            nextDeadline = min(
+                nextDeadline,
                 isLeft ? turn.now.instant : isWaiting ? retryAt : flushes[index].deadline
             )
             index += 1
@@ -228,22 +251,23 @@ extension DataPlane {
     }
 
     /// Asks every other holder once for all that it has.
-    private mutating func ask(_ index: Int, _ turn: inout Turn) {
+    private mutating func ask(_ index: Int, _ routes: borrowing RouteTable, _ turn: inout Turn) {
         guard flushes[index].missingCount > 0 else { return }
+        let topology = routes.topology
         var slices: [PeerNumber: [Int]] = [:]
         for slice in 0..<Slice.count where flushes[index].slices[slice] == .missing {
             slices[topology.holders[slice], default: []].append(slice)
         }
-        for peer in slices.keys.sorted() where peer != topology.own && isConnected(to: peer) {
-            guard let theirs = slices[peer] else { continue }
-            inquiryCounter = (inquiryCounter + 1) & (1 << Flush.partBits - 1)
+        for peer in slices.keys.sorted() where peer != topology.own {
+            guard routes.isConnected(to: peer), let theirs = slices[peer] else { continue }
+            inquiryCounter = (inquiryCounter + 1) & (1 << Flush<Tag>.partBits - 1)
             let id = flushes[index].mark | inquiryCounter
             var list = ByteBuffer(capacity: theirs.count * 6)
             for slice in theirs {
                 FlushList.append(SliceEpoch(slice: slice, epoch: topology.epochs[slice]), to: &list)
                 flushes[index].change(slice, to: .elsewhere)
             }
-            flushes[index].inquiries.append(Flush.Inquiry(id: id, peer: peer, slices: theirs))
+            flushes[index].inquiries.append(Flush<Tag>.Inquiry(id: id, peer: peer, slices: theirs))
             let exptime = flushes[index].exptime
             var prefix = ByteBuffer(capacity: 8)
             if let tenant = flushes[index].tenant { prefix.append(StoredKey.prefix(of: tenant)) }
@@ -261,7 +285,7 @@ extension DataPlane {
     }
 
     /// The copies of a slice have a flush, or nobody knows.
-    mutating func completeFlush(_ id: UInt64, _ status: ReplyStatus, _ turn: inout Turn) {
+    mutating func complete(_ id: UInt64, _ status: ReplyStatus, _ turn: inout Turn, finish: Finish) {
         guard let index = index(ofFlush: id) else { return }
         let slice = Int(truncatingIfNeeded: id) & (Slice.count - 1)
         guard flushes[index].slices[slice] == .here else { return }
@@ -272,11 +296,11 @@ extension DataPlane {
         } else {
             flushes[index].change(slice, to: .elsewhere)
         }
-        finishFlush(index, &turn)
+        settle(index, &turn, finish)
     }
 
     /// Another node says what it has flushed.
-    mutating func receiveFlushed(_ response: ResponseFrame, from peer: PeerNumber, _ turn: inout Turn) {
+    mutating func receive(_ response: ResponseFrame, from peer: PeerNumber, _ turn: inout Turn, finish: Finish) {
         guard let index = index(ofFlush: response.id),
             let inquiry = flushes[index].inquiries.firstIndex(where: { $0.id == response.id && $0.peer == peer })
         else { return }
@@ -286,11 +310,11 @@ extension DataPlane {
             }
         }
         flushes[index].end(inquiry)
-        finishFlush(index, &turn)
+        settle(index, &turn, finish)
     }
 
     /// Slices that have another holder now than the one that was asked are asked for again: that one is gone, or sleeps.
-    mutating func reassignFlushes(context: Context) {
+    mutating func reassign(by topology: Topology, context: Context) {
         for index in flushes.indices {
             for inquiry in flushes[index].inquiries.indices {
                 let asked = flushes[index].inquiries[inquiry]
@@ -300,45 +324,33 @@ extension DataPlane {
                 }
                 if moved.isEmpty { continue }
                 for slice in moved { flushes[index].change(slice, to: .missing) }
-                flushRetryAt = min(flushRetryAt, context.now.instant)
+                nextDeadline = min(nextDeadline, context.now.instant)
             }
         }
     }
 
     /// What was asked of a node whose connection broke is asked for again.
-    mutating func loseFlushes(to peer: PeerNumber, context: Context) {
+    mutating func disconnected(from peer: PeerNumber, context: Context) {
         for index in flushes.indices {
             while let inquiry = flushes[index].inquiries.firstIndex(where: { $0.peer == peer }) {
                 flushes[index].end(inquiry)
-                flushRetryAt = min(flushRetryAt, context.now.instant)
+                nextDeadline = min(nextDeadline, context.now.instant)
             }
         }
     }
 
-    private mutating func finishFlush(_ index: Int, _ turn: inout Turn) {
+    private mutating func settle(_ index: Int, _ turn: inout Turn, _ finish: Finish) {
         if flushes[index].isSettled {
-            answer(flushes.remove(at: index), &turn)
+            Self.answer(flushes.remove(at: index), &turn, finish)
             return
         }
-        let retryAt = turn.now.instant.advanced(byMilliseconds: Self.flushRetryMilliseconds)
-        flushRetryAt = min(flushRetryAt, flushes[index].missingCount > 0 ? retryAt : flushes[index].deadline)
+        let retryAt = turn.now.instant.advanced(byMilliseconds: Self.retryMilliseconds)
+        nextDeadline = min(nextDeadline, flushes[index].missingCount > 0 ? retryAt : flushes[index].deadline)
     }
 
-    private mutating func answer(_ flush: Flush, _ turn: inout Turn) {
+    private static func answer(_ flush: Flush<Tag>, _ turn: inout Turn, _ finish: Finish) {
         switch flush.asker {
-        case .client(let session, let place, let format):
-            session.endedFlush()
-            if place != nil, !session.isGone { equip(session) }
-            session.fill(place) { buffer in
-                guard flush.isSettled else {
-                    format.write(.flushFailed, to: &buffer)
-                    return
-                }
-                let noKey = UnsafeRawBufferPointer(start: nil, count: 0)
-                format.write(noKey, ReplyView(ReplyHead(.done)), timedOut: false, to: &buffer)
-            }
-            resume(session)
-            resumeStarved()
+        case .client(let tag): finish(tag, flush.isSettled)
         case .node(let link, let id):
             var list = ByteBuffer(capacity: Slice.count * 2)
             for slice in 0..<Slice.count where flush.slices[slice] == .flushed {

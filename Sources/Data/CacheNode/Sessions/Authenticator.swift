@@ -1,7 +1,6 @@
 package import Accounts
 import ClusterCore
 import MemcacheProtocol
-import PeerProtocol
 
 // Who a client is.
 //
@@ -30,85 +29,97 @@ package enum Errand: Sendable {
     case refreshCertificates(id: UInt64)
 }
 
-/// An errand under way.
-struct OpenErrand {
-    var session: ClientSession
-    var place: UInt64?
-    var style: ReplyStyle
-}
+/// Logs a worker's clients in, and keeps the errands that they wait for.
+struct Authenticator: ~Copyable {
+    /// What became of the input of a client that is not let in yet.
+    enum LoginStep {
+        case needMore
+        /// So many bytes are done with.
+        case consumed(Int)
+        /// A request that is allowed before a login, to be run by the caller.
+        case request(Request, consumed: Int)
+    }
 
-extension DataPlane {
+    /// An errand under way.
+    private struct OpenErrand {
+        var session: ClientSession
+        var place: UInt64?
+        var style: ReplyStyle
+    }
+
     /// How many clients of a worker may wait for an errand, at most; others are refused.
     static let errandsMax = 65_536
     /// The longest name of SASL's mechanisms, in bytes (RFC 4422 has 20, memcached 32).
     private static let mechanismBytesMax = 32
 
+    private let worker: UInt16
+    /// Whether clients may connect by TLS.
+    private let hasCertificates: Bool
+    /// Who may use the cache; nil: everybody.
+    private(set) var users: Users?
+    private var errands: [Errand] = []
+    private var openErrands: [UInt64: OpenErrand] = [:]
+    private var errandCounter: UInt64 = 0
+
+    init(worker: UInt16, users: Users?, hasCertificates: Bool) {
+        self.worker = worker
+        self.users = users
+        self.hasCertificates = hasCertificates
+    }
+
     /// A client has come.
-    package mutating func open(_ session: ClientSession) {
+    func open(_ session: ClientSession, _ responder: inout Responder) {
         guard let users else { return }
         if let fallback = users.fallback {
-            enter(session, as: fallback)
-            session.state.pointee.login = .offered
+            enter(session, as: fallback, &responder)
+            session.storage.pointee.state.login = .offered
         } else {
-            session.state.pointee.login = .needed
+            session.storage.pointee.state.login = .needed
         }
     }
 
     /// A client has shown a valid certificate of that name. It is let in as the user of the same name, if there is one.
-    package mutating func open(_ session: ClientSession, certificate name: String) {
+    func open(_ session: ClientSession, certificate name: String, _ responder: inout Responder) {
         guard let user = users?[name], name != Users.defaultName else { return }
-        enter(session, as: Credential(user: user, password: nil))
+        enter(session, as: Credential(user: user, password: nil), &responder)
     }
 
     /// Somebody whom the admin port has let in acts on a tenant's keys, or on nobody's.
-    package mutating func open(_ session: ClientSession, administrating tenant: String?) {
-        enter(session, as: Credential(user: User(name: "", tenant: tenant, rights: .all), password: nil))
-        // No users file has a say in it.
-        session.credential = nil
+    func open(_ session: ClientSession, administrating tenant: String?, _ responder: inout Responder) {
+        let credential = Credential(user: User(name: "", tenant: tenant, rights: .all), password: nil)
+        enter(session, as: credential, isRevocable: false, &responder)
     }
 
     /// Follows a new users file.
-    package mutating func adopt(_ users: Users) { self.users = users }
+    mutating func adopt(_ users: Users) { self.users = users }
 
     /// Whether a client may stay by the users file as it is now; who has not logged in begins anew.
-    package mutating func mayStay(_ session: ClientSession) -> Bool {
+    func mayStay(_ session: ClientSession, _ responder: inout Responder) -> Bool {
         guard let users else { return true }
-        if let credential = session.credential { return users.admits(credential) }
-        if session.state.pointee.login == .needed { open(session) }
+        if let credential = session.storage.pointee.state.credential { return users.admits(credential) }
+        if session.storage.pointee.state.login == .needed { open(session, &responder) }
         return true
     }
 
-    private mutating func enter(_ session: ClientSession, as credential: Credential) {
-        let state = session.state
-        session.credential = credential
-        state.pointee.rights = credential.user.rights
-        state.pointee.isRestricted = credential.user.rights != .all
-        state.pointee.tenant = credential.user.tenant.map { StoredKey.number(ofTenant: $0) } ?? 0
-        state.pointee.account = state.pointee.tenant == 0 ? nil : account(of: state.pointee.tenant)
-        state.pointee.login = .done
+    private func enter(
+        _ session: ClientSession,
+        as credential: Credential,
+        isRevocable: Bool = true,
+        _ responder: inout Responder
+    ) {
+        session.storage.pointee.state.admit(credential, isRevocable: isRevocable)
+        responder.assignAccount(to: session)
     }
-
-    /// Where a tenant's requests are counted.
-    private mutating func account(of tenant: UInt32) -> UnsafeMutablePointer<CommandCounters> {
-        if let known = accounts[tenant] { return known }
-        let account = UnsafeMutablePointer<CommandCounters>.allocate(capacity: 1)
-        account.initialize(to: CommandCounters())
-        accounts[tenant] = account
-        return account
-    }
-
-    /// What this worker has counted for tenants so far, by number.
-    package var tenantCounters: [UInt32: CommandCounters] { accounts.mapValues(\.pointee) }
 
     // MARK: - Errands
 
-    package var hasErrands: Bool { !errands.isEmpty }
+    var hasErrands: Bool { !errands.isEmpty }
 
     /// Whose errand it is.
-    package func session(of errand: UInt64) -> ClientSession? { openErrands[errand]?.session }
+    func session(of errand: UInt64) -> ClientSession? { openErrands[errand]?.session }
 
     /// What the shell is to do; it answers with `finishLogin` or `finishRefresh`.
-    package mutating func takeErrands() -> [Errand] {
+    mutating func takeErrands() -> [Errand] {
         if errands.isEmpty { return [] }
         defer { errands = [] }
         return errands
@@ -127,30 +138,35 @@ extension DataPlane {
         format.style = style
         openErrands[id] = OpenErrand(session: session, place: session.reserve(for: format), style: style)
         errands.append(errand(id))
-        session.state.pointee.login = .checking
+        session.storage.pointee.state.login = .checking
         session.waitsForRequest = true
         return true
     }
 
-    private mutating func end(_ id: UInt64, _ state: LoginState, _ answer: (inout ByteBuffer, ReplyStyle) -> Void) {
+    private mutating func end(
+        _ id: UInt64,
+        _ state: LoginState,
+        _ scheduler: inout SessionScheduler,
+        _ answer: (inout ByteBuffer, ReplyStyle) -> Void
+    ) {
         guard let errand = openErrands.removeValue(forKey: id) else { return }
         let session = errand.session
-        session.state.pointee.login = state
-        if !session.isGone { equip(session) }
+        session.storage.pointee.state.login = state
+        if !session.isGone { scheduler.equip(session) }
         session.fill(errand.place) { answer(&$0, errand.style) }
-        resume(session)
+        scheduler.resume(session)
     }
 
     /// What became of a login: who it is, or nil.
-    package mutating func finishLogin(_ id: UInt64, _ credential: Credential?) {
+    mutating func finishLogin(_ id: UInt64, _ credential: Credential?, _ responder: inout Responder) {
         // Whoever failed to log in does not go on as somebody else.
         guard let credential, let session = openErrands[id]?.session else {
-            counts.pointee.refusedLogins += 1
-            end(id, .needed) { ErrorReplies.write(.authenticationFailure, $1, to: &$0) }
+            responder.metrics.counts.pointee.refusedLogins += 1
+            end(id, .needed, &responder.scheduler) { ErrorReplies.write(.authenticationFailure, $1, to: &$0) }
             return
         }
-        enter(session, as: credential)
-        end(id, .done) { buffer, style in
+        enter(session, as: credential, &responder)
+        end(id, .done, &responder.scheduler) { buffer, style in
             if style.language == .binary {
                 BinaryResponse.text(style, "Authenticated", to: &buffer)
             } else {
@@ -160,8 +176,8 @@ extension DataPlane {
     }
 
     /// What became of new certificates.
-    package mutating func finishRefresh(_ id: UInt64, isDone: Bool) {
-        end(id, .done) { buffer, style in
+    mutating func finishRefresh(_ id: UInt64, isDone: Bool, _ scheduler: inout SessionScheduler) {
+        end(id, .done, &scheduler) { buffer, style in
             if isDone {
                 ResponseWriter.status(.ok, to: &buffer)
             } else {
@@ -172,7 +188,7 @@ extension DataPlane {
 
     /// Has new certificates read.
     mutating func refreshCertificates(_ format: ReplyFormat, _ session: ClientSession) {
-        guard configuration.hasCertificates, session.state.pointee.tenant == 0 else {
+        guard hasCertificates, session.tenant == 0 else {
             session.write { format.write(.unknownCommand, to: &$0) }
             return
         }
@@ -181,10 +197,16 @@ extension DataPlane {
         }
     }
 
-    private mutating func logIn(_ name: String, _ password: [UInt8], _ style: ReplyStyle, _ session: ClientSession) {
-        counts.pointee.logins += 1
+    private mutating func logIn(
+        _ name: String,
+        _ password: [UInt8],
+        _ style: ReplyStyle,
+        _ session: ClientSession,
+        _ metrics: borrowing ClientMetrics
+    ) {
+        metrics.counts.pointee.logins += 1
         if begin(session, style, { .logIn(LoginAttempt(id: $0, name: name, password: password)) }) { return }
-        counts.pointee.refusedLogins += 1
+        metrics.counts.pointee.refusedLogins += 1
         session.write { ErrorReplies.write(.authenticationFailure, style, to: &$0) }
     }
 
@@ -206,51 +228,42 @@ extension DataPlane {
         _ request: Request,
         _ bytes: UnsafeRawBufferPointer,
         _ format: ReplyFormat,
-        _ session: ClientSession
+        _ session: ClientSession,
+        _ metrics: borrowing ClientMetrics
     ) {
         func refuse(_ error: ErrorReply) { session.write { format.write(error, to: &$0) } }
         guard users != nil else { return refuse(.unknownCommand) }
         let mechanism = request.key(in: bytes)
         if mechanism.count > Self.mechanismBytesMax { return refuse(.badCommandLine) }
         guard mechanism.elementsEqual("PLAIN".utf8), let login = PlainLogin(request.value(in: bytes)) else {
-            counts.pointee.logins += 1
-            counts.pointee.refusedLogins += 1
-            session.state.pointee.login = .needed
+            metrics.counts.pointee.logins += 1
+            metrics.counts.pointee.refusedLogins += 1
+            session.storage.pointee.state.login = .needed
             return refuse(.authenticationFailure)
         }
-        logIn(login.name, login.password, format.style, session)
+        logIn(login.name, login.password, format.style, session, metrics)
     }
 
     // MARK: - Before a client is let in
 
-    /// Takes what comes from a client that is not let in, or whose first line may be a login. Returns how many bytes are done
-    /// with; nil where the client is let in, and nothing was taken.
-    @inline(never)
-    mutating func receiveLogin(_ bytes: UnsafeRawBufferPointer, _ session: ClientSession, _ turn: inout Turn) -> Int? {
-        let state = session.state
-        var consumed = 0
-        while state.pointee.login == .needed || state.pointee.login == .offered, !state.pointee.isClosing {
-            let rest = UnsafeRawBufferPointer(rebasing: bytes[consumed...])
-            guard let first = rest.first else { break }
-            guard state.pointee.hasRoom else {
-                state.pointee.wantsResume = true
-                break
-            }
-            let isBinary = first == BinaryHeader.requestMagic
-            if state.pointee.login == .offered {
-                if !isBinary, let count = takeOffer(rest, session) { return count }
-                state.pointee.login = .done
-                return nil
-            }
-            guard let count = isBinary ? takePacket(rest, session, &turn) : takeLine(rest, session) else { break }
-            consumed += count
-        }
-        return state.pointee.isClosing ? bytes.count : consumed
+    /// Takes one line or packet of a client that is not let in. `bytes` is not empty.
+    mutating func take(
+        _ bytes: UnsafeRawBufferPointer,
+        _ session: ClientSession,
+        _ metrics: borrowing ClientMetrics
+    ) -> LoginStep {
+        if bytes[0] == BinaryHeader.requestMagic { return takePacket(bytes, session) }
+        return takeLine(bytes, session, metrics).map(LoginStep.consumed) ?? .needMore
     }
 
     /// The first line of a client that is let in as `default`: a login if the value begins with the name of a user. Nil where
     /// it is something else.
-    private mutating func takeOffer(_ bytes: UnsafeRawBufferPointer, _ session: ClientSession) -> Int? {
+    mutating func takeOffer(
+        _ bytes: UnsafeRawBufferPointer,
+        _ session: ClientSession,
+        _ metrics: borrowing ClientMetrics
+    ) -> Int? {
+        if bytes.first == BinaryHeader.requestMagic { return nil }
         switch LoginLine(bytes) {
         case .needMore: return 0
         case .login(_, let value, let consumed):
@@ -258,14 +271,18 @@ extension DataPlane {
             guard words.count == 2, let name = String(validating: words[0], as: UTF8.self), users?[name] != nil else {
                 return nil
             }
-            logIn(name, Array(words[1]), ReplyStyle(), session)
+            logIn(name, Array(words[1]), ReplyStyle(), session, metrics)
             return consumed
         case .version, .quit, .refused, .close: return nil
         }
     }
 
     /// One line of a client that is not let in; nil where more must come.
-    private mutating func takeLine(_ bytes: UnsafeRawBufferPointer, _ session: ClientSession) -> Int? {
+    private mutating func takeLine(
+        _ bytes: UnsafeRawBufferPointer,
+        _ session: ClientSession,
+        _ metrics: borrowing ClientMetrics
+    ) -> Int? {
         switch LoginLine(bytes) {
         case .needMore: return nil
         case .login(let key, let value, let consumed):
@@ -274,9 +291,9 @@ extension DataPlane {
             if let user = String(validating: bytes[key], as: UTF8.self), users?[user] != nil,
                 name.flatMap({ users?[$0] }) == nil
             {
-                logIn(user, Array(bytes[value]), ReplyStyle(), session)
+                logIn(user, Array(bytes[value]), ReplyStyle(), session, metrics)
             } else {
-                logIn(name ?? "", words.count == 2 ? Array(words[1]) : [], ReplyStyle(), session)
+                logIn(name ?? "", words.count == 2 ? Array(words[1]) : [], ReplyStyle(), session, metrics)
             }
             return consumed
         case .version(let consumed):
@@ -293,13 +310,9 @@ extension DataPlane {
         }
     }
 
-    /// One packet of a client that is not let in; nil where more must come.
-    private mutating func takePacket(
-        _ bytes: UnsafeRawBufferPointer,
-        _ session: ClientSession,
-        _ turn: inout Turn
-    ) -> Int? {
-        guard bytes.count >= BinaryHeader.byteCount else { return nil }
+    /// One packet of a client that is not let in.
+    private func takePacket(_ bytes: UnsafeRawBufferPointer, _ session: ClientSession) -> LoginStep {
+        guard bytes.count >= BinaryHeader.byteCount else { return .needMore }
         let header = BinaryHeader(bytes)
         let isAllowed =
             switch BinaryOpcode(rawValue: header.opcode) {
@@ -313,51 +326,19 @@ extension DataPlane {
             style.opaque = header.opaque
             session.write { BinaryResponse.error(style, .authenticationFailed, to: &$0) }
             session.isClosing = true
-            return bytes.count
+            return .consumed(bytes.count)
         }
-        switch session.state.pointee.parser.next(bytes) {
-        case .needMore: return nil
-        case .request(let request, let consumed):
-            run(request, bytes, session, &turn)
-            return consumed
+        switch session.storage.pointee.state.parser.next(bytes) {
+        case .needMore: return .needMore
+        case .request(let request, let consumed): return .request(request, consumed: consumed)
         case .refused(let refusal, let consumed):
             session.write { ErrorReplies.write(refusal.error, refusal.style, to: &$0) }
             if refusal.closes { session.isClosing = true }
-            return consumed
-        case .skip(let consumed): return consumed
+            return .consumed(consumed)
+        case .skip(let consumed): return .consumed(consumed)
         case .refusedStore, .close:
             session.isClosing = true
-            return bytes.count
+            return .consumed(bytes.count)
         }
-    }
-
-    // MARK: - Rights
-
-    /// Answers a request about a key for which the client lacks a right: a write is not stored, a read is a miss. False where it
-    /// lacks none.
-    @inline(never)
-    mutating func refuse(_ entry: UnsafeMutablePointer<BatchKey>, _ session: ClientSession) -> Bool {
-        let rights = session.state.pointee.rights
-        let format = entry.pointee.format
-        let frame = entry.pointee.frame
-        if format.command.isRead {
-            // One that also touches or creates is both.
-            let needed: Rights = frame.isRead ? .read : [.read, .write]
-            if rights.isSuperset(of: needed) { return false }
-            respond(frame.key, ReplyView(ReplyHead(.miss)), format, session)
-            return true
-        }
-        // A counter is told.
-        let isCounter = format.command == .increment || format.command == .decrement
-        if rights.isSuperset(of: isCounter ? [.read, .write] : .write) { return false }
-        guard format.isPlaced else { return true }
-        session.write { buffer in
-            if format.style.language == .binary {
-                BinaryResponse.error(format.style, .notStored, to: &buffer)
-            } else {
-                format.write(frame.key, ReplyView(ReplyHead(.notStored)), timedOut: false, to: &buffer)
-            }
-        }
-        return true
     }
 }

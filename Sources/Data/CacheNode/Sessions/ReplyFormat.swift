@@ -3,27 +3,6 @@ import ClusterCore
 import MemcacheProtocol
 import PeerProtocol
 
-/// An answer whose bytes lie elsewhere.
-struct ReplyView {
-    var head: ReplyHead
-    var value: ItemValue
-
-    var status: ReplyStatus { head.status }
-
-    /// Whether it is an error that is not the client's fault.
-    var isFailure: Bool { status == .unknown || status == .busy || status == .outOfMemory }
-
-    init(_ head: ReplyHead, value: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0)) {
-        self.head = head
-        self.value = ItemValue(value)
-    }
-
-    init(_ outcome: Outcome) {
-        head = outcome.head
-        value = outcome.value
-    }
-}
-
 /// What is answered to a request: all that is kept of it beside its key while it waits. How that is said is for the
 /// writer of the client's protocol: `TextReplies`, `MetaReplies` or `BinaryReplies`.
 struct ReplyFormat {
@@ -90,6 +69,11 @@ struct ReplyFormat {
         case .meta: MetaReplies.write(reply, key, self, to: &buffer)
         case .binary: BinaryReplies.write(reply, key, self, to: &buffer)
         }
+    }
+
+    /// Appends the answer to a command without a key.
+    func writeDone(to buffer: inout ByteBuffer) {
+        write(UnsafeRawBufferPointer(start: nil, count: 0), ReplyView(ReplyHead(.done)), timedOut: false, to: &buffer)
     }
 
     /// Appends an error, which only `noreply` silences.

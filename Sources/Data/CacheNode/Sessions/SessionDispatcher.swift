@@ -1,4 +1,5 @@
 import Accounts
+import CacheStore
 import ClusterCore
 import MemcacheProtocol
 import PeerProtocol
@@ -7,45 +8,71 @@ import PeerProtocol
 //
 // The simple way, one request at a time, waits for memory twice a request: for the line of the index, then for the
 // item. So requests are taken in batches: parse and hash up to `BatchKey.countMax` keys, ask for all their index lines,
-// then for all their items, then execute them in order. Meanwhile the lines arrive side by side (`DataPlane+Batch`).
+// then for all their items, then execute them in order. Meanwhile the lines arrive side by side (`BatchPrefetcher`).
 //
 // What one client may take of a turn is bounded, by keys and by bytes of answers; the rest waits for the next turn, so
 // that others come in between. A multi-get that meets the bound is answered in part and goes on there.
 
-extension DataPlane {
+/// Parses what a worker's clients send. Requests about keys go to the router; the other commands are answered here.
+struct SessionDispatcher: ~Copyable {
     /// How many keys of one client are looked up in a turn, at most. More is fewer turns for deep pipelines, and
     /// longer waits for everybody else: a key costs about half a microsecond.
-    package static let keysPerTurnMax = 1024
+    static let keysPerTurnMax = 1024
 
-    /// Takes what a client sent, as far as it can be taken now. `bytes` is everything received and not yet taken.
-    /// Returns how many bytes are done with; the session's output has the answers that are ready.
-    package mutating func receive(_ bytes: UnsafeRawBufferPointer, session: ClientSession, _ turn: inout Turn) -> Int {
-        executeGathered(&turn)
-        let state = session.state
-        state.pointee.wantsResume = false
-        state.pointee.waitsForRequest = false
-        equip(session)
-        if session.dump != nil { advanceDump(session, turn.context) }
-        if state.pointee.login != .done, let consumed = receiveLogin(bytes, session, &turn) { return consumed }
+    private let inPlace = InPlace()
+    private let batch = KeyBatch()
+    private var gathered = GatheredRequests()
+    var responder: Responder
+    var authenticator: Authenticator
+    var statistics: StatisticsReporter
+
+    init(worker: UInt16, configuration: DataPlaneConfiguration) {
+        responder = Responder(worker: worker)
+        authenticator = Authenticator(
+            worker: worker,
+            users: configuration.users,
+            hasCertificates: configuration.hasCertificates
+        )
+        statistics = StatisticsReporter(worker: worker)
+    }
+
+    /// See `DataPlane.receive`.
+    mutating func receive(
+        _ bytes: UnsafeRawBufferPointer,
+        session: ClientSession,
+        _ router: inout ClientRouter,
+        _ turn: inout Turn
+    ) -> Int {
+        executeGathered(&router, &turn)
+        let storage = session.storage
+        storage.pointee.state.wantsResume = false
+        storage.pointee.waitsForRequest = false
+        responder.scheduler.equip(session)
+        if session.isListing { advanceListing(session, router, turn.context) }
+        if storage.pointee.state.login != .done, let consumed = receiveLogin(bytes, session, &router, &turn) {
+            return consumed
+        }
         var consumed = 0
         var keysLeft = Self.keysPerTurnMax
-        while !state.pointee.isClosing, session.dump == nil, state.pointee.login == .done {
-            guard state.pointee.hasRoom, keysLeft > 0 else {
-                state.pointee.wantsResume = true
+        while !storage.pointee.state.isClosing, !session.isListing, storage.pointee.state.login == .done {
+            guard session.hasRoom, keysLeft > 0 else {
+                storage.pointee.state.wantsResume = true
                 break
             }
-            guard requests.count < configuration.requestsMax else {
-                starve(session)
+            guard router.hasRoom else {
+                responder.scheduler.starve(session)
                 break
             }
-            let filled = fillBatch(bytes, from: consumed, session)
-            let executed = filled.count == 0 ? 0 : executeBatch(filled.count, session, &turn)
+            let filled = batch.fill(bytes, from: consumed, session)
+            let executed = filled.count == 0 ? 0 : executeBatch(filled.count, session, &router, &turn)
             keysLeft -= executed
             if executed < filled.count {
-                stop(before: executed, state)
-                return batch[executed].start
+                // The session's next call begins at that key.
+                storage.pointee.state.parser.rewind()
+                storage.pointee.state.remainder = batch.remainder(from: executed)
+                return batch.keys[executed].details.start
             }
-            state.pointee.remainder = filled.remainder
+            storage.pointee.state.remainder = filled.remainder
             consumed = filled.consumed
             switch filled.step {
             case nil: break
@@ -54,90 +81,226 @@ extension DataPlane {
                 consumed += count
             case .refused(let refusal, let count):
                 consumed += count
-                if refusal.error == .objectTooLarge { counts(of: session).pointee.tooLarge += 1 }
+                if refusal.error == .objectTooLarge { responder.counts(of: session).pointee.tooLarge += 1 }
                 if !refusal.quiet { session.write { ErrorReplies.write(refusal.error, refusal.style, to: &$0) } }
                 if refusal.closes {
-                    state.pointee.isClosing = true
+                    storage.pointee.state.isClosing = true
                     return bytes.count
                 }
             case .refusedStore(let request, let count):
                 let rest = UnsafeRawBufferPointer(rebasing: bytes[consumed...])
-                let key = storedKey(of: request, in: rest, state.pointee.tenant, at: 2 * BatchKey.countMax)
-                var format = ReplyFormat(request, in: rest)
-                format.refusal = request.refusal.error
-                let frame = RequestFrame(id: 0, epoch: 0, verb: .discard, key: key)
-                batch.initialize(to: BatchKey(frame: frame, hash: KeyHash.hash(key), format: format))
-                place(batch)
-                guard executeBatch(1, session, &turn) == 1 else {
-                    state.pointee.parser.rewind()
+                batch.enterDiscard(request, rest, tenant: session.tenant)
+                guard executeBatch(1, session, &router, &turn) == 1 else {
+                    storage.pointee.state.parser.rewind()
                     return consumed
                 }
                 consumed += count
-                counts(of: session).pointee.tooLarge += 1
+                responder.counts(of: session).pointee.tooLarge += 1
             case .request(let request, let count):
-                if request.command == .flushAll, flushes.count >= Self.flushesMax {
-                    state.pointee.parser.rewind()
-                    starve(session)
+                if request.command == .flushAll, !router.hasRoomForFlush {
+                    storage.pointee.state.parser.rewind()
+                    responder.scheduler.starve(session)
                     return consumed
                 }
                 if mustWait(request.command, session) {
-                    state.pointee.parser.rewind()
-                    state.pointee.waitsForRequest = true
+                    storage.pointee.state.parser.rewind()
+                    storage.pointee.waitsForRequest = true
                     return consumed
                 }
                 let rest = UnsafeRawBufferPointer(rebasing: bytes[consumed...])
                 consumed += count
-                run(request, rest, session, &turn)
-                if session.dump != nil { advanceDump(session, turn.context) }
+                run(request, rest, session, &router, &turn)
+                if session.isListing { advanceListing(session, router, turn.context) }
             case .close:
-                state.pointee.isClosing = true
+                storage.pointee.state.isClosing = true
                 return bytes.count
             }
         }
         return consumed
     }
 
-    /// The session goes on when one of the requests under way has ended, whoever's it is.
-    mutating func starve(_ session: ClientSession) {
-        session.waitsForRequest = true
-        starved.append(session)
+    /// Takes what comes from a client that is not let in, or whose first line may be a login. Returns how many bytes are done
+    /// with; nil where the client is let in, and nothing was taken.
+    @inline(never)
+    private mutating func receiveLogin(
+        _ bytes: UnsafeRawBufferPointer,
+        _ session: ClientSession,
+        _ router: inout ClientRouter,
+        _ turn: inout Turn
+    ) -> Int? {
+        let storage = session.storage
+        var consumed = 0
+        input: while storage.pointee.state.login == .needed || storage.pointee.state.login == .offered,
+            !session.isClosing
+        {
+            let rest = UnsafeRawBufferPointer(rebasing: bytes[consumed...])
+            if rest.isEmpty { break }
+            guard session.hasRoom else {
+                session.wantsResume = true
+                break
+            }
+            if storage.pointee.state.login == .offered {
+                if let count = authenticator.takeOffer(rest, session, responder.metrics) { return count }
+                storage.pointee.state.login = .done
+                return nil
+            }
+            switch authenticator.take(rest, session, responder.metrics) {
+            case .needMore: break input
+            case .consumed(let count): consumed += count
+            case .request(let request, let count):
+                run(request, rest, session, &router, &turn)
+                consumed += count
+            }
+        }
+        return session.isClosing ? bytes.count : consumed
     }
 
-    /// Leaves the batch at one of its keys; the session's next call begins there.
-    private func stop(before index: Int, _ state: UnsafeMutablePointer<ClientSession.State>) {
-        let key = batch + index
-        state.pointee.parser.rewind()
-        if key.pointee.isFirst {
-            state.pointee.remainder = ClientSession.Remainder()
-        } else {
-            state.pointee.remainder = ClientSession.Remainder(
-                command: key.pointee.format.command,
-                exptime: key.pointee.frame.exptime,
-                keyOffset: key.pointee.keyOffset - key.pointee.start,
-                keysEnd: key.pointee.keysEnd - key.pointee.start,
-                length: key.pointee.end - key.pointee.start
-            )
+    // MARK: - Requests about keys
+
+    /// Runs the keys of the batch in order and writes their answers. Returns how many; where it stops before the end,
+    /// the session says what it waits for.
+    private mutating func executeBatch(
+        _ count: Int,
+        _ session: ClientSession,
+        _ router: inout ClientRouter,
+        _ turn: inout Turn
+    ) -> Int {
+        let keys = batch.keys
+        router.prepare(keys, count: count)
+        for index in 0..<count {
+            guard execute(keys + index, session, &router, &turn) else { return index }
+        }
+        return count
+    }
+
+    /// Runs one key and writes its answer. False where the session must wait first; it says for what.
+    @inline(__always)
+    private mutating func execute(
+        _ entry: UnsafeMutablePointer<BatchKey>,
+        _ session: ClientSession,
+        _ router: inout ClientRouter,
+        _ turn: inout Turn
+    ) -> Bool {
+        let storage = session.storage
+        guard session.hasRoom else {
+            storage.pointee.state.wantsResume = true
+            return false
+        }
+        guard router.hasRoom else {
+            responder.scheduler.starve(session)
+            return false
+        }
+        if storage.pointee.order.mustWait(for: Int(entry.pointee.slice)) {
+            storage.pointee.waitsForRequest = true
+            return false
+        }
+        if storage.pointee.state.isRestricted, refuse(entry, session) { return true }
+        responder.metrics.latencies.pointee.take(isRead: entry.pointee.isPlainRead)
+        if responder.metrics.sampler.pointee.isDue() { sample(entry, router, turn.now) }
+        router.submit(
+            entry,
+            of: .passUnretained(session),
+            takesItem: !session.hasPlaces,
+            mayReadReplica: entry.pointee.details.format.style.language == .text,
+            &responder,
+            &turn
+        )
+        return true
+    }
+
+    /// Answers a request about a key for which the client lacks a right: a write is not stored, a read is a miss. False where it
+    /// lacks none.
+    @inline(never)
+    private func refuse(_ entry: UnsafeMutablePointer<BatchKey>, _ session: ClientSession) -> Bool {
+        let rights = session.storage.pointee.state.rights
+        let format = entry.pointee.details.format
+        let frame = entry.pointee.frame
+        if format.command.isRead {
+            // One that also touches or creates is both.
+            let needed: Rights = frame.isRead ? .read : [.read, .write]
+            if rights.isSuperset(of: needed) { return false }
+            responder.answer(ReplyView(ReplyHead(.miss)), entry, of: .passUnretained(session))
+            return true
+        }
+        // A counter is told.
+        let isCounter = format.command == .increment || format.command == .decrement
+        if rights.isSuperset(of: isCounter ? [.read, .write] : .write) { return false }
+        guard format.isPlaced else { return true }
+        session.write { buffer in
+            if format.style.language == .binary {
+                BinaryResponse.error(format.style, .notStored, to: &buffer)
+            } else {
+                format.write(frame.key, ReplyView(ReplyHead(.notStored)), timedOut: false, to: &buffer)
+            }
+        }
+        return true
+    }
+
+    /// Notes a request before it is executed. Reads that other nodes answer have another chance when they have (`Responder`).
+    @inline(never)
+    private func sample(_ entry: UnsafeMutablePointer<BatchKey>, _ router: borrowing ClientRouter, _ now: Now) {
+        let (key, sampler) = (entry.pointee.frame.key, responder.metrics.sampler)
+        if !entry.pointee.details.format.command.isRead {
+            sampler.pointee.note(key, .write, valueBytes: entry.pointee.frame.value.count)
+        } else if let found = router.peek(entry, now) {
+            sampler.pointee.note(key, found.isHit ? .hit : .miss, valueBytes: found.valueBytes)
         }
     }
+
+    // MARK: - One request of each of several clients
+
+    /// See `DataPlane.gather`.
+    @inline(__always)
+    mutating func gather(
+        _ bytes: UnsafeRawBufferPointer,
+        _ session: ClientSession,
+        _ router: borrowing ClientRouter
+    ) -> Bool {
+        // Each may become a request that waits for another node.
+        guard gathered.count < router.freeCount else { return false }
+        return gathered.add(bytes, session)
+    }
+
+    var gatheredCount: Int { gathered.count }
+
+    /// Executes what was gathered, in that order; the sessions' outputs have the answers that are ready.
+    mutating func executeGathered(_ router: inout ClientRouter, _ turn: inout Turn) {
+        let count = gathered.count
+        if count == 0 { return }
+        gathered.removeAll()
+        let keys = gathered.keys
+        router.prepare(keys, count: count)
+        for index in 0..<count {
+            gathered.session(at: index)._withUnsafeGuaranteedRef { session in
+                if session.isGone { return }
+                responder.scheduler.equip(session)
+                let isExecuted = execute(keys + index, session, &router, &turn)
+                precondition(isExecuted, "a session at rest had to wait")
+            }
+        }
+    }
+
+    // MARK: - Other commands
 
     /// Whether a request that is not about keys must wait for earlier ones of its connection. Those that have a place are
     /// answered before it anyway.
     private func mustWait(_ command: Request.Command, _ session: ClientSession) -> Bool {
-        let state = session.state
+        let storage = session.storage
         return switch command {
-        case .flushAll: state.pointee.outstandingCount > 0
-        case .noop, .quit: state.pointee.silentCount > 0
+        case .flushAll: storage.pointee.order.count > 0
+        case .noop, .quit: storage.pointee.replies.silentCount > 0
         // Who asked is another from then on.
-        case .authenticate: session.hasPlaces || state.pointee.outstandingCount > 0 || state.pointee.silentCount > 0
+        case .authenticate: session.hasRequestsUnderWay
         default: false
         }
     }
 
     /// Runs a request that is not about keys.
-    mutating func run(
+    private mutating func run(
         _ request: Request,
         _ bytes: UnsafeRawBufferPointer,
         _ session: ClientSession,
+        _ router: inout ClientRouter,
         _ turn: inout Turn
     ) {
         let format = ReplyFormat(request, in: bytes)
@@ -145,103 +308,75 @@ extension DataPlane {
         case .get, .gets, .gat, .gats, .set, .add, .replace, .append, .prepend, .cas, .increment, .decrement, .touch,
             .delete, .metaGet, .metaDebug:
             preconditionFailure("\(request.command) goes by the batch")
-        case .flushAll:
-            if let refusal = refusalOfFlush(request, session) {
-                session.write { format.write(refusal, to: &$0) }
-            } else {
-                flush(request, format, session, &turn)
-            }
+        case .flushAll: flush(request, format, session, &router, &turn)
         case .version, .noop: finish(format, session)
         case .verbosity, .cacheMemoryLimit:
             // Accepted and without effect: the log's level and the memory are the operator's.
             finish(format, session)
         case .stats:
             let query = StatsQuery(arguments: request.arguments(in: bytes), dumpsAllowed: mayList(session))
-            answerStatistics(query, format, session, turn.context)
+            let hasUsers = authenticator.users != nil
+            statistics.answer(query, format, session, hasUsers: hasUsers, responder.metrics, &router, turn.context)
         case .crawler:
-            answerCrawler(
-                CrawlerQuery(
-                    arguments: request.arguments(in: bytes),
-                    dumpsAllowed: mayList(session),
-                    answersPending: session.hasPlaces
-                ),
-                session,
-                turn.context
+            let query = CrawlerQuery(
+                arguments: request.arguments(in: bytes),
+                dumpsAllowed: mayList(session),
+                answersPending: session.hasPlaces
             )
-        case .configuration: answerConfiguration(request, session)
+            session.storage.pointee.state.listing = KeyListing.answer(query, session)
+        case .configuration: statistics.answerConfiguration(request, session, router.topology.clients)
         case .shutdown:
             if case .refused(let error) = ShutdownMode(arguments: request.arguments(in: bytes), enabled: false) {
                 session.write { format.write(error, to: &$0) }
             }
-        case .refreshCertificates: refreshCertificates(format, session)
-        case .mechanisms: answerMechanisms(format, session)
-        case .authenticate: authenticate(request, bytes, format, session)
+        case .refreshCertificates: authenticator.refreshCertificates(format, session)
+        case .mechanisms: authenticator.answerMechanisms(format, session)
+        case .authenticate: authenticator.authenticate(request, bytes, format, session, responder.metrics)
         case .quit:
             finish(format, session)
             session.isClosing = true
         }
     }
 
-    private func mayList(_ session: ClientSession) -> Bool { session.state.pointee.rights.contains(.list) }
+    private func mayList(_ session: ClientSession) -> Bool { session.storage.pointee.state.rights.contains(.list) }
 
     /// Answers a command without a key.
     private func finish(_ format: ReplyFormat, _ session: ClientSession) {
-        session.write {
-            let noKey = UnsafeRawBufferPointer(start: nil, count: 0)
-            format.write(noKey, ReplyView(ReplyHead(.done)), timedOut: false, to: &$0)
-        }
+        session.write { format.writeDone(to: &$0) }
     }
 
-    // MARK: - Counting
-
-    /// Counts a request about a key, as memcached does.
-    func count(_ reply: ReplyView, _ format: ReplyFormat, of session: ClientSession) {
-        if format.refusal != nil { return }
-        let counts = counts(of: session)
-        switch format.command {
-        case .get, .gets, .metaGet:
-            if reply.status == .hit {
-                counts.pointee.getHits += 1
-                if format.options.contains(.touches) { counts.pointee.touchHits += 1 }
-            } else {
-                counts.pointee.getMisses += 1
-            }
-        case .gat, .gats:
-            if reply.status == .hit {
-                counts.pointee.getHits += 1
-                counts.pointee.touchHits += 1
-            } else {
-                counts.pointee.getMisses += 1
-                counts.pointee.touchMisses += 1
-            }
-        case .metaDebug: counts.pointee.metas += 1
-        case .set, .add, .replace, .append, .prepend:
-            counts.pointee.sets += 1
-            if reply.status == .outOfMemory { counts.pointee.noMemory += 1 }
-        case .cas:
-            counts.pointee.sets += 1
-            switch reply.status {
-            case .stored: counts.pointee.casHits += 1
-            case .exists: counts.pointee.casBadValue += 1
-            case .notFound: counts.pointee.casMisses += 1
-            case .outOfMemory: counts.pointee.noMemory += 1
-            default: break
-            }
-        case .delete:
-            // What marks an item stale removes nothing.
-            if reply.status == .deleted, format.options.contains(.invalidates) { return }
-            if reply.status == .deleted { counts.pointee.deleteHits += 1 } else { counts.pointee.deleteMisses += 1 }
-        case .touch:
-            if reply.status == .touched { counts.pointee.touchHits += 1 } else { counts.pointee.touchMisses += 1 }
-        case .increment:
-            if reply.status == .number, reply.head.facts?.isCreated != true { counts.pointee.incrementHits += 1 }
-            if reply.status == .notFound { counts.pointee.incrementMisses += 1 }
-        case .decrement:
-            if reply.status == .number, reply.head.facts?.isCreated != true { counts.pointee.decrementHits += 1 }
-            if reply.status == .notFound { counts.pointee.decrementMisses += 1 }
-        case .flushAll, .version, .verbosity, .stats, .quit, .shutdown, .cacheMemoryLimit, .crawler,
-            .refreshCertificates, .noop, .configuration, .mechanisms, .authenticate:
-            preconditionFailure("\(format.command) is not about a key")
+    /// Begins a client's flush_all, or refuses it.
+    private mutating func flush(
+        _ request: Request,
+        _ format: ReplyFormat,
+        _ session: ClientSession,
+        _ router: inout ClientRouter,
+        _ turn: inout Turn
+    ) {
+        guard session.storage.pointee.state.rights.contains(.flush) else {
+            session.write { format.write(.flushNotAllowed, to: &$0) }
+            return
         }
+        // Where several share the cache, a client flushes the items of its own tenant, or of nobody.
+        let isShared = authenticator.users?.tenants.isEmpty == false
+        let tenant = session.tenant != 0 || isShared ? session.tenant : nil
+        guard request.exptime == 0 || tenant == nil else {
+            session.write { format.write(.flushDelayNotAllowed, to: &$0) }
+            return
+        }
+        var exptime = request.exptime
+        if case .at(let seconds) = Exptime.absoluteSeconds(exptime, now: turn.now.unixSeconds) {
+            exptime = Int64(seconds)
+        }
+        let owed = responder.suspendFlush(format, of: session)
+        router.flush(owed, tenant: tenant, exptime: exptime, &responder, &turn)
+    }
+
+    /// Writes the next part of a session's dump, once no earlier answer waits.
+    private func advanceListing(_ session: ClientSession, _ router: borrowing ClientRouter, _ context: Context) {
+        guard var listing = session.storage.pointee.state.listing, !session.hasPlaces else { return }
+        let isDone = listing.advance(session, router, context)
+        session.storage.pointee.state.listing = isDone ? nil : listing
+        if !isDone { session.wantsResume = true }
     }
 }

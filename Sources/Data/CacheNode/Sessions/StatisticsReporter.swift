@@ -1,109 +1,9 @@
 import CacheStore
-package import ClusterCore
+import ClusterCore
 import MemcacheProtocol
 
-// What `stats` and the dumps answer. Names and order are memcached's, since exporters and clients read them by name;
+// What `stats` answers. Names and order are memcached's, since exporters and clients read them by name;
 // what has no meaning here is 0.
-
-/// What only the process knows of itself.
-package struct ProcessFacts: Sendable {
-    package var processID: Int32 = 0
-    package var uptimeSeconds: UInt64 = 0
-    package var userMicroseconds: UInt64 = 0
-    package var systemMicroseconds: UInt64 = 0
-    package var connections: UInt64 = 0
-    package var connectionsMax: UInt64 = 0
-    package var connectionsTotal: UInt64 = 0
-    package var connectionsRejected: UInt64 = 0
-    package var acceptPauses: UInt64 = 0
-    /// After how many seconds of silence clients are disconnected; 0 is never.
-    package var idleTimeoutSeconds: UInt64 = 0
-    /// How many were.
-    package var idleTimeouts: UInt64 = 0
-    package var bytesRead: UInt64 = 0
-    package var bytesWritten: UInt64 = 0
-    package var workers: UInt64 = 0
-    package var memoryBytes: UInt64 = 0
-    package var itemBytesMax: UInt64 = 0
-    package var clientPort: UInt64 = 0
-    package var clientAddress = ""
-    /// Where clients on this host connect; empty where nowhere.
-    package var socketPath = ""
-    /// Nil where nobody connects by TLS.
-    package var tls: TLSFacts?
-    package var verbosity: UInt64 = 0
-    /// Name and value of `stats cluster`, in order, without spaces.
-    package var cluster: [(name: String, value: String)] = []
-
-    package init() {}
-}
-
-/// What the process knows of its TLS clients.
-package struct TLSFacts: Sendable {
-    /// Handshakes that were done, and connections that ended before.
-    package var handshakes: UInt64
-    package var handshakesFailed: UInt64
-    /// Since the certificate was read.
-    package var certificateSeconds: UInt64
-
-    package init(handshakes: UInt64, handshakesFailed: UInt64, certificateSeconds: UInt64) {
-        self.handshakes = handshakes
-        self.handshakesFailed = handshakesFailed
-        self.certificateSeconds = certificateSeconds
-    }
-}
-
-/// A client's connection, as `stats conns` shows it.
-package struct ConnectionFacts: Sendable {
-    package var descriptor: Int32
-    /// Nil where the connection is gone already.
-    package var client: Endpoint?
-    package var listener: Endpoint?
-    /// It comes from this host, by a unix socket, and has no address.
-    package var isLocal: Bool
-    /// Since it last said something.
-    package var silentSeconds: UInt64
-
-    package init(
-        descriptor: Int32,
-        client: Endpoint?,
-        listener: Endpoint?,
-        isLocal: Bool = false,
-        silentSeconds: UInt64
-    ) {
-        self.isLocal = isLocal
-        self.descriptor = descriptor
-        self.client = client
-        self.listener = listener
-        self.silentSeconds = silentSeconds
-    }
-}
-
-/// What the shell adds to a worker's own figures.
-package protocol StatisticsSource: AnyObject, Sendable {
-    func facts() -> ProcessFacts
-    /// The counters of all workers, for one tenant or, where that is 0, for everybody; `own` are those of the worker that asks.
-    func counters(worker: UInt16, tenant: UInt32, own: CommandCounters) -> CommandCounters
-    /// The open connections of all workers' clients.
-    func connections() -> [ConnectionFacts]
-    /// `stats reset`: every worker's counters go to zero, those of one tenant or, where that is 0, all.
-    func resetCounters(tenant: UInt32)
-}
-
-/// A dump on its way to a client: where it goes on.
-struct DumpCursor {
-    enum Form {
-        case metadump
-        case keys
-        case cachedump
-    }
-
-    var form: Form
-    var slice = 0
-    var position: UInt64 = 0
-    /// Items still to be written; nil is all.
-    var remaining: Int?
-}
 
 /// Writes statistics as lines of text or as binary packets.
 struct StatisticsWriter {
@@ -147,48 +47,42 @@ enum ItemClass {
     static func bytes(key: Int, value: Int) -> Int { ProtocolLimits.itemOverheadBytes + key + value }
 }
 
-extension DataPlane {
-    /// Begins to count anew, for one tenant or, where that is 0, for everybody.
-    package func resetCounters(tenant: UInt32 = 0) {
-        if tenant == 0 { counts.pointee = CommandCounters() }
-        for (number, account) in accounts where tenant == 0 || number == tenant { account.pointee = CommandCounters() }
-    }
+/// Answers `stats` and `config get cluster`.
+struct StatisticsReporter {
+    private let worker: UInt16
+    /// Answers `stats` with what only the shell and the control plane know.
+    var source: (any StatisticsSource)?
+
+    init(worker: UInt16) { self.worker = worker }
 
     /// What all workers have counted for a client to see: its tenant's requests, or everybody's.
-    private func counters(for session: ClientSession) -> CommandCounters {
-        let tenant = session.state.pointee.tenant
-        let own = tenant == 0 ? counters : counts(of: session).pointee
-        return statistics?.counters(worker: worker, tenant: tenant, own: own) ?? own
-    }
-
-    /// What the store holds for a client to see. Of a tenant's items only number and size are counted apart.
-    private func store(for session: ClientSession) -> StoreStatistics {
-        var statistics = shards.storeStatistics()
-        let tenant = session.state.pointee.tenant
-        if tenant == 0 { return statistics }
-        let share = shards.share(of: tenant)
-        statistics.items = share.items
-        statistics.bytes = share.bytes
-        return statistics
+    private func counters(_ tenant: UInt32, _ metrics: borrowing ClientMetrics) -> CommandCounters {
+        let own = metrics.counters(tenant: tenant)
+        return source?.counters(worker: worker, tenant: tenant, own: own) ?? own
     }
 
     /// Answers `stats` in text and in binary, which has fewer topics.
-    mutating func answerStatistics(
+    func answer(
         _ query: StatsQuery,
         _ format: ReplyFormat,
         _ session: ClientSession,
+        hasUsers: Bool,
+        _ metrics: borrowing ClientMetrics,
+        _ router: inout ClientRouter,
         _ context: Context
     ) {
+        let tenant = session.tenant
         let writer = StatisticsWriter(style: format.style)
         if format.style.language == .binary, !query.isBinary {
             session.write { BinaryResponse.error(format.style, .notFound, to: &$0) }
             return
         }
         switch query {
-        case .general: writeGeneral(writer, session, context)
-        case .settings: writeSettings(writer, session)
-        case .items: writeItems(writer, session)
-        case .slabs: writeSlabs(writer, session)
+        case .general:
+            writeGeneral(writer, session, counters(tenant, metrics), router.storeStatistics(tenant: tenant), context)
+        case .settings: writeSettings(writer, session, hasUsers: hasUsers)
+        case .items: writeItems(writer, session, counters(tenant, metrics), router.storeStatistics(tenant: tenant))
+        case .slabs: writeSlabs(writer, session, counters(tenant, metrics), router.storeStatistics(tenant: tenant))
         case .connections: writeConnections(writer, session)
         case .externalStore, .proxy, .proxyFunctions, .proxyBackends, .detailDump:
             session.write { writer.end(to: &$0) }
@@ -198,42 +92,27 @@ extension DataPlane {
                 writer.end(to: &$0)
             }
         case .cluster:
-            let facts = statistics?.facts() ?? ProcessFacts()
+            let facts = source?.facts() ?? ProcessFacts()
             session.write {
                 for (name, value) in facts.cluster { writer.stat(name, value, to: &$0) }
                 writer.end(to: &$0)
             }
         case .reset:
-            let tenant = session.state.pointee.tenant
-            resetCounters(tenant: tenant)
-            statistics?.resetCounters(tenant: tenant)
+            metrics.resetCounters(tenant: tenant)
+            if tenant == 0 { router.resetCounters() }
+            source?.resetCounters(tenant: tenant)
             session.write { writer.done(.reset, to: &$0) }
         case .detailOn, .detailOff: session.write { writer.done(.ok, to: &$0) }
         case .cacheDump(let classID, _) where classID != ItemClass.number:
             session.write { writer.end(to: &$0) }
         case .cacheDump(_, let limit):
-            session.dump = DumpCursor(form: .cachedump, remaining: limit == 0 ? nil : Int(limit))
+            session.storage.pointee.state.listing = KeyListing(.cachedump, limit: limit == 0 ? nil : Int(limit))
         case .refused(let error): session.write { format.write(error, to: &$0) }
         }
     }
 
-    mutating func answerCrawler(_ query: CrawlerQuery, _ session: ClientSession, _ context: Context) {
-        switch query {
-        case .metadump:
-            session.write { ResponseWriter.status(.ok, to: &$0) }
-            session.dump = DumpCursor(form: .metadump)
-        case .keyDump:
-            session.write { ResponseWriter.status(.ok, to: &$0) }
-            session.dump = DumpCursor(form: .keys)
-        case .enable, .disable, .sleep, .itemsPerCrawl, .crawl:
-            session.write { ResponseWriter.status(.ok, to: &$0) }
-        case .refused(let error): session.write { ResponseWriter.error(error, to: &$0) }
-        }
-    }
-
     /// The members that take clients. Old clients ask for them as if they were a value.
-    func answerConfiguration(_ request: Request, _ session: ClientSession) {
-        let clients = topology.clients
+    func answerConfiguration(_ request: Request, _ session: ClientSession, _ clients: Topology.Clients) {
         let places = session.isSecured ? clients.secured : clients.endpoints
         let members = places.map { "\($0.address)|\($0.address)|\($0.port)" }.joined(separator: " ")
         let list = "\(clients.changedAt)\n\(members)"
@@ -257,77 +136,14 @@ extension DataPlane {
         }
     }
 
-    /// Writes the next part of a dump: as much as the session's output takes. Only slices that this node holds, so that
-    /// the nodes' dumps add up.
-    mutating func advanceDump(_ session: ClientSession, _ context: Context) {
-        guard var dump = session.dump, !session.hasPlaces else { return }
-        let tenant = session.state.pointee.tenant
-        while dump.slice < Slice.count, dump.remaining != 0, session.hasRoom {
-            let slice = dump.slice
-            let next: UInt64? = shards.withShard(shards.index(of: slice)) { shard in
-                guard shard.serves(slice) else { return nil }
-                return shard.store.scan(slice: slice, from: dump.position, now: context.now) { item in
-                    guard !item.isTombstone, StoredKey.tenant(of: item.key) == tenant else { return true }
-                    session.write { write(item, dump.form, context, to: &$0) }
-                    if let remaining = dump.remaining { dump.remaining = remaining - 1 }
-                    return session.hasRoom && dump.remaining != 0
-                }
-            }
-            if let next {
-                dump.position = next
-            } else {
-                dump.slice += 1
-                dump.position = 0
-            }
-        }
-        if dump.slice == Slice.count || dump.remaining == 0 {
-            session.dump = nil
-            session.write {
-                if dump.form == .keys {
-                    $0.append("EN\r\n")
-                } else {
-                    ResponseWriter.status(.end, to: &$0)
-                }
-            }
-        } else {
-            session.dump = dump
-            session.wantsResume = true
-        }
-    }
-
-    private func write(_ item: ItemView, _ form: DumpCursor.Form, _ context: Context, to buffer: inout ByteBuffer) {
-        let key = StoredKey.shown(item.key)
-        switch form {
-        case .cachedump:
-            DumpWriter.cacheDumpItem(
-                key: key,
-                valueLength: item.value.count,
-                expiry: item.expiry == 0 ? nil : item.expiry,
-                to: &buffer
-            )
-        case .keys:
-            DumpWriter.keyDumpItem(key: key, isEncoded: item.marks.contains(.encodedKey), to: &buffer)
-        case .metadump:
-            DumpWriter.metadumpItem(
-                key: key,
-                DumpWriter.ItemFacts(
-                    expiry: item.expiry == 0 ? nil : item.expiry,
-                    lastAccess: context.now.unixSeconds - item.idleSeconds(now: context.now),
-                    unique: item.unique,
-                    fetched: item.isFetched,
-                    classID: ItemClass.number,
-                    itemBytes: ItemClass.bytes(key: key.count, value: item.value.count),
-                    flags: item.flags
-                ),
-                to: &buffer
-            )
-        }
-    }
-
-    private func writeGeneral(_ writer: StatisticsWriter, _ session: ClientSession, _ context: Context) {
-        let facts = statistics?.facts() ?? ProcessFacts()
-        let counters = counters(for: session)
-        let store = store(for: session)
+    private func writeGeneral(
+        _ writer: StatisticsWriter,
+        _ session: ClientSession,
+        _ counters: CommandCounters,
+        _ store: StoreStatistics,
+        _ context: Context
+    ) {
+        let facts = source?.facts() ?? ProcessFacts()
         func seconds(_ microseconds: UInt64) -> String {
             let fraction = String(microseconds % 1_000_000)
             return "\(microseconds / 1_000_000)." + String(repeating: "0", count: 6 - fraction.count) + fraction
@@ -399,8 +215,8 @@ extension DataPlane {
         }
     }
 
-    private func writeSettings(_ writer: StatisticsWriter, _ session: ClientSession) {
-        let facts = statistics?.facts() ?? ProcessFacts()
+    private func writeSettings(_ writer: StatisticsWriter, _ session: ClientSession, hasUsers: Bool) {
+        let facts = source?.facts() ?? ProcessFacts()
         let pairs: [(String, String)] = [
             ("maxbytes", "\(facts.memoryBytes)"), ("maxconns", "\(facts.connectionsMax)"),
             ("tcpport", "\(facts.clientPort)"), ("udpport", "0"),
@@ -410,8 +226,8 @@ extension DataPlane {
             ("growth_factor", "1.25"), ("chunk_size", "48"), ("num_threads", "\(facts.workers)"),
             ("stat_key_prefix", ":"), ("detail_enabled", "no"), ("reqs_per_event", "20"), ("cas_enabled", "yes"),
             ("tcp_backlog", "1024"), ("binding_protocol", "auto-negotiate"),
-            ("auth_enabled_sasl", users == nil ? "no" : "yes"),
-            ("auth_enabled_ascii", users == nil ? "no" : "yes"), ("item_size_max", "\(facts.itemBytesMax)"),
+            ("auth_enabled_sasl", hasUsers ? "yes" : "no"),
+            ("auth_enabled_ascii", hasUsers ? "yes" : "no"), ("item_size_max", "\(facts.itemBytesMax)"),
             ("maxconns_fast", "yes"),
             ("hashpower_init", "0"), ("slab_reassign", "no"), ("slab_automove", "0"), ("lru_crawler", "no"),
             ("flush_enabled", "yes"), ("dump_enabled", "yes"), ("idle_timeout", "\(facts.idleTimeoutSeconds)"),
@@ -423,9 +239,13 @@ extension DataPlane {
     }
 
     /// All items, as memcached tells of a class of slabs.
-    private func writeItems(_ writer: StatisticsWriter, _ session: ClientSession) {
-        let store = store(for: session)
-        let noMemory = counters(for: session).noMemory
+    private func writeItems(
+        _ writer: StatisticsWriter,
+        _ session: ClientSession,
+        _ counters: CommandCounters,
+        _ store: StoreStatistics
+    ) {
+        let noMemory = counters.noMemory
         let figures: [(StaticString, UInt64)] = [
             ("number", UInt64(store.items)), ("number_hot", 0), ("number_warm", 0),
             ("number_cold", UInt64(store.items)),
@@ -449,9 +269,12 @@ extension DataPlane {
     }
 
     /// The one class, whose chunks are as large as items are on average.
-    private func writeSlabs(_ writer: StatisticsWriter, _ session: ClientSession) {
-        let store = store(for: session)
-        let counters = counters(for: session)
+    private func writeSlabs(
+        _ writer: StatisticsWriter,
+        _ session: ClientSession,
+        _ counters: CommandCounters,
+        _ store: StoreStatistics
+    ) {
         let items = UInt64(store.items)
         let chunkBytes = max(1, UInt64(store.bytes) / max(1, items))
         let pageBytes: UInt64 = 1 << 20
@@ -475,7 +298,7 @@ extension DataPlane {
 
     private func writeConnections(_ writer: StatisticsWriter, _ session: ClientSession) {
         // A tenant's client has no business with the others.
-        let connections = session.state.pointee.tenant == 0 ? statistics?.connections() ?? [] : []
+        let connections = session.tenant == 0 ? source?.connections() ?? [] : []
         session.write {
             for connection in connections {
                 let name = connection.descriptor

@@ -22,47 +22,39 @@ package protocol ValueSender: AnyObject {
     ) -> Int
 }
 
-extension DataPlane {
-    /// Values of so many bytes, and larger ones, are sent from the store. Smaller ones of several requests leave together.
-    static let sentBytesMin = 16 * 1024
-
-    /// Answers a read with an item whose value is sent from the store. The shard must be locked. False, and nothing done, where
-    /// there is no socket.
-    @inline(never)
-    func send(
-        _ item: ItemView,
-        _ entry: UnsafeMutablePointer<BatchKey>,
+extension ValueSender {
+    /// Answers a read with an item whose value is sent from the store. The shard must be locked, and no answer may wait.
+    func answer(
+        with item: ItemView,
+        key: UnsafeRawBufferPointer,
+        _ format: ReplyFormat,
         _ session: ClientSession,
         _ now: Now
-    ) -> Bool {
-        guard let valueSender else { return false }
-        let format = entry.pointee.format
+    ) {
         var shown = item
         shown.value = ItemValue(elsewhere: item.value.count)
         let outcome: Outcome = format.style.language == .meta ? .told(shown, item.facts(now: now)) : .hit(shown)
-        let output = session.state
-        format.write(entry.pointee.frame.key, ReplyView(outcome), timedOut: false, to: &output.pointee.output.buffer)
-        counts(of: session).pointee.getHits &+= 1
-        guard format.style.language != .meta || format.style.wantsValue else { return true }
-        let place = output.pointee.output.buffer.count - format.bytesBehindValue
-        let bytes = output.pointee.output.buffer.bytes
-        let sent = valueSender.send(
-            UnsafeRawBufferPointer(rebasing: bytes[output.pointee.output.sentBytes..<place]),
+        let storage = session.storage
+        format.write(key, ReplyView(outcome), timedOut: false, to: &storage.pointee.replies.output.buffer)
+        guard format.style.language != .meta || format.style.wantsValue else { return }
+        let place = storage.pointee.replies.output.buffer.count - format.bytesBehindValue
+        let bytes = storage.pointee.replies.output.buffer.bytes
+        let sent = send(
+            UnsafeRawBufferPointer(rebasing: bytes[storage.pointee.replies.output.sentBytes..<place]),
             item.value,
             UnsafeRawBufferPointer(rebasing: bytes[place...]),
             to: session
         )
-        if sent == output.pointee.output.unsentBytes + item.value.count {
-            output.pointee.output.removeAll()
-            return true
+        if sent == storage.pointee.replies.output.unsentBytes + item.value.count {
+            storage.pointee.replies.output.removeAll()
+            return
         }
         // The kernel has no more room: the rest waits as any other answer does.
         let after = Array(bytes[place...])
-        output.pointee.output.buffer.truncate(to: place)
-        item.value.append(to: &output.pointee.output.buffer)
-        output.pointee.output.buffer.append(after)
-        output.pointee.output.consume(sent)
-        return true
+        storage.pointee.replies.output.buffer.truncate(to: place)
+        item.value.append(to: &storage.pointee.replies.output.buffer)
+        storage.pointee.replies.output.buffer.append(after)
+        storage.pointee.replies.output.consume(sent)
     }
 }
 

@@ -1,0 +1,24 @@
+package import Accounts
+package import ClusterCore
+
+/// Bounds of a worker.
+package struct DataPlaneConfiguration: Sendable {
+    package var itemBytesMax = 1024 * 1024
+    /// How long a request may wait for a holder before it is given up.
+    package var requestMilliseconds: UInt64 = 5000
+    /// The same for one that has waited behind another of its session which was given up: a client that sends many at once
+    /// does not wait so long for each.
+    package var requestBehindMilliseconds: UInt64 = 500
+    /// How often parked requests are tried again.
+    package var retryMilliseconds: UInt64 = 2
+    /// Requests of one worker that wait for other nodes; beyond it sessions stop reading.
+    package var requestsMax = 65_536
+    /// Whether clients may connect by TLS.
+    package var hasCertificates = false
+    /// Who may use the cache; nil: everybody.
+    package var users: Users?
+    /// Only simulations and tests switch a rule off.
+    package var rules: ReplicationRules = .all
+
+    package init() {}
+}

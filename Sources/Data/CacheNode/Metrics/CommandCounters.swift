@@ -1,0 +1,56 @@
+import ClusterCore
+
+/// Counters of one worker, in memcached's terms: where the client is connected.
+package struct CommandCounters: Counts, Hashable {
+    package var getHits: UInt64 = 0
+    package var getMisses: UInt64 = 0
+    package var touchHits: UInt64 = 0
+    package var touchMisses: UInt64 = 0
+    package var sets: UInt64 = 0
+    package var deleteHits: UInt64 = 0
+    package var deleteMisses: UInt64 = 0
+    package var incrementHits: UInt64 = 0
+    package var incrementMisses: UInt64 = 0
+    package var decrementHits: UInt64 = 0
+    package var decrementMisses: UInt64 = 0
+    package var casHits: UInt64 = 0
+    package var casMisses: UInt64 = 0
+    package var casBadValue: UInt64 = 0
+    package var flushes: UInt64 = 0
+    /// Inspections by `me`.
+    package var metas: UInt64 = 0
+    package var tooLarge: UInt64 = 0
+    package var noMemory: UInt64 = 0
+    package var forwarded: UInt64 = 0
+    /// Of `getHits`, those that another node found.
+    package var forwardedHits: UInt64 = 0
+    package var parked: UInt64 = 0
+    package var timedOut: UInt64 = 0
+    package var ambiguous: UInt64 = 0
+    package var served: UInt64 = 0
+    /// Of those, writes that were sent in an epoch that is over, and refused.
+    package var outdated: UInt64 = 0
+    package var logins: UInt64 = 0
+    package var refusedLogins: UInt64 = 0
+
+    package init() {}
+
+    mutating func add(routing: RoutingCounters) {
+        forwarded += routing.forwarded
+        parked += routing.parked
+        timedOut += routing.timedOut
+        ambiguous += routing.ambiguous
+        served += routing.served
+        outdated += routing.outdated
+    }
+}
+
+/// The part of `CommandCounters` that a worker's router counts.
+struct RoutingCounters {
+    var forwarded: UInt64 = 0
+    var parked: UInt64 = 0
+    var timedOut: UInt64 = 0
+    var ambiguous: UInt64 = 0
+    var served: UInt64 = 0
+    var outdated: UInt64 = 0
+}

@@ -1,0 +1,29 @@
+/// A node's shards, used without reference counting. The `Router` keeps the table alive.
+struct LocalShards {
+    private let table: Unmanaged<ShardTable>
+
+    init(_ table: ShardTable) { self.table = .passUnretained(table) }
+
+    @inline(__always)
+    var count: Int { table._withUnsafeGuaranteedRef { $0.count } }
+
+    /// The shard that a slice is in.
+    @inline(__always)
+    func index(of slice: Int) -> Int { table._withUnsafeGuaranteedRef { $0.index(of: slice) } }
+
+    /// Locks a shard; `unlock` must follow in the same call.
+    @inline(__always)
+    func lock(_ index: Int) -> UnsafeMutablePointer<ShardPlane> { table._withUnsafeGuaranteedRef { $0.lock(index) } }
+
+    @inline(__always)
+    func unlock(_ index: Int) { table._withUnsafeGuaranteedRef { $0.unlock(index) } }
+
+    /// Runs `body` on a slice's shard under its lock.
+    @inline(__always)
+    func withShard<Result>(of slice: Int, _ body: (inout ShardPlane) -> Result) -> Result {
+        let index = index(of: slice)
+        let shard = lock(index)
+        defer { unlock(index) }
+        return body(&shard.pointee)
+    }
+}

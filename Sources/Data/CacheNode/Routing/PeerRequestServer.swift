@@ -1,0 +1,120 @@
+import CacheStore
+import ClusterCore
+import PeerProtocol
+
+/// Executes the requests that other nodes forward to this one, and sends the responses.
+struct PeerRequestServer {
+    private let worker: UInt16
+    private let shards: LocalShards?
+
+    init(worker: UInt16, shards: LocalShards?) {
+        self.worker = worker
+        self.shards = shards
+    }
+
+    /// Serves a request about one key. `link` is where the response goes.
+    @inline(__always)
+    func serve(
+        _ frame: RequestFrame,
+        hash: UInt64,
+        from peer: PeerNumber,
+        link: UInt32,
+        _ routes: borrowing RouteTable,
+        _ counters: inout RoutingCounters,
+        _ turn: inout Turn
+    ) {
+        let slice = Slice.index(of: hash)
+        guard let shards else {
+            redirect(frame.id, slice: slice, hint: .none, link, routes, &turn)
+            return
+        }
+        let index = shards.index(of: slice)
+        let shard = shards.lock(index)
+        defer { shards.unlock(index) }
+        if frame.verb == .get, shard.pointee.mayRead(slice, turn.context) {
+            // Most of what nodes ask each other.
+            let found = shard.pointee.store.find(hash: hash, key: frame.key, now: turn.now)
+            turn.send(to: .link(link)) { buffer in
+                guard let item = found else {
+                    ResponseFrame(id: frame.id, ReplyHead(.miss)).append(to: &buffer)
+                    return
+                }
+                let head = ReplyHead(.hit, unique: item.unique, flags: item.flags)
+                if let value = item.value.whole {
+                    ResponseFrame(id: frame.id, head, value: value).append(to: &buffer)
+                } else {
+                    item.value.withBytes { ResponseFrame(id: frame.id, head, value: $0).append(to: &buffer) }
+                }
+            }
+            return
+        }
+        let later = frame.isRead ? 0 : shard.pointee.laterEpoch(than: frame.epoch, slice: slice)
+        if later > 0 {
+            counters.outdated += 1
+            refuse(frame.id, link, named: routes.own, epoch: later, routes, &turn)
+            return
+        }
+        let execution = shard.pointee.execute(
+            frame,
+            hash: hash,
+            origin: Origin(worker: worker, link: link, id: frame.id),
+            from: peer,
+            &turn
+        )
+        switch execution {
+        case .done(let outcome):
+            turn.send(to: .link(link)) { buffer in
+                outcome.value(for: frame).withBytes {
+                    ResponseFrame(id: frame.id, outcome.head, value: $0).append(to: &buffer)
+                }
+            }
+        case .busy:
+            turn.send(to: .link(link)) { ResponseFrame(id: frame.id, ReplyHead(.busy)).append(to: &$0) }
+        case .pending: break
+        case .elsewhere(let hint): redirect(frame.id, slice: slice, hint: hint, link, routes, &turn)
+        }
+    }
+
+    /// Sends the response to another node's write that waited for replicas.
+    @inline(__always)
+    func complete(_ completion: Turn.Completion, _ turn: inout Turn) {
+        let origin = completion.origin
+        let target: Turn.Target =
+            origin.peer == .none ? .link(origin.link) : .caller(origin.peer, worker: UInt8(origin.worker))
+        turn.send(to: target) { buffer in
+            completion.reply.withValue { value in
+                ResponseFrame(id: completion.origin.id, completion.reply.head, value: value).append(to: &buffer)
+            }
+        }
+    }
+
+    /// Refuses a request for a slice that is not served here, and names the primary: by the shard's hint, or by the topology.
+    private func redirect(
+        _ id: UInt64,
+        slice: Int,
+        hint: PeerNumber,
+        _ link: UInt32,
+        _ routes: borrowing RouteTable,
+        _ turn: inout Turn
+    ) {
+        let known = hint == .none ? routes.primary(of: slice) : hint
+        refuse(id, link, named: known == routes.own ? .none : known, epoch: routes.epoch(of: slice), routes, &turn)
+    }
+
+    /// Tells another node whom to ask, and in which epoch: this node itself, where the request is of an earlier one.
+    private func refuse(
+        _ id: UInt64,
+        _ link: UInt32,
+        named peer: PeerNumber,
+        epoch: UInt32,
+        _ routes: borrowing RouteTable,
+        _ turn: inout Turn
+    ) {
+        var name = ByteBuffer(capacity: 32)
+        if peer != .none, let peer = routes.topology.peer(peer) { name.append(peer.life) }
+        turn.send(to: .link(link)) {
+            let head = ReplyHead(.notHolder, number: UInt64(epoch))
+            ResponseFrame(id: id, head, value: name.bytes).append(to: &$0)
+        }
+    }
+}

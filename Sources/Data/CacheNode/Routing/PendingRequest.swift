@@ -1,0 +1,122 @@
+import ClusterCore
+import PeerProtocol
+
+/// Where a request is that was not answered at once.
+enum RequestState {
+    /// It took effect here and waits for copies; the shard answers.
+    case executing
+    /// Another node was asked.
+    case forwarded(to: PeerNumber)
+    /// Nobody serves the slice, as far as is known; it is tried again.
+    case parked
+}
+
+/// A client's request that left the call stack.
+struct PendingRequest<Tag> {
+    /// The delegate's own data.
+    var tag: Tag
+    let slice: Int
+    /// See `RequestFrame`.
+    let isCarriedOutOnce: Bool
+    let isRemembered: Bool
+    let isRead: Bool
+    /// Some holder may have carried it out, whose answer is lost.
+    private(set) var mayBeDone = false
+    /// Whether a copy may answer it in the holder's place.
+    private(set) var isAnswerable = false
+    /// The epoch in which a holder said that it serves the slice, where this node's topology does not know it yet.
+    private var epoch: UInt32 = 0
+    private(set) var state: RequestState
+    private var bytes = UnsafeMutableRawBufferPointer(start: nil, count: 0)
+    let since: Instant
+    let deadline: Instant
+    private var sentAt = Instant(nanoseconds: 0)
+    /// How often a node said that it does not hold the slice, since the request was parked last.
+    private var attempts = 0
+
+    @inline(__always)
+    init(_ tag: Tag, slice: Int, frame: RequestFrame, state: RequestState, since: Instant, deadline: Instant) {
+        self.tag = tag
+        self.slice = slice
+        isCarriedOutOnce = frame.isCarriedOutOnce
+        isRemembered = frame.isRemembered
+        isRead = frame.isRead
+        self.state = state
+        self.since = since
+        self.deadline = deadline
+    }
+
+    /// The request as a frame, in the table's memory: good until another request is inserted after this one has left.
+    @inline(__always)
+    var frame: UnsafeRawBufferPointer { UnsafeRawBufferPointer(bytes) }
+
+    /// Where the copy of `Suspension.attachment` starts; it is valid as long as `frame`.
+    @inline(__always)
+    var attachment: UnsafeRawPointer? { frame.baseAddress.map { $0 + bytes.count } }
+
+    /// The key of the request.
+    @inline(__always)
+    var key: UnsafeRawBufferPointer { RequestFrame.key(inFrame: frame) }
+
+    /// Whether the asked node has been silent for so long that another holder is believed instead.
+    func isOverdue(_ now: Instant) -> Bool {
+        now.milliseconds(since: sentAt) >= 100
+    }
+
+    /// Whether the copy that may have been to answer has been silent for so long that the holder is asked.
+    func isUnanswered(_ now: Instant) -> Bool {
+        isAnswerable && now.milliseconds(since: sentAt) >= 250
+    }
+
+    /// Sets where the table keeps the frame. The attachment follows it.
+    @inline(__always)
+    mutating func locateFrame(at bytes: UnsafeMutableRawBufferPointer) { self.bytes = bytes }
+
+    /// Prepares the frame for one attempt at `peer`.
+    ///
+    /// - Parameter replyWorker: the worker that a replica may respond to directly; nil if only the primary may respond.
+    @inline(__always)
+    mutating func address(to peer: PeerNumber, id: UInt64, epoch known: UInt32, replyWorker: UInt8?, _ now: Instant) {
+        state = .forwarded(to: peer)
+        sentAt = now
+        isAnswerable = replyWorker != nil
+        bytes.storeBytes(of: id.littleEndian, toByteOffset: RequestFrame.idOffset, as: UInt64.self)
+        bytes[RequestFrame.answerableOffset] = replyWorker.map { $0 + 1 } ?? 0
+        bytes.storeBytes(of: max(known, epoch).littleEndian, toByteOffset: RequestFrame.epochOffset, as: UInt32.self)
+    }
+
+    /// Writes into the frame by what holders know the request, and whether some may.
+    mutating func sign(after lastTicket: inout UInt64, _ now: Instant) {
+        if bytes.loadUnaligned(fromByteOffset: RequestFrame.ticketOffset, as: UInt64.self) == 0 {
+            // 0 stands for none.
+            lastTicket = max(lastTicket &+ 1, 1)
+            bytes.storeBytes(of: lastTicket.littleEndian, toByteOffset: RequestFrame.ticketOffset, as: UInt64.self)
+        }
+        guard mayBeDone else { return }
+        let age = UInt32(clamping: now.milliseconds(since: since) + 1)
+        bytes.storeBytes(of: age.littleEndian, toByteOffset: RequestFrame.ageOffset, as: UInt32.self)
+    }
+
+    mutating func park() {
+        state = .parked
+        attempts = 0
+    }
+
+    mutating func awaitReplicas() { state = .executing }
+
+    /// The result of the last attempt will never be known.
+    mutating func loseAnswer() { mayBeDone = true }
+
+    /// Counts a response that names another primary; true for the first since the request was parked.
+    mutating func countRedirect() -> Bool {
+        attempts += 1
+        return attempts == 1
+    }
+
+    /// Takes the epoch that the primary has named; false if it is no news.
+    mutating func learn(epoch number: UInt64) -> Bool {
+        guard number > UInt64(epoch), let later = UInt32(exactly: number) else { return false }
+        epoch = later
+        return true
+    }
+}

@@ -1,0 +1,24 @@
+import CacheStore
+import ClusterCore
+import PeerProtocol
+
+/// An answer whose bytes lie elsewhere.
+struct ReplyView {
+    var head: ReplyHead
+    var value: ItemValue
+
+    var status: ReplyStatus { head.status }
+
+    /// Whether it is an error that is not the client's fault.
+    var isFailure: Bool { status == .unknown || status == .busy || status == .outOfMemory }
+
+    init(_ head: ReplyHead, value: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0)) {
+        self.head = head
+        self.value = ItemValue(value)
+    }
+
+    init(_ outcome: Outcome) {
+        head = outcome.head
+        value = outcome.value
+    }
+}

@@ -1,0 +1,92 @@
+import CacheStore
+import ClusterCore
+import PeerProtocol
+
+/// Where each slice is served, and which members a worker is connected to: the topology, laid out for a look-up per request.
+struct RouteTable: ~Copyable {
+    /// What this node is for a slice.
+    enum SliceRole: UInt8 {
+        /// Every request is forwarded.
+        case none
+        /// Plain reads are answered here if the primary permits it.
+        case replica
+        case primary
+    }
+
+    private let inPlace = InPlace()
+    private(set) var topology: Topology
+    private(set) var own: PeerNumber
+    /// Where reads are served. Nil on a node without a store, which has no role in any slice.
+    private let reads: ReadPlace?
+    private let roles: UnsafeMutablePointer<SliceRole>
+    /// Where a request that is sent on goes, for each slice: the topology's two words, in one line of memory.
+    private let routes: UnsafeMutablePointer<(primary: PeerNumber, epoch: UInt32)>
+    /// Members to which this worker has a connection that works.
+    private var connected = PeerMarks()
+    /// Whether these are all that the topology names: then copies may answer in a holder's place, whichever they are.
+    private(set) var areAllConnected = false
+
+    init(_ topology: Topology, reads: ReadPlace?) {
+        self.topology = topology
+        self.reads = reads
+        own = topology.own
+        roles = .allocate(capacity: Slice.count)
+        routes = .allocate(capacity: Slice.count)
+        refreshRoles()
+    }
+
+    deinit {
+        routes.deallocate()
+        roles.deallocate()
+    }
+
+    @inline(__always)
+    func role(in slice: Int) -> SliceRole { roles[slice] }
+
+    /// `PeerNumber.none` where it is unknown.
+    @inline(__always)
+    func primary(of slice: Int) -> PeerNumber { routes[slice].primary }
+
+    @inline(__always)
+    func epoch(of slice: Int) -> UInt32 { routes[slice].epoch }
+
+    @inline(__always)
+    func prefetch(_ slice: Int) { Prefetch.read(routes + slice) }
+
+    @inline(__always)
+    func isConnected(to peer: PeerNumber) -> Bool { connected.contains(peer) }
+
+    mutating func adopt(_ topology: Topology) {
+        self.topology = topology
+        own = topology.own
+        refreshRoles()
+        refreshConnected()
+    }
+
+    mutating func connect(_ peer: PeerNumber) {
+        connected.insert(peer)
+        refreshConnected()
+    }
+
+    mutating func disconnect(_ peer: PeerNumber) {
+        connected.remove(peer)
+        refreshConnected()
+    }
+
+    private func refreshRoles() {
+        let ownRole: SliceRole = reads == nil ? .none : .primary
+        for slice in 0..<Slice.count {
+            roles[slice] = topology.holders[slice] == own ? ownRole : .none
+            routes[slice] = (topology.holders[slice], topology.epochs[slice])
+        }
+        guard reads == .nearest else { return }
+        for (place, owner) in topology.wanted.enumerated() where owner == own {
+            let slice = place / topology.copies
+            if roles[slice] == .none { roles[slice] = .replica }
+        }
+    }
+
+    private mutating func refreshConnected() {
+        areAllConnected = topology.peers.allSatisfy { $0.number == own || connected.contains($0.number) }
+    }
+}

@@ -1,0 +1,689 @@
+import CacheStore
+import ClusterCore
+import PeerProtocol
+
+// Requests on their way to the slice's holder and back.
+//
+//   submit ─▶ route by topology ─┬─▶ own shard ───────────────┬─▶ delegate
+//                                ├─▶ another node ─▶ response ┤
+//                                └─▶ parked: nobody serves it ┘   (tried again, then given up)
+//
+// A request that leaves the call stack lives in one table until it is answered. Being wrong about who holds a slice
+// costs a hop: the asked node says who does. While nobody serves a slice (a cut over, a crash that is not yet certain)
+// requests wait here.
+
+/// A worker's routing. It works without a local store, too: then every request is forwarded.
+struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
+    typealias Submitted = UnsafeMutablePointer<RoutedRequest<Delegate.Details>>
+    private typealias Pending = UnsafeMutablePointer<PendingRequest<Delegate.Tag>>
+    private typealias Flushes = FlushCoordinator<Delegate.FlushTag>
+
+    /// How long no copy is to answer after one was silent: until the connection with it works again, or its end is noticed.
+    private static var silenceMilliseconds: UInt64 { 5000 }
+
+    private let inPlace = InPlace()
+    private let worker: UInt16
+    private let configuration: DataPlaneConfiguration
+    /// Keeps `shards` alive.
+    private let table: ShardTable?
+    private let shards: LocalShards?
+    private let prefetcher: BatchPrefetcher
+    private let server: PeerRequestServer
+    private var routes: RouteTable
+    private var requests: RequestTable<Delegate.Tag>
+    private var expected = ExpectedRequests()
+    private var flushes: Flushes
+    private var parked: [UInt64] = []
+    /// The last ticket of a request; other workers and nodes begin elsewhere.
+    private var lastTicket: UInt64 = 0
+    /// No copy answers in a holder's place before this moment, since one was silent.
+    private var answerableFrom = Instant(nanoseconds: 0)
+    private var retryAt = Instant.distantFuture
+    private var timeoutCheckAt = Instant.distantFuture
+    private(set) var counters = RoutingCounters()
+
+    /// - Parameters:
+    ///   - table: nil on a node without a store.
+    ///   - firstUse: see `RequestTable`.
+    init(
+        worker: UInt16,
+        shards table: ShardTable?,
+        configuration: DataPlaneConfiguration,
+        topology: Topology,
+        firstUse: UInt32 = 1
+    ) {
+        let shards = table.map(LocalShards.init)
+        self.worker = worker
+        self.configuration = configuration
+        self.table = table
+        self.shards = shards
+        prefetcher = BatchPrefetcher(shards)
+        server = PeerRequestServer(worker: worker, shards: shards)
+        routes = RouteTable(topology, reads: table?.reads)
+        requests = RequestTable(firstUse: firstUse)
+        flushes = Flushes(worker: worker, shards: shards, timeoutMilliseconds: configuration.requestMilliseconds)
+    }
+
+    deinit {
+        for id in requests.identifiers {
+            if let request = requests[id] { Delegate.discard(request.pointee.tag) }
+        }
+    }
+
+    var topology: Topology { routes.topology }
+
+    /// Requests that wait for copies, other nodes or a holder.
+    @inline(__always)
+    var pendingCount: Int { requests.count }
+
+    /// How many more requests may be submitted while all of them wait.
+    @inline(__always)
+    var freeCount: Int { configuration.requestsMax &- requests.count }
+
+    @inline(__always)
+    var hasRoom: Bool { freeCount > 0 }
+
+    var hasRoomForFlush: Bool { flushes.hasRoom }
+
+    func isConnected(to peer: PeerNumber) -> Bool { routes.isConnected(to: peer) }
+
+    mutating func resetCounters() { counters = RoutingCounters() }
+
+    // MARK: - Topology and connections
+
+    /// A new topology: whoever waits for a node that holds the slice no longer is sent on.
+    mutating func adopt(_ topology: Topology, _ delegate: inout Delegate, _ turn: inout Turn) {
+        if routes.topology.ownLife != topology.ownLife, let life = topology.ownLife {
+            lastTicket = KeyHash.mix(life.node.low ^ KeyHash.mix(life.generation ^ KeyHash.mix(UInt64(worker) + 1)))
+        }
+        routes.adopt(topology)
+        retry(&delegate, &turn)
+        for id in requests.identifiers {
+            guard let request = requests[id], case .forwarded(let peer) = request.pointee.state else { continue }
+            let holder = routes.primary(of: request.pointee.slice)
+            guard holder != peer, holder != .none else { continue }
+            // The node that was asked lost the slice and has not said so: it is gone, or it sleeps. One that left the cluster
+            // in order still answers.
+            guard !routes.isConnected(to: peer) || request.pointee.isOverdue(turn.now.instant) else { continue }
+            lost(id, &turn)
+        }
+        flushes.reassign(by: topology, context: turn.context)
+    }
+
+    mutating func connected(to peer: PeerNumber, _ delegate: inout Delegate, _ turn: inout Turn) {
+        routes.connect(peer)
+        retry(&delegate, &turn)
+    }
+
+    /// The connection to a member broke: what was on it has an unknown fate.
+    mutating func disconnected(from peer: PeerNumber, _ turn: inout Turn) {
+        routes.disconnect(peer)
+        for id in requests.identifiers {
+            guard let request = requests[id], case .forwarded(let asked) = request.pointee.state else { continue }
+            // It may have been the copy that was to answer.
+            guard asked == peer || request.pointee.isAnswerable else { continue }
+            lost(id, &turn)
+        }
+        flushes.disconnected(from: peer, context: turn.context)
+    }
+
+    // MARK: - Requests from clients
+
+    /// Finds out where the keys of a batch belong, and prefetches what they need. Call it before they are submitted.
+    @inline(__always)
+    func prepare(_ keys: Submitted, count: Int) {
+        if let shards {
+            for index in 0..<count {
+                let entry = keys + index
+                let slice = Int(entry.pointee.slice)
+                let role = routes.role(in: slice)
+                let isHere = role == .primary || (role == .replica && entry.pointee.isPlainRead)
+                entry.pointee.shard = isHere ? Int32(truncatingIfNeeded: shards.index(of: slice)) : -1
+            }
+        }
+        if count > 1 { prefetcher.prefetch(keys, count, routes) }
+    }
+
+    /// Executes or forwards a prepared request; there must be room. The delegate gets its result, or suspends it.
+    ///
+    /// - Parameters:
+    ///   - takesItem: whether the delegate can take a plain read's result by `hit` and `miss`, which is fastest.
+    ///   - mayReadReplica: whether such a read may be served from this node's replica.
+    @inline(__always)
+    mutating func submit(
+        _ entry: Submitted,
+        of caller: Delegate.Caller,
+        takesItem: Bool,
+        mayReadReplica: Bool,
+        _ delegate: inout Delegate,
+        _ turn: inout Turn
+    ) {
+        guard entry.pointee.shard >= 0, let shards else {
+            sendAway(entry, to: routes.primary(of: Int(entry.pointee.slice)), caller, &delegate, &turn)
+            return
+        }
+        if entry.pointee.isPlainRead, takesItem {
+            read(entry, shards, caller, mayReadReplica: mayReadReplica, &delegate, &turn)
+        } else {
+            executeHere(entry, shards, caller, &delegate, &turn)
+        }
+    }
+
+    /// A plain read of a slice that this node holds: the answer goes from the item to the delegate.
+    @inline(__always)
+    private mutating func read(
+        _ entry: Submitted,
+        _ shards: LocalShards,
+        _ caller: Delegate.Caller,
+        mayReadReplica: Bool,
+        _ delegate: inout Delegate,
+        _ turn: inout Turn
+    ) {
+        let index = Int(entry.pointee.shard)
+        let shard = shards.lock(index)
+        guard shard.pointee.mayRead(Int(entry.pointee.slice), turn.context) else {
+            let holder = routes.primary(of: Int(entry.pointee.slice))
+            let isCopy = holder != routes.own && mayReadReplica
+            let isAnswered = isCopy ? Self.readCopy(shard, entry, caller, &delegate, &turn) : false
+            shards.unlock(index)
+            if isAnswered { return }
+            if isCopy {
+                sendAway(entry, to: holder, caller, &delegate, &turn)
+            } else {
+                executeHere(entry, shards, caller, &delegate, &turn)
+            }
+            return
+        }
+        let (hash, key) = (entry.pointee.hash, entry.pointee.frame.key)
+        let found: ItemView?
+        if entry.pointee.frame.verb == .get {
+            found = shard.pointee.store.find(hash: hash, key: key, now: turn.now)
+        } else {
+            let leavesNoTrace = entry.pointee.frame.terms.options.contains(.leavesNoTrace)
+            found = shard.pointee.store.look(hash: hash, key: key, leavesNoTrace: leavesNoTrace, now: turn.now)
+            if let found, found.awaitsWinner {
+                // Who makes it anew is decided as a write is.
+                shards.unlock(index)
+                executeHere(entry, shards, caller, &delegate, &turn)
+                return
+            }
+        }
+        if let found {
+            delegate.hit(found, isReplica: false, entry, of: caller, turn.now)
+            shards.unlock(index)
+        } else {
+            shards.unlock(index)
+            delegate.miss(entry, of: caller)
+        }
+    }
+
+    /// Answers with an item that this node has as a copy; false where its holder is to be asked.
+    private static func readCopy(
+        _ shard: UnsafeMutablePointer<ShardPlane>,
+        _ entry: Submitted,
+        _ caller: Delegate.Caller,
+        _ delegate: inout Delegate,
+        _ turn: inout Turn
+    ) -> Bool {
+        let (slice, key) = (Int(entry.pointee.slice), entry.pointee.frame.key)
+        guard let item = shard.pointee.findInCopy(slice, hash: entry.pointee.hash, key: key, &turn) else {
+            return false
+        }
+        delegate.hit(item, isReplica: true, entry, of: caller, turn.now)
+        return true
+    }
+
+    /// A request about a slice that this node holds by its topology.
+    private mutating func executeHere(
+        _ entry: Submitted,
+        _ shards: LocalShards,
+        _ caller: Delegate.Caller,
+        _ delegate: inout Delegate,
+        _ turn: inout Turn
+    ) {
+        let index = Int(entry.pointee.shard)
+        let id = requests.nextIdentifier
+        let shard = shards.lock(index)
+        let execution = shard.pointee.execute(
+            entry.pointee.frame,
+            hash: entry.pointee.hash,
+            origin: Origin(worker: worker, link: 0, id: id),
+            &turn
+        )
+        switch execution {
+        case .done(let outcome):
+            if case .stored = outcome {
+                shards.unlock(index)
+                delegate.stored(outcome, entry, of: caller)
+            } else {
+                // The outcome may point into the shard.
+                delegate.answer(ReplyView(outcome), entry, of: caller)
+                shards.unlock(index)
+            }
+        case .busy:
+            shards.unlock(index)
+            delegate.answer(ReplyView(ReplyHead(.busy)), entry, of: caller)
+        case .pending:
+            shards.unlock(index)
+            let added = add(entry, caller, isForwarded: false, &delegate, turn.now.instant)
+            precondition(added == id, "request \(added) was executed as \(id)")
+        case .elsewhere(let hint):
+            shards.unlock(index)
+            sendAway(entry, to: hint, caller, &delegate, &turn)
+        }
+    }
+
+    /// Sends a request that another node is to answer on its way to that one.
+    private mutating func sendAway(
+        _ entry: Submitted,
+        to peer: PeerNumber,
+        _ caller: Delegate.Caller,
+        _ delegate: inout Delegate,
+        _ turn: inout Turn
+    ) {
+        let id = add(entry, caller, isForwarded: true, &delegate, turn.now.instant)
+        forward(id, to: peer, &turn)
+    }
+
+    /// Keeps a request until it is answered.
+    private mutating func add(
+        _ entry: Submitted,
+        _ caller: Delegate.Caller,
+        isForwarded: Bool,
+        _ delegate: inout Delegate,
+        _ now: Instant
+    ) -> UInt64 {
+        let suspension = delegate.suspend(entry, of: caller, isForwarded: isForwarded)
+        let frame = entry.pointee.frame
+        if timeoutCheckAt == .distantFuture { timeoutCheckAt = now.advanced(byMilliseconds: 100) }
+        let isBehind = now.milliseconds(since: suspension.lastTimeout) < configuration.requestBehindMilliseconds
+        let patience = isBehind ? configuration.requestBehindMilliseconds : configuration.requestMilliseconds
+        let request = PendingRequest(
+            suspension.tag,
+            slice: Int(entry.pointee.slice),
+            frame: frame,
+            state: isForwarded ? .parked : .executing,
+            since: now,
+            deadline: now.advanced(byMilliseconds: patience)
+        )
+        if !isForwarded, frame.isCarriedOutOnce {
+            // The answer needs the key at most; only a read is asked for again where this node loses the slice meanwhile.
+            let bare = RequestFrame(id: 0, epoch: 0, verb: frame.verb, key: frame.key)
+            return requests.insert(request, frame: bare, attachment: suspension.attachment)
+        }
+        return requests.insert(request, frame: frame, attachment: suspension.attachment)
+    }
+
+    // MARK: - Pending requests
+
+    /// Sends a request to the node that is said to hold its slice, or parks it.
+    private mutating func forward(_ id: UInt64, to peer: PeerNumber, _ turn: inout Turn) {
+        guard let request = requests[id] else { return }
+        guard peer != .none, peer != routes.own, routes.isConnected(to: peer) else {
+            park(id, turn.now.instant)
+            return
+        }
+        let isAnswerable =
+            routes.areAllConnected && request.pointee.isCarriedOutOnce && !request.pointee.mayBeDone
+            && worker < UInt16(UInt8.max)
+            && answerableFrom <= turn.now.instant
+        // A new number for every try: a late answer to an earlier one finds nothing.
+        let fresh = requests.renumber(id)
+        let epoch = routes.epoch(of: request.pointee.slice)
+        request.pointee.address(
+            to: peer,
+            id: fresh,
+            epoch: epoch,
+            replyWorker: isAnswerable ? UInt8(worker) : nil,
+            turn.now.instant
+        )
+        if request.pointee.isRemembered { request.pointee.sign(after: &lastTicket, turn.now.instant) }
+        counters.forwarded += 1
+        let frame = request.pointee.frame
+        turn.send(to: .peer(peer)) { $0.append(frame) }
+    }
+
+    private mutating func park(_ id: UInt64, _ now: Instant) {
+        requests[id]?.pointee.park()
+        parked.append(id)
+        counters.parked += 1
+        retryAt = min(retryAt, now.advanced(byMilliseconds: configuration.retryMilliseconds))
+    }
+
+    /// What was asked may or may not have happened: whoever holds the slice next knows, and does it once.
+    private mutating func lost(_ id: UInt64, _ turn: inout Turn) {
+        guard let request = requests[id] else { return }
+        request.pointee.loseAnswer()
+        park(id, turn.now.instant)
+    }
+
+    /// Tries every parked request again, oldest first.
+    private mutating func retry(_ delegate: inout Delegate, _ turn: inout Turn) {
+        let waiting = parked
+        parked.removeAll(keepingCapacity: true)
+        retryAt = .distantFuture
+        for id in waiting {
+            guard let request = requests[id], case .parked = request.pointee.state else { continue }
+            if request.pointee.deadline <= turn.now.instant {
+                giveUp(id, request, isParked: true, &delegate, turn.now.instant)
+                continue
+            }
+            dispatch(id, request, to: routes.primary(of: request.pointee.slice), &delegate, &turn)
+        }
+    }
+
+    private mutating func giveUp(
+        _ id: UInt64,
+        _ request: Pending,
+        isParked: Bool,
+        _ delegate: inout Delegate,
+        _ now: Instant
+    ) {
+        counters.timedOut += 1
+        let isUnclear = request.pointee.mayBeDone && request.pointee.isCarriedOutOnce
+        if isUnclear { counters.ambiguous += 1 }
+        finish(id, ReplyView(ReplyHead(.unknown)), isParked && !isUnclear ? .unserved : .timedOut, &delegate, now)
+    }
+
+    /// One try of a request that is in the table, at this node or another.
+    private mutating func dispatch(
+        _ id: UInt64,
+        _ request: Pending,
+        to holder: PeerNumber,
+        _ delegate: inout Delegate,
+        _ turn: inout Turn
+    ) {
+        guard holder == routes.own, let shards else {
+            forward(id, to: holder, &turn)
+            return
+        }
+        if request.pointee.mayBeDone, request.pointee.isRemembered {
+            request.pointee.sign(after: &lastTicket, turn.now.instant)
+        }
+        let body = UnsafeRawBufferPointer(rebasing: request.pointee.frame[Frame.headerBytes...])
+        guard let frame = try? RequestFrame(body) else {
+            preconditionFailure("an own request cannot be read back")
+        }
+        let hash = KeyHash.hash(frame.key)
+        let index = shards.index(of: request.pointee.slice)
+        let shard = shards.lock(index)
+        let execution = shard.pointee.execute(frame, hash: hash, origin: Origin(worker: worker, link: 0, id: id), &turn)
+        switch execution {
+        case .done(let outcome):
+            finish(id, ReplyView(outcome), .answered, &delegate, turn.now.instant)
+            shards.unlock(index)
+        case .busy:
+            shards.unlock(index)
+            finish(id, ReplyView(ReplyHead(.busy)), .answered, &delegate, turn.now.instant)
+        case .pending:
+            shards.unlock(index)
+            request.pointee.awaitReplicas()
+        case .elsewhere(let hint):
+            shards.unlock(index)
+            forward(id, to: hint, &turn)
+        }
+    }
+
+    // MARK: - Answers
+
+    /// A write that waited for its copies is through, or lost.
+    mutating func complete(_ completion: Turn.Completion, _ delegate: inout Delegate, _ turn: inout Turn) {
+        let origin = completion.origin
+        if origin.link == 0, Flushes.isFlush(origin.id) {
+            let status = completion.reply.head.status
+            withFlushes(&delegate) { flushes, _, finish in flushes.complete(origin.id, status, &turn, finish: finish) }
+            return
+        }
+        if origin.link != 0 || origin.peer != .none {
+            server.complete(completion, &turn)
+            return
+        }
+        if completion.reply.head.status == .unknown, requests[origin.id]?.pointee.isCarriedOutOnce == false {
+            // A read, whose item lives on with another holder: a miss would be a lie.
+            lost(origin.id, &turn)
+            return
+        }
+        completion.reply.withValue { value in
+            finish(origin.id, ReplyView(completion.reply.head, value: value), .answered, &delegate, turn.now.instant)
+        }
+    }
+
+    /// A response from another node.
+    mutating func receive(
+        _ response: ResponseFrame,
+        from peer: PeerNumber,
+        _ delegate: inout Delegate,
+        _ turn: inout Turn
+    ) {
+        if Flushes.isFlush(response.id) {
+            withFlushes(&delegate) { flushes, _, finish in flushes.receive(response, from: peer, &turn, finish: finish)
+            }
+            return
+        }
+        guard let request = requests[response.id], case .forwarded(let asked) = request.pointee.state,
+            asked == peer || request.pointee.isAnswerable
+        else { return }
+        switch response.head.status {
+        case .notHolder:
+            let isFirst = request.pointee.countRedirect()
+            let hint = holder(namedIn: response.value)
+            if hint == peer, request.pointee.learn(epoch: response.head.number) {
+                // It serves the slice, in an epoch that this node did not know.
+                forward(response.id, to: peer, &turn)
+            } else if isFirst, hint != .none, hint != peer {
+                dispatch(response.id, request, to: hint, &delegate, &turn)
+            } else {
+                park(response.id, turn.now.instant)
+            }
+        case .unknown:
+            lost(response.id, &turn)
+        case .forgotten:
+            counters.ambiguous += 1
+            finish(response.id, ReplyView(ReplyHead(.unknown)), .answered, &delegate, turn.now.instant)
+        default:
+            finish(response.id, ReplyView(response.head, value: response.value), .answered, &delegate, turn.now.instant)
+        }
+    }
+
+    private func holder(namedIn value: UnsafeRawBufferPointer) -> PeerNumber {
+        var reader = ByteReader(value)
+        guard let life = try? reader.life() else { return .none }
+        return routes.topology.number(of: life) ?? .none
+    }
+
+    /// Answers a request of the table and forgets it.
+    private mutating func finish(
+        _ id: UInt64,
+        _ reply: ReplyView,
+        _ ending: RequestEnding,
+        _ delegate: inout Delegate,
+        _ now: Instant
+    ) {
+        guard let request = requests.remove(id) else { return }
+        delegate.finish(request, reply, ending, hasRoom: hasRoom, now)
+    }
+
+    // MARK: - Flushes
+
+    /// Flushes all slices, on whichever nodes they are; see `FlushCoordinator.begin`.
+    mutating func flush(
+        _ tag: Delegate.FlushTag,
+        tenant: UInt32?,
+        exptime: Int64,
+        _ delegate: inout Delegate,
+        _ turn: inout Turn
+    ) {
+        withFlushes(&delegate) { $0.begin(tag, tenant: tenant, exptime: exptime, $1, &turn, finish: $2) }
+    }
+
+    /// Runs `body` on the flushes; those that it ends are reported to the delegate.
+    @inline(never)
+    private mutating func withFlushes(
+        _ delegate: inout Delegate,
+        _ body: (inout Flushes, borrowing RouteTable, Flushes.Finish) -> Void
+    ) {
+        let hasRoom = hasRoom
+        body(&flushes, routes) { delegate.finishFlush($0, isComplete: $1, hasRoom: hasRoom) }
+    }
+
+    // MARK: - Requests from other nodes
+
+    /// What a response or an acknowledgement is about. Hundreds of other requests have passed the processor's caches since.
+    private enum Answered {
+        case request(Pending)
+        case slice(Int)
+    }
+
+    /// Looks at frames of another node as they came, as many as a batch has, and asks for the memory that they will need. What is
+    /// malformed or cut short is left to whoever takes them.
+    ///
+    /// - Returns: how many bytes that was; once they are taken, the rest is worth another call.
+    mutating func expect(_ frames: UnsafeRawBufferPointer) -> Int {
+        let countMax = ExpectedRequests.Expected.countMax
+        return withUnsafeTemporaryAllocation(of: Answered.self, capacity: countMax) { answers in
+            var answerCount = 0
+            var rest = frames
+            expected.removeAll()
+            while expected.count &+ answerCount < countMax, let (kind, body, consumed) = try? Frame.next(in: rest) {
+                rest = UnsafeRawBufferPointer(rebasing: rest[consumed...])
+                if let answered = expectAnswer(kind, body) {
+                    answers.initializeElement(at: answerCount, to: answered)
+                    answerCount &+= 1
+                } else if let shards {
+                    expected.append(kind, body, shards)
+                }
+            }
+            let count = expected.count
+            if count > 0, count &+ answerCount > 1 { prefetcher.prefetch(expected.keys, count, routes) }
+            for answered in answers[..<answerCount] { prefetchParts(of: answered) }
+            return frames.count - rest.count
+        }
+    }
+
+    /// Asks for what a frame answers; nil for other frames.
+    @inline(__always)
+    private func expectAnswer(_ kind: Frame.Kind, _ body: UnsafeRawBufferPointer) -> Answered? {
+        if kind == .response, let id = try? ResponseFrame.id(in: body), let request = requests[id] {
+            Prefetch.read(whole: request)
+            return .request(request)
+        }
+        guard kind == .acknowledgement, let slice = try? AcknowledgementFrame(body).slice else { return nil }
+        shards?.withShard(of: slice) { $0.prefetchSlice(slice, isWrite: true) }
+        return .slice(slice)
+    }
+
+    /// Asks for what that points to; best some time after `expectAnswer`.
+    @inline(__always)
+    private func prefetchParts(of answered: Answered) {
+        switch answered {
+        case .request(let request):
+            if let frame = request.pointee.frame.baseAddress {
+                Prefetch.read(frame)
+                Prefetch.read(frame + 64)
+            }
+            Delegate.prefetch(request.pointee.tag)
+        case .slice(let slice): shards?.withShard(of: slice) { $0.prefetchStreams(slice) }
+        }
+    }
+
+    /// A request that another node forwarded, as the body of its frame. `link` is where the response goes.
+    mutating func serve(
+        _ body: UnsafeRawBufferPointer,
+        from peer: PeerNumber,
+        link: UInt32,
+        _ delegate: inout Delegate,
+        _ turn: inout Turn
+    ) throws(MalformedBytes) {
+        if let entry = expected.take(body) {
+            serve(entry.pointee.frame, hash: entry.pointee.hash, from: peer, link: link, &delegate, &turn)
+        } else {
+            let frame = try RequestFrame(body)
+            serve(frame, hash: KeyHash.hash(frame.key), from: peer, link: link, &delegate, &turn)
+        }
+    }
+
+    private mutating func serve(
+        _ frame: RequestFrame,
+        hash: UInt64,
+        from peer: PeerNumber,
+        link: UInt32,
+        _ delegate: inout Delegate,
+        _ turn: inout Turn
+    ) {
+        counters.served += 1
+        if frame.verb == .flush {
+            withFlushes(&delegate) { $0.serve(frame, link: link, $1, &turn, finish: $2) }
+        } else {
+            server.serve(frame, hash: hash, from: peer, link: link, routes, &counters, &turn)
+        }
+    }
+
+    // MARK: - The local store
+
+    /// What a prepared read would find on this node, without a trace. Nil if another node has to tell.
+    func peek(_ entry: Submitted, _ now: Now) -> (isHit: Bool, valueBytes: Int)? {
+        let index = Int(entry.pointee.shard)
+        guard index >= 0, let shards else { return nil }
+        let item = shards.lock(index).pointee.store.peek(
+            hash: entry.pointee.hash,
+            key: entry.pointee.frame.key,
+            now: now
+        )
+        shards.unlock(index)
+        let isHit = item?.isTombstone == false
+        // What a copy lacks is asked of the holder.
+        guard isHit || routes.role(in: Int(entry.pointee.slice)) == .primary else { return nil }
+        return (isHit, item?.value.count ?? 0)
+    }
+
+    /// Visits the items of a slice that this node serves, under the shard's lock, until `visit` returns false.
+    ///
+    /// - Returns: where to go on; nil at the end of the slice, and for a slice that is not served here.
+    func scan(slice: Int, from position: UInt64, now: Now, _ visit: (ItemView) -> Bool) -> UInt64? {
+        guard let shards else { return nil }
+        return shards.withShard(of: slice) { shard in
+            guard shard.serves(slice) else { return nil }
+            return shard.store.scan(slice: slice, from: position, now: now, visit)
+        }
+    }
+
+    /// What this node's store holds, for one tenant or, where that is 0, for everybody. Of a tenant's items only number and
+    /// size are counted apart.
+    func storeStatistics(tenant: UInt32) -> StoreStatistics {
+        guard let table else { return StoreStatistics() }
+        var statistics = table.storeStatistics()
+        if tenant == 0 { return statistics }
+        let share = table.share(of: tenant)
+        statistics.items = share.items
+        statistics.bytes = share.bytes
+        return statistics
+    }
+
+    // MARK: - Time
+
+    /// When `advance` has something to do.
+    var nextDeadline: Instant { min(retryAt, timeoutCheckAt, flushes.nextDeadline) }
+
+    mutating func advance(_ delegate: inout Delegate, _ turn: inout Turn) {
+        let now = turn.now.instant
+        if retryAt <= now { retry(&delegate, &turn) }
+        if flushes.nextDeadline <= now { withFlushes(&delegate) { $0.advance($1, &turn, finish: $2) } }
+        guard timeoutCheckAt <= now else { return }
+        for id in requests.identifiers {
+            guard let request = requests[id] else { continue }
+            if request.pointee.deadline <= now {
+                // What was executed here, or asked elsewhere, may have taken effect: a late answer finds nothing.
+                let isParked = if case .parked = request.pointee.state { true } else { false }
+                giveUp(id, request, isParked: isParked, &delegate, now)
+            } else if case .forwarded(let peer) = request.pointee.state, request.pointee.isOverdue(now),
+                routes.primary(of: request.pointee.slice) != peer
+            {
+                lost(id, &turn)
+            } else if case .forwarded = request.pointee.state, request.pointee.isUnanswered(now) {
+                answerableFrom = now.advanced(byMilliseconds: Self.silenceMilliseconds)
+                lost(id, &turn)
+            }
+        }
+        timeoutCheckAt = requests.isEmpty ? .distantFuture : now.advanced(byMilliseconds: 100)
+    }
+}

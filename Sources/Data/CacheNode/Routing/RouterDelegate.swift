@@ -1,0 +1,71 @@
+import CacheStore
+import ClusterCore
+import PeerProtocol
+
+/// Receives the results of the requests that a `Router` is given. It is the router's only way to its callers, so the router
+/// needs no knowledge of client protocols.
+///
+/// The router is generic over its delegate and is handed it with each call: nothing is dispatched dynamically or retained.
+/// Items and values are valid during a call only. A shard may be locked, so the delegate must not lock one.
+protocol RouterDelegate: ~Copyable {
+    /// Who submits a request.
+    associatedtype Caller
+    /// What the caller keeps with each request of a batch.
+    associatedtype Details
+    /// What the router keeps for the delegate while a request is pending, and while a flush is.
+    associatedtype Tag
+    associatedtype FlushTag
+
+    typealias Submitted = UnsafeMutablePointer<RoutedRequest<Details>>
+
+    // MARK: Requests that end during `submit`
+
+    /// A plain read found its item. A replica's must not leave the node before the turn ends: see `Turn.permittedUntil`.
+    mutating func hit(_ item: ItemView, isReplica: Bool, _ request: Submitted, of caller: Caller, _ now: Now)
+    /// A plain read found nothing.
+    mutating func miss(_ request: Submitted, of caller: Caller)
+    /// A write ended in `Outcome.stored`.
+    mutating func stored(_ outcome: Outcome, _ request: Submitted, of caller: Caller)
+    /// Any other result.
+    mutating func answer(_ reply: ReplyView, _ request: Submitted, of caller: Caller)
+
+    // MARK: Requests that end later
+
+    /// A request has to wait. Either `finish` or `discard` follows, once.
+    ///
+    /// - Parameter isForwarded: false if it was executed here and waits for replicas.
+    mutating func suspend(_ request: Submitted, of caller: Caller, isForwarded: Bool) -> Suspension<Tag>
+    /// - Parameter hasRoom: whether the router takes further requests now.
+    mutating func finish(
+        _ request: UnsafeMutablePointer<PendingRequest<Tag>>,
+        _ reply: ReplyView,
+        _ ending: RequestEnding,
+        hasRoom: Bool,
+        _ now: Instant
+    )
+    /// - Parameter isComplete: false if some slices were not flushed in time.
+    mutating func finishFlush(_ tag: FlushTag, isComplete: Bool, hasRoom: Bool)
+
+    /// `finish` is about to be called with this tag.
+    static func prefetch(_ tag: Tag)
+    /// The router is destroyed while a request is pending.
+    static func discard(_ tag: Tag)
+}
+
+/// What a delegate leaves with a request that has to wait.
+struct Suspension<Tag> {
+    var tag: Tag
+    /// Bytes that the router copies; see `PendingRequest.attachment`.
+    var attachment = UnsafeRawBufferPointer(start: nil, count: 0)
+    /// When a request of the same caller last timed out. Those right behind it get a shorter deadline.
+    var lastTimeout = Instant(nanoseconds: 0)
+}
+
+/// How a pending request ended.
+enum RequestEnding {
+    case answered
+    /// It timed out and may have taken effect.
+    case timedOut
+    /// It timed out while no node served its slice, and no write has taken effect.
+    case unserved
+}

@@ -1,0 +1,308 @@
+import CacheStore
+import ClusterCore
+import MemcacheProtocol
+import PeerProtocol
+
+typealias ClientRouter = Router<Responder>
+
+/// Turns the router's results into replies in each client's protocol, and counts them.
+struct Responder: ~Copyable, RouterDelegate {
+    /// Unmanaged, so that the router's generic code counts no references.
+    typealias Caller = Unmanaged<ClientSession>
+    typealias Details = KeyDetails
+
+    /// The reply that a pending request owes. It holds a reference to its session, which `finish` releases.
+    struct OwedReply {
+        let session: Unmanaged<ClientSession>
+        /// Nil where the client wants no answer.
+        let place: UInt64?
+        var format: ReplyFormat
+        /// Whether the session's order counts it.
+        let isOrdered: Bool
+    }
+
+    /// The reply that a flush owes.
+    struct OwedFlushReply {
+        let session: ClientSession
+        let place: UInt64?
+        let format: ReplyFormat
+    }
+
+    /// Values of so many bytes, and larger ones, are sent from the store. Smaller ones of several requests leave together.
+    static let sentBytesMin = 16 * 1024
+
+    private let inPlace = InPlace()
+    var scheduler = SessionScheduler()
+    var metrics: ClientMetrics
+    /// Nil where there are no sockets. It outlives the data plane.
+    unowned(unsafe) var valueSender: (any ValueSender)?
+
+    init(worker: UInt16) {
+        metrics = ClientMetrics(worker: worker)
+    }
+
+    /// Where a client's requests are counted.
+    @inline(__always)
+    func counts(of session: ClientSession) -> UnsafeMutablePointer<CommandCounters> {
+        counts(in: session.storage)
+    }
+
+    @inline(__always)
+    private func counts(
+        in storage: UnsafeMutablePointer<ClientSession.Storage>
+    ) -> UnsafeMutablePointer<CommandCounters> {
+        storage.pointee.account ?? metrics.counts
+    }
+
+    /// Has a session's requests counted for the tenant that it has now.
+    mutating func assignAccount(to session: ClientSession) {
+        session.storage.pointee.account = metrics.account(of: session.tenant)
+    }
+
+    // MARK: - Requests that end at once
+
+    @inline(__always)
+    func hit(_ item: ItemView, isReplica: Bool, _ entry: Submitted, of caller: Caller, _ now: Now) {
+        let storage = caller._withUnsafeGuaranteedRef { $0.storage }
+        counts(in: storage).pointee.getHits &+= 1
+        if item.value.count >= Self.sentBytesMin, !isReplica, send(item, entry, caller, now) { return }
+        let key = entry.pointee.frame.key
+        switch entry.pointee.details.format.style.language {
+        case .text:
+            let unique = entry.pointee.details.format.command == .gets ? item.unique : nil
+            TextReplies.hit(
+                unique,
+                item.flags,
+                item.value,
+                StoredKey.shown(key),
+                to: &storage.pointee.replies.output.buffer
+            )
+            if entry.pointee.details.format.isLast {
+                ResponseWriter.status(.end, to: &storage.pointee.replies.output.buffer)
+            }
+        case .meta:
+            if MetaReplies.plainHit(
+                item,
+                entry.pointee.details.format.style,
+                to: &storage.pointee.replies.output.buffer
+            ) {
+                return
+            }
+            MetaReplies.hit(
+                item.unique,
+                item.flags,
+                item.value,
+                item.facts(now: now),
+                StoredKey.shown(key),
+                entry.pointee.details.format,
+                to: &storage.pointee.replies.output.buffer
+            )
+        case .binary:
+            BinaryReplies.hit(
+                item.unique,
+                item.flags,
+                item.value,
+                StoredKey.shown(key),
+                entry.pointee.details.format.style,
+                to: &storage.pointee.replies.output.buffer
+            )
+        }
+    }
+
+    /// Answers a read with an item whose value is sent from the store. False, and nothing done, where there is no socket.
+    @inline(never)
+    private func send(_ item: ItemView, _ entry: Submitted, _ caller: Caller, _ now: Now) -> Bool {
+        guard let valueSender else { return false }
+        caller._withUnsafeGuaranteedRef {
+            valueSender.answer(with: item, key: entry.pointee.frame.key, entry.pointee.details.format, $0, now)
+        }
+        return true
+    }
+
+    @inline(__always)
+    func miss(_ entry: Submitted, of caller: Caller) {
+        guard entry.pointee.details.format.style.language == .text else {
+            answer(ReplyView(ReplyHead(.miss)), entry, of: caller)
+            return
+        }
+        let storage = caller._withUnsafeGuaranteedRef { $0.storage }
+        counts(in: storage).pointee.getMisses &+= 1
+        if entry.pointee.details.format.isLast {
+            ResponseWriter.status(.end, to: &storage.pointee.replies.output.buffer)
+        }
+    }
+
+    @inline(__always)
+    func stored(_ outcome: Outcome, _ entry: Submitted, of caller: Caller) {
+        guard entry.pointee.details.format.style.language == .text else {
+            answer(ReplyView(outcome), entry, of: caller)
+            return
+        }
+        let storage = caller._withUnsafeGuaranteedRef { $0.storage }
+        let counts = counts(in: storage)
+        counts.pointee.sets &+= 1
+        if entry.pointee.details.format.command == .cas { counts.pointee.casHits &+= 1 }
+        guard !entry.pointee.details.format.quiet else { return }
+        if storage.pointee.replies.placeCount > 0 {
+            storage.pointee.replies.write { ResponseWriter.status(.stored, to: &$0) }
+        } else {
+            ResponseWriter.status(.stored, to: &storage.pointee.replies.output.buffer)
+        }
+    }
+
+    func answer(_ reply: ReplyView, _ entry: Submitted, of caller: Caller) {
+        let storage = caller._withUnsafeGuaranteedRef { $0.storage }
+        let (key, format) = (entry.pointee.frame.key, entry.pointee.details.format)
+        counts(in: storage).pointee.count(reply, format)
+        if reply.isFailure { metrics.latencies.pointee.countError(format.command.isRead ? .localRead : .localWrite) }
+        guard format.isPlaced else { return }
+        storage.pointee.replies.write { format.write(key, reply, timedOut: false, to: &$0) }
+    }
+
+    // MARK: - Requests that end later
+
+    @inline(__always)
+    func suspend(_ entry: Submitted, of caller: Caller, isForwarded: Bool) -> Suspension<OwedReply> {
+        let storage = caller._withUnsafeGuaranteedRef { $0.storage }
+        metrics.latencies.pointee.take(isRead: entry.pointee.isPlainRead, isLater: true)
+        let format = entry.pointee.details.format
+        let place = storage.pointee.reserve(for: format)
+        let isOrdered = isForwarded && !entry.pointee.frame.isRead
+        if isOrdered { storage.pointee.order.began(Int(entry.pointee.slice)) }
+        return Suspension(
+            tag: OwedReply(session: caller.retain(), place: place, format: format, isOrdered: isOrdered),
+            attachment: format.opaque,
+            lastTimeout: storage.pointee.state.gaveUpAt
+        )
+    }
+
+    mutating func finish(
+        _ request: UnsafeMutablePointer<PendingRequest<OwedReply>>,
+        _ reply: ReplyView,
+        _ ending: RequestEnding,
+        hasRoom: Bool,
+        _ now: Instant
+    ) {
+        let attachment = request.pointee.attachment
+        request.pointee.tag.format.opaqueStart = attachment
+        request.pointee.tag.session._withUnsafeGuaranteedRef { session in
+            if ending != .answered {
+                metrics.latencies.pointee.gaveUpAt = now
+                session.storage.pointee.state.gaveUpAt = now
+            }
+            measure(request, reply, of: session, now)
+            counts(of: session).pointee.count(reply, request.pointee.tag.format)
+            if request.pointee.tag.isOrdered { session.storage.pointee.order.ended(request.pointee.slice) }
+            if request.pointee.tag.place != nil, !session.isGone { scheduler.equip(session) }
+            session.fill(request.pointee.tag.place) {
+                request.pointee.tag.format.write(request.pointee.key, reply, timedOut: ending == .unserved, to: &$0)
+            }
+            scheduler.resume(session)
+        }
+        request.pointee.tag.session.release()
+        if hasRoom { scheduler.resumeStarved() }
+    }
+
+    /// Notes how long a request of the table took, and how it ended.
+    @inline(__always)
+    private func measure(
+        _ request: UnsafeMutablePointer<PendingRequest<OwedReply>>,
+        _ reply: ReplyView,
+        of session: ClientSession,
+        _ now: Instant
+    ) {
+        let isHere = if case .executing = request.pointee.state { true } else { false }
+        let kind = Latencies.Kind.of(isRead: request.pointee.isRead, isForwarded: !isHere)
+        metrics.latencies.pointee.record(kind, nanoseconds: now.nanoseconds(since: request.pointee.since))
+        if reply.isFailure { metrics.latencies.pointee.countError(kind) }
+        if isHere { return }
+        let isHit = reply.status == .hit
+        let command = request.pointee.tag.format.command
+        if isHit, command != .metaDebug { counts(of: session).pointee.forwardedHits &+= 1 }
+        if command.isRead, metrics.sampler.pointee.isDue() {
+            metrics.sampler.pointee.note(request.pointee.key, isHit ? .hit : .miss, valueBytes: reply.value.count)
+        }
+    }
+
+    /// Counts a flush that begins, and keeps a place for its reply.
+    func suspendFlush(_ format: ReplyFormat, of session: ClientSession) -> OwedFlushReply {
+        counts(of: session).pointee.flushes += 1
+        session.storage.pointee.order.beganFlush()
+        return OwedFlushReply(session: session, place: session.reserve(for: format), format: format)
+    }
+
+    mutating func finishFlush(_ owed: OwedFlushReply, isComplete: Bool, hasRoom: Bool) {
+        owed.session.storage.pointee.order.endedFlush()
+        if owed.place != nil, !owed.session.isGone { scheduler.equip(owed.session) }
+        owed.session.fill(owed.place) { buffer in
+            if isComplete {
+                owed.format.writeDone(to: &buffer)
+            } else {
+                owed.format.write(.flushFailed, to: &buffer)
+            }
+        }
+        scheduler.resume(owed.session)
+        if hasRoom { scheduler.resumeStarved() }
+    }
+
+    @inline(__always)
+    static func prefetch(_ owed: OwedReply) {
+        let storage = owed.session._withUnsafeGuaranteedRef { $0.storage }
+        Prefetch.read(whole: storage)
+        storage.pointee.replies.prefetchPlaces()
+    }
+
+    static func discard(_ owed: OwedReply) { owed.session.release() }
+}
+
+extension CommandCounters {
+    /// Counts a request about a key, as memcached does.
+    fileprivate mutating func count(_ reply: ReplyView, _ format: ReplyFormat) {
+        if format.refusal != nil { return }
+        switch format.command {
+        case .get, .gets, .metaGet:
+            if reply.status == .hit {
+                getHits += 1
+                if format.options.contains(.touches) { touchHits += 1 }
+            } else {
+                getMisses += 1
+            }
+        case .gat, .gats:
+            if reply.status == .hit {
+                getHits += 1
+                touchHits += 1
+            } else {
+                getMisses += 1
+                touchMisses += 1
+            }
+        case .metaDebug: metas += 1
+        case .set, .add, .replace, .append, .prepend:
+            sets += 1
+            if reply.status == .outOfMemory { noMemory += 1 }
+        case .cas:
+            sets += 1
+            switch reply.status {
+            case .stored: casHits += 1
+            case .exists: casBadValue += 1
+            case .notFound: casMisses += 1
+            case .outOfMemory: noMemory += 1
+            default: break
+            }
+        case .delete:
+            // What marks an item stale removes nothing.
+            if reply.status == .deleted, format.options.contains(.invalidates) { return }
+            if reply.status == .deleted { deleteHits += 1 } else { deleteMisses += 1 }
+        case .touch:
+            if reply.status == .touched { touchHits += 1 } else { touchMisses += 1 }
+        case .increment:
+            if reply.status == .number, reply.head.facts?.isCreated != true { incrementHits += 1 }
+            if reply.status == .notFound { incrementMisses += 1 }
+        case .decrement:
+            if reply.status == .number, reply.head.facts?.isCreated != true { decrementHits += 1 }
+            if reply.status == .notFound { decrementMisses += 1 }
+        case .flushAll, .version, .verbosity, .stats, .quit, .shutdown, .cacheMemoryLimit, .crawler,
+            .refreshCertificates, .noop, .configuration, .mechanisms, .authenticate:
+            preconditionFailure("\(format.command) is not about a key")
+        }
+    }
+}

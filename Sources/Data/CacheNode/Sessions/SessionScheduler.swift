@@ -1,0 +1,63 @@
+import ClusterCore
+
+/// Keeps track of which sessions the shell must look at and which wait for room, and lends them buffers.
+struct SessionScheduler: ~Copyable {
+    /// Sessions that have new output, or input that can be taken again; the shell empties it after each turn.
+    private(set) var touched: [ClientSession] = []
+    /// Sessions that wait because too many requests are under way.
+    private var starved: [ClientSession] = []
+    /// Buffers for sessions that have something to say.
+    var buffers = BufferPool()
+
+    /// Lends a session room for its answers.
+    mutating func equip(_ session: ClientSession) {
+        buffers.equip(&session.storage.pointee.replies.output.buffer)
+    }
+
+    /// Takes back the room of a session that has said all.
+    @inline(__always)
+    mutating func reclaim(_ session: ClientSession) {
+        let storage = session.storage
+        guard storage.pointee.replies.output.isEmpty, storage.pointee.replies.output.buffer.capacityBytes > 0 else {
+            return
+        }
+        buffers.reclaim(&storage.pointee.replies.output.buffer)
+    }
+
+    /// The session goes on when one of the requests under way has ended, whoever's it is.
+    mutating func starve(_ session: ClientSession) {
+        session.waitsForRequest = true
+        starved.append(session)
+    }
+
+    mutating func resumeStarved() {
+        while let waiting = starved.popLast() { resume(waiting) }
+    }
+
+    /// Has the shell look at a session: there may be output, or input that can be taken now.
+    mutating func resume(_ session: ClientSession) {
+        if session.waitsForRequest {
+            session.waitsForRequest = false
+            session.wantsResume = true
+        }
+        guard !session.storage.pointee.isListed else { return }
+        session.storage.pointee.isListed = true
+        touched.append(session)
+    }
+
+    /// The sessions that the shell must look at; each is listed once.
+    mutating func takeTouched() -> [ClientSession] {
+        guard !touched.isEmpty else { return [] }
+        for session in touched { session.storage.pointee.isListed = false }
+        defer { touched = [] }
+        return touched
+    }
+
+    /// Takes the first of the sessions that the shell must look at; nil where there is none.
+    @inline(__always)
+    mutating func takeNextTouched() -> ClientSession? {
+        guard let session = touched.popLast() else { return nil }
+        session.storage.pointee.isListed = false
+        return session
+    }
+}

@@ -1,0 +1,86 @@
+package import ClusterCore
+
+/// What only the process knows of itself.
+package struct ProcessFacts: Sendable {
+    package var processID: Int32 = 0
+    package var uptimeSeconds: UInt64 = 0
+    package var userMicroseconds: UInt64 = 0
+    package var systemMicroseconds: UInt64 = 0
+    package var connections: UInt64 = 0
+    package var connectionsMax: UInt64 = 0
+    package var connectionsTotal: UInt64 = 0
+    package var connectionsRejected: UInt64 = 0
+    package var acceptPauses: UInt64 = 0
+    /// After how many seconds of silence clients are disconnected; 0 is never.
+    package var idleTimeoutSeconds: UInt64 = 0
+    /// How many were.
+    package var idleTimeouts: UInt64 = 0
+    package var bytesRead: UInt64 = 0
+    package var bytesWritten: UInt64 = 0
+    package var workers: UInt64 = 0
+    package var memoryBytes: UInt64 = 0
+    package var itemBytesMax: UInt64 = 0
+    package var clientPort: UInt64 = 0
+    package var clientAddress = ""
+    /// Where clients on this host connect; empty where nowhere.
+    package var socketPath = ""
+    /// Nil where nobody connects by TLS.
+    package var tls: TLSFacts?
+    package var verbosity: UInt64 = 0
+    /// Name and value of `stats cluster`, in order, without spaces.
+    package var cluster: [(name: String, value: String)] = []
+
+    package init() {}
+}
+
+/// What the process knows of its TLS clients.
+package struct TLSFacts: Sendable {
+    /// Handshakes that were done, and connections that ended before.
+    package var handshakes: UInt64
+    package var handshakesFailed: UInt64
+    /// Since the certificate was read.
+    package var certificateSeconds: UInt64
+
+    package init(handshakes: UInt64, handshakesFailed: UInt64, certificateSeconds: UInt64) {
+        self.handshakes = handshakes
+        self.handshakesFailed = handshakesFailed
+        self.certificateSeconds = certificateSeconds
+    }
+}
+
+/// A client's connection, as `stats conns` shows it.
+package struct ConnectionFacts: Sendable {
+    package var descriptor: Int32
+    /// Nil where the connection is gone already.
+    package var client: Endpoint?
+    package var listener: Endpoint?
+    /// It comes from this host, by a unix socket, and has no address.
+    package var isLocal: Bool
+    /// Since it last said something.
+    package var silentSeconds: UInt64
+
+    package init(
+        descriptor: Int32,
+        client: Endpoint?,
+        listener: Endpoint?,
+        isLocal: Bool = false,
+        silentSeconds: UInt64
+    ) {
+        self.isLocal = isLocal
+        self.descriptor = descriptor
+        self.client = client
+        self.listener = listener
+        self.silentSeconds = silentSeconds
+    }
+}
+
+/// What the shell adds to a worker's own figures.
+package protocol StatisticsSource: AnyObject, Sendable {
+    func facts() -> ProcessFacts
+    /// The counters of all workers, for one tenant or, where that is 0, for everybody; `own` are those of the worker that asks.
+    func counters(worker: UInt16, tenant: UInt32, own: CommandCounters) -> CommandCounters
+    /// The open connections of all workers' clients.
+    func connections() -> [ConnectionFacts]
+    /// `stats reset`: every worker's counters go to zero, those of one tenant or, where that is 0, all.
+    func resetCounters(tenant: UInt32)
+}

@@ -1,0 +1,34 @@
+import ClusterCore
+import Testing
+
+@testable import CacheNode
+
+@Suite struct RouteTableTests {
+    /// This node is the primary of slice 0, and is wanted for all.
+    private let topology = TestWorker.topology(1, (0..<Slice.count).map { $0 == 0 ? TestWorker.own : PeerNumber(2) })
+
+    private func roles(_ reads: ReadPlace?) -> [RouteTable.SliceRole] {
+        let routes = RouteTable(topology, reads: reads)
+        return [routes.role(in: 0), routes.role(in: 1)]
+    }
+
+    @Test func `a replica has a role only with nearest reads, and a node without a store has none`() {
+        #expect(roles(.nearest) == [.primary, .replica])
+        #expect(roles(ReadPlace.allCases.first { $0 != .nearest }) == [.primary, .none])
+        #expect(roles(nil) == [.none, .none])
+    }
+
+    @Test func `all are connected when every other member of the topology is`() {
+        var routes = RouteTable(topology, reads: nil)
+        var seen: [Bool] = []
+        for peer in 2...4 as ClosedRange<UInt32> {
+            routes.connect(PeerNumber(peer))
+            seen.append(routes.areAllConnected)
+        }
+        routes.disconnect(PeerNumber(4))
+        seen.append(routes.areAllConnected)
+        routes.adopt(TestWorker.topology(2, topology.holders, without: 4))
+        seen.append(routes.areAllConnected)
+        #expect(seen == [false, false, true, false, true])
+    }
+}

@@ -1,0 +1,151 @@
+import CacheStore
+import ClusterCore
+import PeerProtocol
+import Testing
+
+@testable import CacheNode
+
+/// A router without shards and without sessions, in front of a node that has every slice.
+@Suite struct RouterTests {
+    /// Writes down the results of numbered requests.
+    private struct Recorder: RouterDelegate {
+        typealias Caller = Int
+        typealias Details = Int
+
+        var results: [String] = []
+
+        mutating func hit(_ item: ItemView, isReplica: Bool, _ request: Submitted, of caller: Int, _ now: Now) {
+            results.append("local hit")
+        }
+
+        mutating func miss(_ request: Submitted, of caller: Int) { results.append("local miss") }
+
+        mutating func stored(_ outcome: Outcome, _ request: Submitted, of caller: Int) { results.append("local write") }
+
+        mutating func answer(_ reply: ReplyView, _ request: Submitted, of caller: Int) { results.append("local") }
+
+        func suspend(_ request: Submitted, of caller: Int, isForwarded: Bool) -> Suspension<Int> {
+            Suspension(tag: request.pointee.details)
+        }
+
+        mutating func finish(
+            _ request: UnsafeMutablePointer<PendingRequest<Int>>,
+            _ reply: ReplyView,
+            _ ending: RequestEnding,
+            hasRoom: Bool,
+            _ now: Instant
+        ) {
+            var value = ByteBuffer()
+            reply.value.append(to: &value)
+            let text = String(decoding: value.array(), as: UTF8.self)
+            results.append("\(request.pointee.tag) " + (ending == .answered ? "\(reply.status) \(text)" : "\(ending)"))
+        }
+
+        mutating func finishFlush(_ tag: String, isComplete: Bool, hasRoom: Bool) {
+            results.append("\(tag) \(isComplete)")
+        }
+
+        static func prefetch(_ tag: Int) {}
+        static func discard(_ tag: Int) {}
+    }
+
+    private final class Rig {
+        let node = TestWorker()
+        var router: Router<Recorder>
+        var recorder = Recorder()
+        var turn: Turn
+
+        init(primary: PeerNumber = PeerNumber(2)) {
+            let topology = TestWorker.topology(1, Array(repeating: primary, count: Slice.count))
+            router = Router(worker: 0, shards: nil, configuration: DataPlaneConfiguration(), topology: topology)
+            turn = Turn(node.turn.context)
+            router.connected(to: PeerNumber(2), &recorder, &turn)
+        }
+
+        /// Submits one batch, whose keys are one letter each.
+        func submit(_ verb: RequestFrame.Verb, keys: String, value: String = "") {
+            let count = keys.utf8.count
+            let batch = UnsafeMutablePointer<RoutedRequest<Int>>.allocate(capacity: count)
+            defer { batch.deallocate() }
+            Array((keys + value).utf8).withUnsafeBytes { bytes in
+                for index in 0..<count {
+                    let key = UnsafeRawBufferPointer(rebasing: bytes[index...index])
+                    let value = UnsafeRawBufferPointer(rebasing: bytes[count...])
+                    let frame = RequestFrame(id: 0, epoch: 0, verb: verb, key: key, value: value)
+                    (batch + index).initialize(to: RoutedRequest(frame, isPlainRead: verb == .get, index))
+                }
+                router.prepare(batch, count: count)
+                for index in 0..<count {
+                    router.submit(batch + index, of: 0, takesItem: true, mayReadReplica: true, &recorder, &turn)
+                }
+            }
+        }
+
+        func flush() { router.flush("flush", tenant: nil, exptime: 0, &recorder, &turn) }
+
+        /// Carries requests to the node and its responses back; returns the new results.
+        func exchange() throws -> [String] {
+            for body in try node.serveRequests(of: &turn) {
+                try body.withUnsafeBytes {
+                    router.receive(try ResponseFrame($0), from: PeerNumber(2), &recorder, &turn)
+                }
+            }
+            defer { recorder.results = [] }
+            return recorder.results
+        }
+
+        func pass(_ milliseconds: UInt64) {
+            turn.context.now.instant = turn.context.now.instant.advanced(byMilliseconds: milliseconds)
+            router.advance(&recorder, &turn)
+        }
+    }
+
+    @Test func `without a store, sets, gets, multi-gets and flushes are forwarded`() throws {
+        let rig = Rig()
+        rig.submit(.set, keys: "ac", value: "one")
+        #expect(try rig.exchange() == ["0 stored ", "1 stored "])
+        rig.submit(.get, keys: "a")
+        #expect(try rig.exchange() == ["0 hit one"])
+        rig.submit(.get, keys: "abc")
+        #expect(try rig.exchange() == ["0 hit one", "1 miss ", "2 hit one"])
+        rig.flush()
+        #expect(try rig.exchange() == ["flush true"])
+        rig.submit(.get, keys: "ac")
+        #expect(try rig.exchange() == ["0 miss ", "1 miss "])
+        #expect(rig.router.counters.forwarded == 8)
+        #expect(rig.router.pendingCount == 0)
+    }
+
+    @Test func `a request is sent again once its broken connection is back`() throws {
+        let rig = Rig()
+        rig.submit(.get, keys: "a")
+        rig.turn.removeAll()
+        rig.router.disconnected(from: PeerNumber(2), &rig.turn)
+        rig.pass(10)
+        #expect(try rig.exchange() == [])
+        rig.router.connected(to: PeerNumber(2), &rig.recorder, &rig.turn)
+        #expect(try rig.exchange() == ["0 miss "])
+    }
+
+    /// The second topology is wrong: it names the node without a store.
+    @Test(arguments: [PeerNumber.none, TestWorker.own])
+    func `what no node serves ends at its deadline`(_ primary: PeerNumber) throws {
+        let rig = Rig(primary: primary)
+        rig.submit(.set, keys: "a", value: "one")
+        rig.flush()
+        rig.pass(4999)
+        #expect(try rig.exchange() == [])
+        rig.pass(10)
+        #expect(try rig.exchange() == ["0 unserved", "flush false"])
+    }
+
+    @Test func `a write whose response is lost times out as one that may have taken effect`() throws {
+        let rig = Rig()
+        rig.submit(.set, keys: "a", value: "one")
+        rig.turn.removeAll()
+        rig.router.disconnected(from: PeerNumber(2), &rig.turn)
+        rig.pass(5000)
+        #expect(try rig.exchange() == ["0 timedOut"])
+        #expect(rig.router.counters.ambiguous == 1)
+    }
+}
