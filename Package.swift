@@ -211,8 +211,8 @@ let package = Package(
         tests(
             "ClusterControlTests",
             [
-                "CacheNode", "ClusterControl", "ClusterCore", "HashRing", "Membership", "PeerProtocol",
-                "Sealing",
+                "CacheNode", "ClusterControl", "ClusterCore", "ClusterLog", "HashRing", "Membership", "PeerProtocol",
+                "Raft", "Sealing",
             ]
         ),
         tests("ClusterCoreTests", ["ClusterCore"]),

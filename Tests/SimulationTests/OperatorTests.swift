@@ -106,6 +106,11 @@ import Testing
         #expect(world.failures == [])
     }
 
+    private func setHealth(_ health: Int, of process: Process, in world: World) {
+        var call = ControlCall(now: world.now(process))
+        process.control.withMembership(&call) { membership, _, _ in membership.health = health }
+    }
+
     @Test func `who is down is not drained, and the refusal says what to do`() throws {
         let world = world(3, seed: 62)
         world.crash(2)
@@ -219,13 +224,13 @@ import Testing
         let process = try #require(world.nodes[0].process)
         world.crash(2)
         for _ in 0..<320 {
-            process.control.membership.health = 7
+            setHealth(7, of: process, in: world)
             world.run(milliseconds: 50)
         }
         #expect(process.control.brake.engagement?.lost == [])
         #expect(try ringSize(world, 0) == 4)
         #expect(try ringSize(world, 1) == 3)
-        process.control.membership.health = 0
+        setHealth(0, of: process, in: world)
         world.settle(within: 60_000)
         #expect(try ringSize(world, 0) == 3)
         world.stopWorkload()

@@ -32,14 +32,14 @@ extension ControlPlane {
                 isVoter: voters.contains(record.id) && !peer.report.hasDiskFailed
             )
             member.isLiving = answers(index, record, hasLease: condition.hasLease)
-            member.isStopping = index == Int(Self.own.value) ? lifecycle.isStopping : peer.isStopping
+            member.isStopping = index == PeerTable.ownIndex ? lifecycle.isStopping : peer.isStopping
             member.hasDiskFailed = peer.report.hasDiskFailed
             member.drain = drains.running(of: record.name)?.progress
             member.syncMilliseconds = Int(peer.report.syncMilliseconds)
-            member.isConnected = index == Int(Self.own.value) || peer.isControlConnected
+            member.isConnected = index == PeerTable.ownIndex || peer.isControlConnected
             member.isStuckJoining =
                 record.lifecycle == .joining && !member.isStopping && peer.report.copies == 0
-                && now.instant.milliseconds(since: membersChangedAt) >= Self.joinMilliseconds
+                && now.instant.milliseconds(since: peers.changedAt) >= Self.joinMilliseconds
             if member.isLiving {
                 isThere[index] = true
                 condition.unsettled += Int(peer.report.primaries) - Int(min(peer.report.primaries, peer.report.settled))
@@ -59,7 +59,7 @@ extension ControlPlane {
             if known.insert(copies).inserted { condition.placements.append(Set(copies.compactMap { places[$0] })) }
         }
         condition.placements.removeAll(where: \.isEmpty)
-        condition.unheld = holders.count { !isThere[Int($0.value)] }
+        condition.unheld = publisher.holders.count { !isThere[Int($0.value)] }
         condition.unheldMilliseconds = now.instant.milliseconds(since: lostAt ?? now.instant)
         condition.failsRequests =
             gaveUpAt.map { now.instant.milliseconds(since: $0) < Self.failureMilliseconds } ?? false
@@ -76,8 +76,10 @@ extension ControlPlane {
         if case .seeking(let seeking) = membership.phase { condition.seeking = Self.text(of: seeking) }
         if lifecycle.isInFarewell { condition.isEnding = true }
         let grace = condition.unserved > 0 ? Self.startMilliseconds : Self.youthMilliseconds
-        condition.isYoung = !hadCopies && now.instant.milliseconds(since: startedAt) < grace
-        if !hadCopies, !lifecycle.isStopping, !membership.ownRecord.isWitness, let since = copiesAwaitedSince {
+        condition.isYoung = !lifecycle.hadReplicas && now.instant.milliseconds(since: startedAt) < grace
+        if !lifecycle.hadReplicas, !lifecycle.isStopping, !membership.ownRecord.isWitness,
+            let since = lifecycle.replicasAwaitedSince
+        {
             condition.awaitsReplicas = now.instant.milliseconds(since: since) >= Self.startMilliseconds
         }
         return condition
@@ -86,7 +88,7 @@ extension ControlPlane {
     /// Whether a member is there for clients of this node. Gossip takes seconds to call one down, in which they wait already; its
     /// connection and the cluster log tell sooner.
     private func answers(_ index: Int, _ record: MemberRecord, hasLease: Bool) -> Bool {
-        if index == Int(Self.own.value) { return true }
+        if index == PeerTable.ownIndex { return true }
         guard hasLease ? record.isLiving : record.liveness == .alive else { return false }
         return record.lifecycle == .joining
             || (peers[index].isControlConnected && !log.table.hasEnded(peers[index].life))

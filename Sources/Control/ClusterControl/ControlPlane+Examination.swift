@@ -9,36 +9,27 @@ import Sealing
 extension ControlPlane {
     /// Begins an examination of all members. Where one runs already, that one's result is for both who ask.
     package mutating func examine(_ call: inout ControlCall) {
-        guard examiner == nil else { return }
-        var members: [ExaminedMember] = []
-        for index in peers.indices where index > 1 && !peers[index].isGone {
-            guard let record = peers[index].record, !record.isTombstone else { continue }
-            var member = ExaminedMember(record: record)
-            member.number = PeerNumber(UInt32(index))
-            members.append(member)
-        }
-        examiner = Examiner(members, number: random.next(), configuration, now: call.now.instant)
+        guard requests.examiner == nil else { return }
+        let number = drawRandom()
+        requests.examine(peers, number: number, configuration, now: call.now.instant)
         advanceExamination(&call)
     }
 
     /// A finished examination, once.
-    package mutating func takeExamination() -> Examination? {
-        defer { finishedExamination = nil }
-        return finishedExamination
-    }
+    package mutating func takeExamination() -> Examination? { requests.takeExamination() }
 
     /// Ends the examination where all is shown or its time is over; asks again otherwise.
     mutating func advanceExamination(_ call: inout ControlCall) {
-        guard let examiner else { return }
+        guard let examiner = requests.examiner else { return }
         let sights = examiner.members.map { member in
             let shown = membership.datagramTrial(with: member.record.id, number: examiner.number)
             return Examiner.Sight(
-                isConnected: isReachable(Int(member.number.value)),
+                isConnected: peers.isReachable(Int(member.number.value)),
                 isHeardByDatagram: shown.isHeard,
                 hasHeardDatagram: shown.isAnswered
             )
         }
-        guard let (round, asked) = self.examiner?.advance(sights, now: call.now.instant) else {
+        guard let (round, asked) = requests.advanceExamination(sights, now: call.now.instant) else {
             finishExamination(call.now)
             return
         }
@@ -53,8 +44,7 @@ extension ControlPlane {
     }
 
     private mutating func finishExamination(_ now: Now) {
-        guard let examiner else { return }
-        self.examiner = nil
+        guard let examiner = requests.examiner else { return }
         var result = Examination(
             own: membership.ownRecord,
             settings: configuration.changeable.compared,
@@ -69,12 +59,12 @@ extension ControlPlane {
         if case .seeking(let seeking) = membership.phase { result.seeking = seeking }
         for place in result.members.indices {
             let number = result.members[place].number
-            if let record = peers[Int(number.value)].record { result.members[place].record = record }
+            if let record = peers[number].record { result.members[place].record = record }
             if let ring = keys.ring {
                 result.members[place].hasKeyInUse = keys.keys(of: number)?.contains(ring.primary)
             }
         }
-        finishedExamination = result
+        requests.finishExamination(result)
     }
 
     /// Another node examines this one.
@@ -100,7 +90,7 @@ extension ControlPlane {
                 unixMilliseconds: clock.wall.unixMilliseconds,
                 hasHeardDatagrams: heard,
                 usesDatagrams: configuration.usesDatagrams,
-                isConnected: isReachable(index),
+                isConnected: peers.isReachable(index),
                 settings: configuration.changeable.compared,
                 allSettings: isKnown ? configuration.changeable.all : nil
             )

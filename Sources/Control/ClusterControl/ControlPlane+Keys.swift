@@ -16,7 +16,7 @@ extension ControlPlane {
         var members: [KeyRingView.Member] = []
         for index in peers.indices where index > 0 && !peers[index].isGone {
             guard let record = peers[index].record, !record.isTombstone else { continue }
-            let isOwn = index == Int(Self.own.value)
+            let isOwn = index == PeerTable.ownIndex
             members.append(
                 KeyRingView.Member(
                     name: record.name,
@@ -53,7 +53,7 @@ extension ControlPlane {
         call.effects.append(.useKeys(ring))
         let ids = ring.ids.map(\.description).joined(separator: " ")
         follow([.event(.keysChanged(ids: ids))], &call)
-        for index in peers.indices where index > 1 { sendKeys(to: index, &call.turn) }
+        for index in peers.others { sendKeys(to: index, &call.turn) }
     }
 
     /// Tells a member this node's keys.

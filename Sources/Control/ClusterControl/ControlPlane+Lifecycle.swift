@@ -59,15 +59,15 @@ extension ControlPlane {
     mutating func advanceLifecycle(_ call: inout ControlCall) {
         guard lifecycle.isStopping else {
             if membership.ownRecord.lifecycle == .joining { advanceJoining(&call) }
-            if !hadCopies { awaitCopies(call.now) }
+            if !lifecycle.hadReplicas { awaitCopies(call.now) }
             if drains.isRunning { advanceDrain(&call) }
             return
         }
         var held = 0
         var isHandOverDone = false
         if lifecycle.isHandingOver {
-            held = log.table.heldCount(by: peers[Int(Self.own.value)].life)
-            isHandOverDone = (held == 0 && !log.hasVoteToPassOn) || !isAnyoneLeft
+            held = log.table.heldCount(by: peers.own.life)
+            isHandOverDone = (held == 0 && !log.hasVoteToPassOn) || !peers.isAnyoneLeft
         }
         guard let action = lifecycle.advance(to: call.now.instant, isHandOverDone: isHandOverDone) else { return }
         if held > 0 { call.effects.append(.log(.leftBehind(slices: held))) }
@@ -79,7 +79,7 @@ extension ControlPlane {
         case nil: break
         case .handOver:
             call.effects.append(.log(.handingOver(slices: census().held)))
-            for index in peers.indices where index > 1 && peers[index].isControlConnected && !peers[index].isGone {
+            for index in peers.others where peers[index].isControlConnected && !peers[index].isGone {
                 call.turn.send(.stopping, to: PeerNumber(UInt32(index)))
             }
             shards.withEach { $0.stop() }
@@ -105,7 +105,7 @@ extension ControlPlane {
     /// A joiner becomes a settled member once it has every slice that the ring wants it to have.
     private mutating func advanceJoining(_ call: inout ControlCall) {
         guard case .joined = membership.phase, leaseUntil > call.now.instant, ring.isMade,
-            let own = log.table.slot(of: peers[Int(Self.own.value)].life)
+            let own = log.table.slot(of: peers.own.life)
         else { return }
         for slice in 0..<Slice.count where ring.owners(of: slice).contains(Self.own) {
             let row = log.table[slice]
@@ -124,48 +124,29 @@ extension ControlPlane {
     /// reasons that do not concern it. Owners that are away are not waited for, and nobody for longer than absent copies are
     /// before they are made elsewhere.
     private mutating func awaitCopies(_ now: Now) {
-        guard membership.ownRecord.lifecycle != .joining, leaseUntil > now.instant, !holders.contains(.none),
-            census().held == holders.count(where: { $0 == Self.own })
+        guard membership.ownRecord.lifecycle != .joining, leaseUntil > now.instant, !publisher.holders.contains(.none),
+            census().held == publisher.holders.count(where: { $0 == Self.own })
         else { return }
-        let since = copiesAwaitedSince ?? now.instant
-        copiesAwaitedSince = since
-        if now.instant.milliseconds(since: since) < configuration.changeable.fillDelayMilliseconds {
-            guard log.hasItsVoters, ring.isCurrent || !hasFormed else { return }
-            for slice in 0..<Slice.count where hasFormed || holders[slice] == Self.own {
+        if lifecycle.awaitReplicas(now: now.instant) < configuration.changeable.fillDelayMilliseconds {
+            guard log.hasItsVoters, ring.isCurrent || !recovery.hasFormed else { return }
+            for slice in 0..<Slice.count where recovery.hasFormed || publisher.holders[slice] == Self.own {
                 let copies = log.table[slice].copies
-                for owner in ring.owners(of: slice) where owner != holders[slice] && isOwnerExpected(owner) {
-                    guard let slot = log.table.slot(of: peers[Int(owner.value)].life), copies.contains(slot) else {
+                for owner in ring.owners(of: slice)
+                where owner != publisher.holders[slice] && peers.isOwnerExpected(owner) {
+                    guard let slot = log.table.slot(of: peers[owner].life), copies.contains(slot) else {
                         return
                     }
                 }
             }
         }
-        hadCopies = true
-    }
-
-    /// Whether a member can have copies, as far as gossip tells.
-    private func isOwnerExpected(_ owner: PeerNumber) -> Bool {
-        guard let record = peers[Int(owner.value)].record, record.liveness == .alive, !record.isWitness else {
-            return false
-        }
-        return record.lifecycle == .up || record.lifecycle == .joining
-    }
-
-    /// Whether another member could take what a node that stops still holds.
-    private var isAnyoneLeft: Bool {
-        peers.indices.contains { index in
-            guard index > 1, !peers[index].isStopping, isReachable(index) else {
-                return false
-            }
-            return isOwnerExpected(PeerNumber(UInt32(index)))
-        }
+        lifecycle.noteReplicasInSync()
     }
 
     /// Whether clients may come: to a settled member with a lease, which had its copies, in a cluster whose slices are held.
     private func mayOpen(now: Now) -> Bool {
         guard case .joined = membership.phase, leaseUntil > now.instant,
-            membership.ownRecord.lifecycle != .joining, !membership.ownRecord.isWitness, hadCopies
+            membership.ownRecord.lifecycle != .joining, !membership.ownRecord.isWitness, lifecycle.hadReplicas
         else { return false }
-        return !holders.contains(.none)
+        return !publisher.holders.contains(.none)
     }
 }

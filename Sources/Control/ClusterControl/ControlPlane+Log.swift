@@ -9,42 +9,19 @@ import SliceTable
 // The cluster log at this node: what it hears of the members, what it wants done, and what follows for the slices.
 
 extension ControlPlane {
-    /// Begins with a log. The shell has checked with `ClusterLog.checkFormat` that a stored one is readable.
-    static func log(
-        _ life: Life,
-        _ stored: StoredLog,
-        _ arrival: Arrival?,
-        _ configuration: ClusterLogConfiguration,
-        _ now: Instant,
-        _ randomSeed: UInt64
-    ) -> ClusterLog {
-        do throws(MalformedBytes) {
-            return try ClusterLog(
-                life: life,
-                stored: stored,
-                arrival: arrival,
-                configuration: configuration,
-                now: now,
-                randomSeed: randomSeed
-            )
-        } catch {
-            preconditionFailure("the snapshot at entry \(stored.snapshot.index) of the cluster log is unreadable")
-        }
-    }
-
     /// Calls the log, and does what it wants done.
     mutating func withLog(
         _ call: inout ControlCall,
         _ body: (inout ClusterLog, Instant, inout [ClusterLogEffect]) -> Void
     ) {
-        guard nextLog == nil else { return }
+        guard !localLog.isBeingReplaced else { return }
         var effects: [ClusterLogEffect] = []
         let wasReadable = log.unreadable == nil
-        body(&log, call.now.instant, &effects)
+        body(&localLog.log, call.now.instant, &effects)
         if wasReadable, let text = log.unreadable { call.effects.append(.log(.logUnreadable(text))) }
         followProfile(log.newestProfile, &call)
         refreshLease(&call)
-        for effect in effects where nextLog == nil { carryOut(effect, &call) }
+        for effect in effects where !localLog.isBeingReplaced { carryOut(effect, &call) }
     }
 
     private mutating func carryOut(_ effect: ClusterLogEffect, _ call: inout ControlCall) {
@@ -57,7 +34,7 @@ extension ControlPlane {
             var stamp = message.stamp
             stamp?.time = clock.stamp
             call.turn.send(.log(buffer.array(), stamp: stamp?.encoded ?? []), to: PeerNumber(UInt32(index)))
-        case .store(let write): call.effects.append(.storeLog(write, number: logNumber))
+        case .store(let write): call.effects.append(.storeLog(write, number: localLog.number))
         case .news(let news): follow(news, &call)
         case .ended: endLife(&call)
         case .separate: separate(&call)
@@ -65,15 +42,14 @@ extension ControlPlane {
         case .recover: recover(&call)
         case .weigh(let other, let shared):
             sampleWrites()
-            let written = writes.slices(writtenAfter: shared).reduce(0) { $0 + $1.count }
+            let written = localLog.writes.slices(writtenAfter: shared).reduce(0) { $0 + $1.count }
             withLog(&call) { $0.weigh(against: other, after: shared, written: written, now: $1, effects: &$2) }
         }
     }
 
     /// Goes on without the voters, with the slices that have a copy here or with those who come along.
     mutating func separate(_ call: inout ControlCall) {
-        outcome.separations += 1
-        call.effects.append(.log(.separated))
+        count(.separated, &call)
         replaceLog(log.separated(emptied: doubtfulSlices(call.now.instant), now: call.now.instant), nil, &call)
     }
 
@@ -91,8 +67,7 @@ extension ControlPlane {
         if log.mayAdvance(to: call.now.instant) {
             withLog(&call) { log, now, effects in log.advance(to: now, effects: &effects) }
         }
-        guard nextLog == nil, proposals.nextDeadline <= call.now.instant else { return }
-        let entries = proposals.due(peers[Int(Self.own.value)].life, log.table, now: call.now.instant)
+        let entries = localLog.takeDueProposals(of: peers.own.life, now: call.now.instant)
         if entries.isEmpty { return }
         withLog(&call) { log, now, effects in log.propose(entries, now: now, effects: &effects) }
     }
@@ -101,7 +76,7 @@ extension ControlPlane {
 
     /// A write of the log is on disk; `number` is the one that came with it.
     package mutating func logStored(number: Int, _ call: inout ControlCall) {
-        guard number == logNumber else { return }
+        guard number == localLog.number else { return }
         withLog(&call) { log, now, effects in log.stored(now: now, effects: &effects) }
     }
 
@@ -112,20 +87,17 @@ extension ControlPlane {
     }
 
     mutating func replaceLog(_ stored: StoredLog, _ arrival: Arrival?, _ call: inout ControlCall) {
-        nextLog = (stored, arrival)
-        logNumber += 1
+        localLog.beginReplacement(by: stored, arrival: arrival)
         refreshLease(&call)
         call.effects.append(.replaceLog(stored))
     }
 
     /// What was to take the log's place is on disk.
     package mutating func logReplaced(_ call: inout ControlCall) {
-        guard let (stored, arrival) = nextLog else { return }
-        nextLog = nil
-        let life = peers[Int(Self.own.value)].life
-        log = Self.log(life, stored, arrival, configuration.log, call.now.instant, random.next())
-        proposals = ProposalBook(configuration.log)
-        log.mayBranch = !isSafe
+        guard localLog.isBeingReplaced else { return }
+        let randomSeed = drawRandom()
+        localLog.finishReplacement(life: peers.own.life, now: call.now.instant, randomSeed: randomSeed)
+        localLog.log.mayBranch = !isSafe
         followProfile(log.newestProfile, &call)
         refreshLogMembers(&call)
         followAll(&call)
@@ -136,14 +108,13 @@ extension ControlPlane {
     /// The others gave this node up. It begins again, and what it has is a base for learning.
     private mutating func endLife(_ call: inout ControlCall) {
         guard !lifecycle.isStopping else { return }
-        outcome.livesEnded += 1
-        call.effects.append(.log(.lifeEnded))
+        count(.lifeEnded, &call)
         call.effects.append(.beginLife)
     }
 
     /// This node serves nothing any more, by its own word: nobody has to wait for its lease.
     mutating func endOwnLife(_ call: inout ControlCall) {
-        let life = peers[Int(Self.own.value)].life
+        let life = peers.own.life
         withLog(&call) { log, now, effects in
             log.propose([.end(life, isOver: true, heirs: [])], now: now, effects: &effects)
             log.handOverLead(now: now, effects: &effects)
@@ -152,13 +123,10 @@ extension ControlPlane {
 
     /// This node has another generation from now on, which is on disk.
     package mutating func begin(generation: UInt64, _ call: inout ControlCall) {
-        let old = peers[Int(Self.own.value)].life
-        let life = Life(node: old.node, generation: generation)
-        numbers[old] = nil
-        numbers[life] = Self.own
-        peers[Int(Self.own.value)].life = life
+        peers.beginOwnGeneration(generation)
+        let life = peers.own.life
         shards.withEach { $0.begin(life) }
-        isWishOutdated = true
+        ring.invalidateWish()
         withLog(&call) { log, now, _ in log.beginNextLife(generation: generation, now: now) }
         // Others may have heard of the life before, and given it slices.
         followAll(&call)
@@ -167,27 +135,6 @@ extension ControlPlane {
     }
 
     // MARK: - What follows
-
-    mutating func refreshLease(_ call: inout ControlCall) {
-        let wasValid = leaseUntil > call.now.instant
-        let isServing = lifecycle.mayServe
-        var until = isServing && nextLog == nil ? log.leaseUntil : Instant(nanoseconds: 0)
-        if !configuration.replication.rules.needsLease, wasValid || until > call.now.instant {
-            until = .distantFuture
-        }
-        // Whoever asks whether an answer was given under a lease must see that there was one.
-        if until <= call.now.instant { until = min(leaseUntil, call.now.instant) }
-        guard until != leaseUntil else { return }
-        // A lease that ended and comes back is told apart from one that was prolonged.
-        let isValid = until > call.now.instant
-        leaseUntil = until
-        call.effects.append(.lease(until: until))
-        if isValid, !wasValid { call.effects.append(.log(.leaseGained)) }
-        if !isValid, wasValid, isServing {
-            outcome.leasesLost += 1
-            call.effects.append(.log(.leaseLost))
-        }
-    }
 
     private mutating func followAll(_ call: inout ControlCall) {
         var news = TableNews()
@@ -199,9 +146,10 @@ extension ControlPlane {
     private mutating func follow(_ news: TableNews, _ call: inout ControlCall) {
         hasten(call.now.instant)
         sampleWrites()
-        writes.advance(to: log.appliedIndex)
+        let appliedIndex = log.appliedIndex
+        localLog.writes.advance(to: appliedIndex)
         // An entry that gives slices to a life has it take part.
-        for index in peers.indices where index > 1 { tellShards(of: index, &call) }
+        for index in peers.others { tellShards(of: index, &call) }
         call.turn.context.leaseUntil = leaseUntil
         let slices = news.concernsAll ? Array(0..<Slice.count) : Set(news.slices).sorted()
         /// Holders of slices of which this node had a copy.
@@ -216,23 +164,23 @@ extension ControlPlane {
                 let view = log.view(of: slice)
                 if shard.pointee.isLeaving(slice, view), let holder = view.row.holder { left.insert(holder) }
                 shard.pointee.apply(view, to: slice, &call.turn)
-                proposals.note(shard.pointee.proposal(of: slice), of: slice, now: call.now.instant)
-                epochs[slice] = view.row.epoch
-                holders[slice] = view.row.copies.isEmpty ? .none : number(in: view.row.holder)
+                localLog.note(shard.pointee.proposal(of: slice), of: slice, now: call.now.instant)
+                let primary = view.row.copies.isEmpty ? .none : number(in: view.row.holder)
+                publisher.setPrimary(primary, epoch: view.row.epoch, of: slice)
                 place += 1
             }
             shards.unlock(index)
         }
         // They need not wait until this node's leave to answer reads has run out.
         for holder in left.sorted() { tellApplied(to: holder, &call.turn) }
-        isTopologyDirty = true
+        publisher.invalidate()
     }
 
     /// The number of the present life in a slot of the table. The log may tell of it before gossip does.
     private mutating func number(in slot: NodeSlot?) -> PeerNumber {
         guard let life = slot.map(log.table.life(in:)) else { return .none }
         // This node's next life has the same number.
-        return life.node == peers[Int(Self.own.value)].life.node ? numbers[life] ?? .none : number(for: life)
+        return life.node == peers.own.life.node ? peers.number(of: life) ?? .none : peers.number(for: life)
     }
 
     /// Slices of which this node's copy may lack writes that clients have seen.
@@ -252,10 +200,10 @@ extension ControlPlane {
         guard case .joined = membership.phase else { return }
         let now = call.now.instant
         let members = membership.members.map { record in
-            let number = numbers[Life(node: record.id, generation: record.generation)]
-            let downSince = number.flatMap { peers[Int($0.value)].downSince }
+            let number = peers.number(of: Life(node: record.id, generation: record.generation))
+            let downSince = number.flatMap { peers[$0].downSince }
             let isStopping =
-                number.map { $0 == Self.own ? lifecycle.isStopping : peers[Int($0.value)].isStopping } ?? false
+                number.map { $0 == Self.own ? lifecycle.isStopping : peers[$0].isStopping } ?? false
             return LogMember(
                 life: Life(node: record.id, generation: record.generation),
                 zone: record.zone,
@@ -266,13 +214,10 @@ extension ControlPlane {
                         ?? false
             )
         }
-        log.mayBranch = !isSafe
-        if isWishOutdated {
-            isWishOutdated = false
-            wish = ring.wish { peers[Int($0.value)].life }
-        }
+        localLog.log.mayBranch = !isSafe
+        let wish = ring.currentWish { peers[$0].life }
         guard members != log.members || wish != log.wish else { return }
-        log.update(members: members, wish: wish, now: now)
+        localLog.log.update(members: members, wish: wish, now: now)
         refreshLease(&call)
     }
 }

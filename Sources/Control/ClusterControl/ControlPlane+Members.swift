@@ -14,24 +14,19 @@ extension ControlPlane {
         var living: Set<PeerNumber> = []
         for record in membership.members {
             let life = Life(node: record.id, generation: record.generation)
-            let number = number(for: life)
+            let number = peers.number(for: life)
             living.insert(number)
             let index = Int(number.value)
             guard !peers[index].isGone else { continue }
-            peers[index].record = record
-            if record.liveness == .down {
-                if peers[index].downSince == nil { peers[index].downSince = call.now.instant }
-                if number != Self.own { noteEndOfDrain(of: index, &call) }
-            } else {
-                peers[index].downSince = nil
-            }
+            peers.update(index, record: record, now: call.now.instant)
+            if record.liveness == .down, number != Self.own { noteEndOfDrain(of: index, &call) }
         }
-        for index in peers.indices where index > 1 && peers[index].record != nil && !peers[index].isGone {
+        for index in peers.others where peers[index].record != nil && !peers[index].isGone {
             guard !living.contains(PeerNumber(UInt32(index))) else { continue }
             retire(index, &call)
         }
         // A later life of a node ends the earlier ones, known by name only though they may be.
-        for index in peers.indices where index > 1 && !peers[index].isGone {
+        for index in peers.others where !peers[index].isGone {
             let life = peers[index].life
             let isOutdated = membership.members.contains {
                 $0.id == life.node && $0.generation > life.generation
@@ -40,17 +35,13 @@ extension ControlPlane {
         }
         let upCount = membership.members.count { $0.lifecycle == .up && $0.isLiving }
         // Said of itself by a settled member only: it tells one that comes back, whose vote is missed, from a newcomer.
-        if upCount >= 3, membership.ownRecord.lifecycle == .up, !membership.ownRecord.sawThree {
-            var words: [MembershipEffect] = []
-            membership.setSawThree(now: call.now.instant, effects: &words)
-            follow(words.filter { $0 != .changed }, &call)
-        }
-        membersChangedAt = call.now.instant
+        if upCount >= 3, membership.ownRecord.lifecycle == .up, !membership.ownRecord.sawThree { setSawThree(&call) }
+        peers.noteChange(now: call.now.instant)
         hasten(call.now.instant)
-        for index in peers.indices where index > 1 { tellShards(of: index, &call) }
+        for index in peers.others { tellShards(of: index, &call) }
         refreshRing(&call)
         refreshLogMembers(&call)
-        isTopologyDirty = true
+        publisher.invalidate()
         call.effects.append(
             .remember(
                 sawThree: membership.ownRecord.sawThree,
@@ -59,37 +50,27 @@ extension ControlPlane {
         )
     }
 
-    /// The number of a life of a member, known or new.
-    mutating func number(for life: Life) -> PeerNumber {
-        if let number = numbers[life] { return number }
-        let number = PeerNumber(UInt32(peers.count))
-        numbers[life] = number
-        peers.append(Peer(life: life))
-        return number
+    /// The present lives of all members, by their numbers.
+    var presentMembers: [(index: Int, record: MemberRecord)] {
+        peers.indices.compactMap { index in
+            guard !peers[index].isGone, let record = peers[index].record, !record.isTombstone else { return nil }
+            return (index, index == PeerTable.ownIndex ? membership.ownRecord : record)
+        }
     }
 
     /// That life of the member is over.
     private mutating func retire(_ index: Int, _ call: inout ControlCall) {
         noteEndOfDrain(of: index, &call)
-        peers[index].isGone = true
-        peers[index].isControlConnected = false
-        peers[index].dataLanes = 0
+        peers.retire(index)
         let peer = PeerNumber(UInt32(index))
         withShards(&call) { $0.forgetPeer(peer, &$1) }
         keys.forget(peer)
     }
 
-    /// Whether everything can be sent to the peer.
-    func isReachable(_ index: Int) -> Bool {
-        let lanes = configuration.workers >= 64 ? UInt64.max : (UInt64(1) << UInt64(configuration.workers)) - 1
-        return peers[index].isControlConnected && peers[index].dataLanes & lanes == lanes
-            && !peers[index].isGone
-    }
-
     mutating func tellShards(of index: Int, _ call: inout ControlCall) {
         guard index > 1, !peers[index].isGone, peers[index].record != nil else { return }
         let peer = peers[index]
-        let isThere = isReachable(index) && peer.record?.liveness != .down
+        let isThere = peers.isReachable(index) && peer.record?.liveness != .down
         let slot = log.table.slot(of: peer.life)
         let now = call.now.instant
         shards.withEach {
@@ -121,8 +102,8 @@ extension ControlPlane {
         var fresh: [RingMember] = []
         var freshNumbers: [PeerNumber] = []
         for record in ringRecords(isBraked: ring.brake.engagement != nil, call.now) {
-            guard let number = numbers[Life(node: record.id, generation: record.generation)],
-                !peers[Int(number.value)].isGone
+            guard let number = peers.number(of: Life(node: record.id, generation: record.generation)),
+                !peers[number].isGone
             else { continue }
             fresh.append(RingMember(id: record.id, weight: record.weight, zone: record.zone))
             freshNumbers.append(number)
@@ -153,11 +134,9 @@ extension ControlPlane {
 
     /// The ring has changed: workers hear of it at once, and every slice is looked at again.
     private mutating func useRing(_ call: inout ControlCall) {
-        membersChangedAt = call.now.instant
-        isTopologyDirty = true
-        publishAt = call.now.instant
+        peers.noteChange(now: call.now.instant)
+        publisher.invalidate(dueAt: call.now.instant)
         publishIfDue(&call)
-        isWishOutdated = true
         refreshLogMembers(&call)
         let topology = topology
         shards.withEach { $0.follow(topology) }
@@ -169,7 +148,7 @@ extension ControlPlane {
         for (member, number) in zip(ring.members, ring.numbers) {
             let index = Int(number.value)
             // Who said that it stops goes by its own word.
-            guard index != Int(Self.own.value), !peers[index].isGone, !peers[index].isStopping,
+            guard index != PeerTable.ownIndex, !peers[index].isGone, !peers[index].isStopping,
                 let record = membership.record(of: member.id), record.lifecycle == .up,
                 record.liveness == .suspect || record.liveness == .down
             else { continue }
@@ -197,45 +176,15 @@ extension ControlPlane {
     // MARK: - Topology
 
     mutating func publishIfDue(_ call: inout ControlCall) {
-        guard isTopologyDirty, publishAt <= call.now.instant else { return }
-        var shown: [Topology.Peer] = []
-        for index in peers.indices where index > 0 && !peers[index].isGone {
-            guard let record = peers[index].record, !record.isTombstone else { continue }
-            shown.append(
-                Topology.Peer(
-                    number: PeerNumber(UInt32(index)),
-                    life: peers[index].life,
-                    name: record.name,
-                    cluster: record.cluster
-                )
-            )
-        }
-        var clients = topology.clients
-        let takers = peers.filter { !$0.isGone }.compactMap(\.record)
-            .filter { $0.lifecycle == .up && $0.isLiving && !$0.isWitness }
-        let endpoints = takers.map(\.client).filter { $0.port != 0 }.sorted()
-        let secured = takers.compactMap(\.securedClient).sorted()
-        if endpoints != clients.endpoints || secured != clients.secured {
-            clients.endpoints = endpoints
-            clients.secured = secured
-            clients.changedAt = call.now.unixSeconds
-        }
-        topology = Topology(
-            version: topology.version + 1,
-            own: Self.own,
-            ringHash: ring.hash,
-            peers: shown,
-            holders: holders,
-            epochs: epochs,
-            copies: ring.copies,
-            wanted: ring.owners,
-            clients: clients,
-            clusterVersion: clusterVersion,
-            replicas: replicas
+        guard publisher.nextDeadline <= call.now.instant else { return }
+        let (version, replicas) = (clusterVersion, replicas)
+        let topology = publisher.publish(
+            peers: peers,
+            ring: ring,
+            clusterVersion: version,
+            replicas: replicas,
+            now: call.now
         )
-        isTopologyDirty = false
-        // Changes come in bursts while slices move; workers lose at most a hop by being a little behind.
-        publishAt = call.now.instant.advanced(byMilliseconds: 2)
         call.effects.append(.publish(topology))
     }
 }

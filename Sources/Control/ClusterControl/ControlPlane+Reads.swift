@@ -7,13 +7,13 @@ import SliceTable
 // Reads at copies: this node asks holders for leave, and gives it. What follows for slices is the shards' (`ShardPlane+Reads`).
 
 extension ControlPlane {
+    var mayRequestReads: Bool {
+        configuration.replication.reads == .nearest && !localLog.isBeingReplaced && !lifecycle.isStopping
+    }
+
     /// Asks the holders of what clients read here for another while.
-    mutating func requestReads(_ call: inout ControlCall) {
-        guard configuration.replication.reads == .nearest, nextLog == nil, !lifecycle.isStopping,
-            call.now.instant.milliseconds(since: readsRequestedAt) >= configuration.replication.readRequestMilliseconds
-        else { return }
+    func requestReads(_ call: inout ControlCall) {
         let now = call.now.instant
-        readsRequestedAt = now
         var holders: Set<NodeSlot> = []
         shards.withEach { holders.formUnion($0.beginReadRequest(now: now)) }
         for holder in holders.sorted() { tellApplied(to: holder, askedAt: now, &call.turn) }
@@ -21,15 +21,15 @@ extension ControlPlane {
 
     /// Tells another node how far this one knows the log.
     func tellApplied(to slot: NodeSlot, askedAt: Instant? = nil, _ turn: inout Turn) {
-        guard let number = numbers[log.table.life(in: slot)], number != Self.own,
-            peers[Int(number.value)].isControlConnected
+        guard let number = peers.number(of: log.table.life(in: slot)), number != Self.own,
+            peers[number].isControlConnected
         else { return }
         let request = ReadRequest(askedAt: askedAt, appliedIndex: log.appliedIndex, branch: log.table.branches.mark)
         turn.send(.readRequest(request), to: number)
     }
 
     mutating func receive(_ request: ReadRequest, from index: Int, _ call: inout ControlCall) {
-        guard nextLog == nil, request.branch == log.table.branches.mark,
+        guard !localLog.isBeingReplaced, request.branch == log.table.branches.mark,
             let copy = log.table.slot(of: peers[index].life)
         else { return }
         withShards(&call) { $0.noteReader(copy, appliedIndex: request.appliedIndex, &$1) }

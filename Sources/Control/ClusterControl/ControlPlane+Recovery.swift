@@ -24,7 +24,7 @@ package enum QuorumTrouble: Hashable, Sendable {
 }
 
 extension ControlPlane {
-    package var clusterID: UInt64? { log.table.clusterID ?? memory.clusterID }
+    package var clusterID: UInt64? { log.table.clusterID ?? recovery.memory.clusterID }
 
     /// Equal on nodes that follow one log; 0 without a log.
     package var logIdentity: UInt64 { log.table.branches.mark }
@@ -48,36 +48,29 @@ extension ControlPlane {
     /// The names of members that may be running out of this node's reach.
     private var missingMembers: [String] {
         let members = membership.members
-        return memory.missing(from: members + membership.tombstones, own: log.id).map(\.label)
+        return recovery.memory.missing(from: members + membership.tombstones, own: log.id).map(\.label)
             + members.filter { !$0.isLiving }.map(\.name)
     }
 
     /// With a lease, persists the members; without one, tells the log whether all of them are accounted for.
     mutating func advanceRecovery(_ call: inout ControlCall) {
-        guard case .joined = membership.phase, nextLog == nil else { return }
+        guard case .joined = membership.phase, !localLog.isBeingReplaced else { return }
         guard leaseUntil > call.now.instant else {
             // A blank node that is about to bootstrap must not find that another has recovered at the same time.
-            log.areMembersAccountedFor = !isFounder && missingMembers.isEmpty
+            localLog.log.areMembersAccountedFor = !isFounder && missingMembers.isEmpty
             foundLog(&call)
             forceBootstrapIfDue(&call)
             return
         }
-        log.areMembersAccountedFor = false
-        bootstrapForcedAt = nil
-        let basis = MemoryBasis(membersHash: membership.hash, voters: log.appliedVoters, clusterID: log.table.clusterID)
-        guard basis != memoryBasis else { return }
-        memoryBasis = basis
-        let before = memory
-        memory.remember(membership.members.filter { $0.id != log.id }, isVoter: basis.voters.contains)
-        memory.clusterID = basis.clusterID
-        if memory != before { call.effects.append(.keep(memory)) }
-    }
-
-    /// What `memory` was last derived from.
-    struct MemoryBasis: Equatable {
-        var membersHash: UInt64
-        var voters: VoterLists
-        var clusterID: UInt64?
+        localLog.log.areMembersAccountedFor = false
+        let basis = RecoveryState.Basis(
+            membersHash: membership.hash,
+            voters: log.appliedVoters,
+            clusterID: log.table.clusterID
+        )
+        if recovery.noteLease(basis, own: log.id, members: membership.members) {
+            call.effects.append(.keep(recovery.memory))
+        }
     }
 
     // MARK: - Bootstrap
@@ -87,7 +80,7 @@ extension ControlPlane {
 
     /// Whether this node is to begin a new cluster's log: it has the lowest id of the blank nodes that formed the cluster.
     private var isFounder: Bool {
-        hasFormed && membership.mayFound && log.appliedIndex == 0 && !log.hasHeardOfOthers
+        recovery.hasFormed && membership.mayFound && log.appliedIndex == 0 && !log.hasHeardOfOthers
             && membership.members.first { $0.isLiving && $0.lifecycle == .up }?.id == log.id
     }
 
@@ -98,9 +91,9 @@ extension ControlPlane {
         let founders = everybody.filter { $0.record.lifecycle == .up }
         // A node that seems to be joining may have formed the cluster too, and two would begin a log.
         let patience = founders.count == everybody.count ? 1 : Self.foundPatience
-        guard call.now.instant.milliseconds(since: membersChangedAt) >= configuration.foundMilliseconds * patience,
+        guard call.now.instant.milliseconds(since: peers.changedAt) >= configuration.foundMilliseconds * patience,
             founders.allSatisfy({ index, _ in
-                index == Int(Self.own.value) || (peers[index].isControlConnected && peers[index].supported != nil)
+                index == PeerTable.ownIndex || (peers[index].isControlConnected && peers[index].supported != nil)
             })
         else { return }
         bootstrap(&call)
@@ -115,14 +108,8 @@ extension ControlPlane {
         replaceLog(ClusterLog.founding([log.id], configuration.log, start: start), nil, &call)
     }
 
-    /// How long after `henge form` at a seeking node the nodes that it has found may show that a quorum exists.
-    private static let forcedPatienceMilliseconds: UInt64 = 1500
-
     private mutating func forceBootstrapIfDue(_ call: inout ControlCall) {
-        guard let since = bootstrapForcedAt, nextLog == nil,
-            call.now.instant.milliseconds(since: since) >= Self.forcedPatienceMilliseconds
-        else { return }
-        bootstrapForcedAt = nil
+        guard !localLog.isBeingReplaced, recovery.takeForcedBootstrap(now: call.now.instant) else { return }
         if log.obstacle(now: call.now.instant) != .electing, log.unreadable == nil { forceBootstrap(&call) }
     }
 
@@ -135,8 +122,7 @@ extension ControlPlane {
 
     /// The quorum is lost for good, and what the lost voters had committed is unknown: no item here can be trusted.
     mutating func recover(_ call: inout ControlCall) {
-        outcome.recoveries += 1
-        call.effects.append(.log(.recovered))
+        count(.recovered, &call)
         withShards(&call) { $0.forgetSlices(&$1) }
         if log.appliedIndex > 0 { replaceLog(log.recovered(), nil, &call) } else { bootstrap(&call) }
     }
@@ -146,8 +132,7 @@ extension ControlPlane {
         case .split: call.effects.append(.log(.rejoins))
         case .otherCluster: call.effects.append(.log(.joinsOlderCluster))
         case .fork:
-            outcome.forksDetected += 1
-            call.effects.append(.log(.forkDetected(name: name(of: departure.contact))))
+            count(.forkDetected(name: name(of: departure.contact)), &call)
         }
         sampleWrites()
         var arrival = Arrival(contact: departure.contact, branch: departure.branch, emptied: nil)
@@ -157,13 +142,13 @@ extension ControlPlane {
         case .all: arrival.emptied = [0..<Slice.count]
         case .after(let index):
             let present = Set([log.life] + peers.compactMap { $0.isControlConnected ? $0.life : nil })
-            arrival.emptied = writes.slices(writtenAfter: index)
+            arrival.emptied = localLog.writes.slices(writtenAfter: index)
             arrival.lost = log.table.losses(after: index, isThere: present.contains)
         }
         if arrival.emptied != nil {
             withShards(&call) { $0.forgetSlices(&$1) }
             sampleWrites()
-            writes.reset()
+            localLog.writes.reset()
         }
         replaceLog(StoredLog(), arrival, &call)
         // After the log is cleared: an older cluster may still be at an earlier version.
@@ -173,6 +158,6 @@ extension ControlPlane {
     }
 
     mutating func sampleWrites() {
-        shards.withEach { shard in shard.newestWrites { writes.note($0, newest: $1, isPending: $2) } }
+        shards.withEach { shard in shard.newestWrites { localLog.writes.note($0, newest: $1, isPending: $2) } }
     }
 }

@@ -11,8 +11,9 @@ import SliceTable
 extension ControlPlane {
     // MARK: - Following
 
-    package var replicas: Int { Int(settings.replicas) }
-    package var partition: PartitionPolicy { settings.partition }
+    package var clusterVersion: ClusterVersion { profiles.version }
+    package var replicas: Int { Int(profiles.settings.replicas) }
+    package var partition: PartitionPolicy { profiles.settings.partition }
 
     /// What this node is configured with, which may differ from the cluster's settings.
     var ownSettings: ClusterSettings {
@@ -25,13 +26,13 @@ extension ControlPlane {
     /// The members whose own settings differ from the cluster's, by name.
     package var settingsDifferences: [(name: String, replicas: Int, partition: PartitionPolicy)] {
         presentMembers.compactMap { index, record in
-            guard let own = reportedSettings(index), own != settings else { return nil }
+            guard let own = reportedSettings(index), own != profiles.settings else { return nil }
             return (record.name, Int(own.replicas), own.partition)
         }.sorted { $0.name < $1.name }
     }
 
     private func reportedSettings(_ index: Int) -> ClusterSettings? {
-        index == Int(Self.own.value) ? ownSettings : peers[index].report.settings
+        index == PeerTable.ownIndex ? ownSettings : peers[index].report.settings
     }
 
     /// Adopts the log's version and settings. It runs before the log's writes go to the shell, so that the data directory
@@ -40,26 +41,24 @@ extension ControlPlane {
         guard let profile else { return }
         if profile.version > clusterVersion {
             setVersion(profile.version, &call)
-            if memory.members != nil { call.effects.append(.log(.finalized(profile.version))) }
+            if recovery.memory.members != nil { call.effects.append(.log(.finalized(profile.version))) }
         }
-        guard profile.settings != settings else { return }
-        settings = profile.settings
+        guard profiles.adopt(profile.settings) else { return }
         call.effects.append(.log(.settingsChanged(replicas: replicas, partition: partition)))
-        log.mayBranch = !isSafe
-        isTopologyDirty = true
+        localLog.log.mayBranch = !isSafe
+        publisher.invalidate()
         hasten(call.now.instant)
     }
 
     mutating func setVersion(_ version: ClusterVersion, _ call: inout ControlCall) {
-        clusterVersion = version
+        profiles.setVersion(version)
         call.effects.append(.storeVersion(version))
-        isTopologyDirty = true
-        publishAt = call.now.instant
+        publisher.invalidate(dueAt: call.now.instant)
     }
 
     /// The number of the member that opened a connection; `.none` if the connection is to be closed.
     package mutating func admit(_ hello: Hello, _ call: inout ControlCall) -> PeerNumber {
-        guard let number = numbers[hello.life], !peers[Int(number.value)].isGone, peers[Int(number.value)].record != nil
+        guard let number = peers.number(of: hello.life), !peers[number].isGone, peers[number].record != nil
         else {
             if hello.lane == .control, case .seeking = membership.phase {
                 withMembership(&call) { $0.noteMemberCall(from: hello.origin, now: $1, effects: &$2) }
@@ -67,13 +66,13 @@ extension ControlPlane {
             return .none
         }
         guard number != Self.own else { return .none }
-        peers[Int(number.value)].supported = hello.supportedVersion
+        peers.noteSupported(hello.supportedVersion, by: number)
         return hello.supportedVersion >= clusterVersion ? number : .none
     }
 
     /// The newest cluster version of a member's program; nil if the member has not connected.
     func supportedVersion(_ index: Int) -> ClusterVersion? {
-        index == Int(Self.own.value) ? configuration.newestVersion : peers[index].supported
+        index == PeerTable.ownIndex ? configuration.newestVersion : peers[index].supported
     }
 
     // MARK: - Proposing
@@ -83,12 +82,12 @@ extension ControlPlane {
         view.version = committedVersion
         view.supported = configuration.newestVersion
         view.members = upgradeMembers
-        view.isHeld = memory.hold.holds(view.version)
+        view.isHeld = recovery.memory.hold.holds(view.version)
         guard view.isPending else { return view }
         view.blockers = upgradeBlockers(now)
         let delay = configuration.changeable.finalizeDelayMilliseconds
         if view.blockers.isEmpty, !view.isHeld {
-            view.remainingMilliseconds = upgrades.remainingMilliseconds(of: delay, now: now) ?? delay
+            view.remainingMilliseconds = profiles.upgrades.remainingMilliseconds(of: delay, now: now) ?? delay
         }
         return view
     }
@@ -107,7 +106,7 @@ extension ControlPlane {
                 isUp: record.isLiving && record.lifecycle != .joining && !peers[index].isStopping
             )
         }
-        let absent = (memory.members ?? []).filter { $0.id.map { membership.record(of: $0) == nil } ?? false }
+        let absent = (recovery.memory.members ?? []).filter { $0.id.map { membership.record(of: $0) == nil } ?? false }
         return (present + absent.map { .init(name: $0.label, supported: nil, isUp: false) }).sorted {
             $0.name < $1.name
         }
@@ -128,12 +127,15 @@ extension ControlPlane {
                 return .refused(.upgradeBlocked(target: view.supported, blockers: view.blockers))
             }
             guard leaseUntil > call.now.instant else { return .refused(.upgradeWithoutQuorum) }
-            upgrades.request(now: call.now.instant)
+            profiles.upgrades.request(now: call.now.instant)
             advanceProfile(&call)
         case .hold, .resume:
-            upgrades.cancelRequest()
+            profiles.upgrades.cancelRequest()
             adopt(
-                UpgradeHold(serial: memory.hold.serial &+ 1, version: order == .hold ? view.version.number : 0),
+                UpgradeHold(
+                    serial: recovery.memory.hold.serial &+ 1,
+                    version: order == .hold ? view.version.number : 0
+                ),
                 &call
             )
             tellNews(&call.turn)
@@ -142,9 +144,7 @@ extension ControlPlane {
     }
 
     mutating func adopt(_ hold: UpgradeHold, _ call: inout ControlCall) {
-        guard hold > memory.hold else { return }
-        memory.hold = hold
-        call.effects.append(.keep(memory))
+        if recovery.adopt(hold) { call.effects.append(.keep(recovery.memory)) }
     }
 
     /// Warns about settings that differ, and proposes a new version or new settings when they are due.
@@ -154,41 +154,29 @@ extension ControlPlane {
             withMembership(&call) { [clusterVersion] in $0.setClusterVersion(clusterVersion, now: $1, effects: &$2) }
         }
         let version = log.table.profile?.version ?? .first
-        if version < configuration.newestVersion { upgrades.note(isBlocked: !upgradeBlockers(now).isEmpty, now: now) }
-        guard leaseUntil > now, let id = log.table.clusterID else { return }
-        warnOfSettings(&call)
-        guard nextProfileProposal <= now else { return }
-        var profile = ClusterProfile(version: configuration.newestVersion, id: id, settings: settings)
         if version < configuration.newestVersion {
-            let isDue = upgrades.isDue(
+            profiles.upgrades.note(isBlocked: !upgradeBlockers(now).isEmpty, now: now)
+        }
+        guard leaseUntil > now, let id = log.table.clusterID else { return }
+        let own = ownSettings
+        if let text = profiles.takeWarning(own: own) { call.effects.append(.log(.settingsDiffer(text))) }
+        guard profiles.mayPropose(at: now) else { return }
+        var settings = profiles.settings
+        if version < configuration.newestVersion {
+            let isDue = profiles.upgrades.isDue(
                 isLeader: log.raft.isLeader,
-                isHeld: memory.hold.holds(version),
+                isHeld: recovery.memory.hold.holds(version),
                 delayMilliseconds: configuration.changeable.finalizeDelayMilliseconds,
                 now: now
             )
             guard isDue else { return }
         } else {
-            let own = ownSettings
             guard log.raft.isLeader, let recorded = log.table.profile, recorded.settings != own,
                 presentMembers.allSatisfy({ $0.record.isLiving && reportedSettings($0.index) == own })
             else { return }
-            profile.settings = own
+            settings = own
         }
-        nextProfileProposal = now.advanced(byMilliseconds: configuration.log.retryMilliseconds)
+        let profile = profiles.propose(id: id, settings: settings, now: now)
         withLog(&call) { log, now, effects in log.propose([.configure(profile)], now: now, effects: &effects) }
-    }
-
-    private mutating func warnOfSettings(_ call: inout ControlCall) {
-        let own = ownSettings
-        let differing = own == settings ? nil : own
-        guard differing != warnedSettings else { return }
-        warnedSettings = differing
-        guard differing != nil else { return }
-        let condition = clusterVersion == .first ? "after 'henge upgrade finalize', " : ""
-        let text =
-            "this node has replicas=\(own.replicas) partition=\(own.partition.rawValue), but follows the cluster's "
-            + "replicas=\(replicas) partition=\(partition.rawValue); the cluster adopts new values \(condition)"
-            + "when all members have them"
-        call.effects.append(.log(.settingsDiffer(text)))
     }
 }

@@ -45,6 +45,10 @@ package struct NodeLifecycle: Sendable {
     }
 
     private(set) var state = State.starting
+    /// Whether all slices of this node have had their replicas once. It does not become ready before.
+    private(set) var hadReplicas = false
+    /// Since when replicas are all that it waits for.
+    private(set) var replicasAwaitedSince: Instant?
     private var stopAction = StopAction.handOver
     private var wasSignalled = false
     private let handOverMilliseconds: UInt64
@@ -107,6 +111,15 @@ package struct NodeLifecycle: Sendable {
     var isFinished: Bool { if case .finished = state { true } else { false } }
 
     // MARK: - Events
+
+    /// Only replicas are missing for the node to be ready. Returns for how many milliseconds that has been so.
+    mutating func awaitReplicas(now: Instant) -> UInt64 {
+        let since = replicasAwaitedSince ?? now
+        replicasAwaitedSince = since
+        return now.milliseconds(since: since)
+    }
+
+    mutating func noteReplicasInSync() { hadReplicas = true }
 
     /// The node can serve clients. Returns whether the listeners are to be opened now.
     mutating func becomeReady() -> Bool {

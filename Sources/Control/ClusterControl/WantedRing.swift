@@ -18,6 +18,8 @@ struct WantedRing: Sendable {
     /// `copies` owners a slice, primary first; nobody where a member is missing.
     private(set) var owners: [PeerNumber] = Array(repeating: .none, count: Slice.count)
     private var pace: RingPace<[RingMember]>
+    /// The ring as the log reads it; nil if it has to be made anew.
+    private var cachedWish: SliceWish?
     var brake: RingBrake
     /// How often it was made anew.
     private(set) var changes: UInt64 = 0
@@ -52,6 +54,17 @@ struct WantedRing: Sendable {
         for (place, number) in numbers.enumerated() { places[number] = UInt16(place) }
         return SliceWish(owners: numbers.map(life), width: copies, places: owners.compactMap { places[$0] })
     }
+
+    /// `wish`, made anew only after a change of the ring or `invalidateWish`.
+    mutating func currentWish(_ life: (PeerNumber) -> Life) -> SliceWish {
+        if let cachedWish { return cachedWish }
+        let wish = wish(life)
+        cachedWish = wish
+        return wish
+    }
+
+    /// A member has a new generation under the same number.
+    mutating func invalidateWish() { cachedWish = nil }
 
     /// How many slices a member should hold, and of how many it should have a copy, those included.
     func share(of number: PeerNumber) -> (primaries: Int, copies: Int) {
@@ -90,6 +103,7 @@ struct WantedRing: Sendable {
     private mutating func adopt(_ ring: Ring, _ numbers: [PeerNumber]) {
         self.ring = ring
         self.numbers = numbers
+        cachedWish = nil
         var owners: [PeerNumber] = Array(repeating: .none, count: Slice.count * copies)
         if !numbers.isEmpty {
             for slice in 0..<Slice.count {

@@ -1,0 +1,86 @@
+package import ClusterCore
+package import Membership
+package import PeerProtocol
+
+/// What `status` shows of one member.
+package struct MemberView: Sendable {
+    package var record: MemberRecord
+    package var report: NodeReport
+    package var number: PeerNumber
+    package var isOwn: Bool
+    package var wantedPrimaries: Int
+    package var wantedCopies: Int
+    /// It is down since it was stopped on purpose, and the fill delay is not over.
+    package var isExpectedBack = false
+    /// How often writes went on without its copy.
+    package var lateCount: UInt64 = 0
+}
+
+extension MemberRecord {
+    /// Whether that is its name, its id, or one of its addresses.
+    package func isCalled(_ text: String) -> Bool {
+        [name, id.description, client.description, cluster.description, admin.description].contains(text)
+    }
+}
+
+/// What `status` shows of the cluster, as this node knows it.
+package struct ClusterSnapshot: Sendable {
+    package var ringHash: UInt64
+    /// How many members the ring has.
+    package var ringSize: Int
+    package var settled: Int
+    package var moving: Int
+    package var short: Int
+    package var unavailable: Int
+    package var members: [MemberView]
+    /// Of all nodes, the newest last; and the last one of this node.
+    package var drains: [DrainTask]
+    package var ownDrain: DrainTask?
+    /// Nil until the node has had a log.
+    package var clusterID: UInt64?
+    package var upgrade: UpgradeView
+    /// The cluster's settings, and the members whose own differ.
+    package var replicas: Int
+    package var partition: PartitionPolicy
+    package var settingsDifferences: [(name: String, replicas: Int, partition: PartitionPolicy)]
+    package var isSafe: Bool
+    package var hasLease: Bool
+    /// The names of the members that keep the cluster log; their ids where they have none.
+    package var voters: [String]
+    /// Who leads them, as far as this node knows.
+    package var logLeader: String?
+    /// So many entries of the log has this node applied.
+    package var logIndex: UInt64
+    package var phase: MembershipPhase
+    package var lifecycle: Lifecycle
+    package var isReady: Bool
+    package var notReadyBecause: [String]
+    /// Whether clients may be sent here: it is ready, or lacks only holders that every other node lacks too. A balancer that
+    /// took all nodes out for that would turn the loss of some keys into the loss of all.
+    package var takesClients: Bool
+    package var outcomes: ControlPlane.Outcomes
+    /// The brake on removals from the ring, while it is on.
+    package var brake: RingBrake.Engagement?
+    /// In how many milliseconds it ends by itself; nil where it is off, or stops nothing so far.
+    package var brakeLeftMilliseconds: UInt64?
+    package var membership: MembershipStatistics
+    /// Addresses of others to which gossip goes over TCP, since UDP does not pass.
+    package var streamedCount: Int
+    package var journal: MembershipJournal
+    /// Nil where the cluster has no key.
+    package var keyRing: KeyRingView?
+}
+
+/// Where a key lives.
+package struct KeyPlacement: Sendable {
+    package var hash: UInt64
+    package var slice: Int
+    package var epoch: UInt32
+    /// Names; the holder is nil while there is none.
+    package var holder: String?
+    package var successors: [String]
+    /// Copies that have every acknowledged write, the holder's own included.
+    package var inSync: Int
+    /// Who is to have a copy by the ring, and has none that counts.
+    package var learners: [String]
+}

@@ -1,0 +1,69 @@
+package import ClusterCore
+package import ClusterLog
+
+/// Settings of the control plane that may change while it runs.
+package struct ChangeableSettings: Hashable, Sendable {
+    /// How long after a member went down its slices are copied elsewhere.
+    package var fillDelayMilliseconds: UInt64 = 30_000
+    /// Settings that should be equal on all nodes, as `name=value` with spaces between, for examinations to compare; at
+    /// most 255 bytes.
+    package var compared = ""
+    /// All settings, as lines `key = value`, for other nodes to show.
+    package var all = ""
+    /// For how long all members must support a new cluster version before the leader raises it.
+    package var finalizeDelayMilliseconds: UInt64 = 24 * 3600 * 1000
+    /// This node's own values, if they were reloaded. The cluster adopts them when all members agree.
+    package var replicas: Int?
+    package var partition: PartitionPolicy?
+
+    package init() {}
+}
+
+/// Settings of the control plane.
+package struct ControlConfiguration: Sendable {
+    package var replication = ReplicationConfiguration()
+    /// What may change while the node runs.
+    package var changeable = ChangeableSettings()
+    /// How long removals from the ring wait where many members go at once; 0: not at all.
+    package var brakeMilliseconds: UInt64 = 30_000
+    /// How many workers, hence connections of the data lane to every member.
+    package var workers = 1
+    /// How often deadlines are looked at.
+    package var tickMilliseconds: UInt64 = 10
+    /// The same while nothing changes and no answer waits.
+    package var quietTickMilliseconds: UInt64 = 60
+    /// A turn that comes so much too late was a pause of the process.
+    package var stallMilliseconds: UInt64 = 150
+    /// How often at most a node tells the others of itself.
+    package var reportMilliseconds: UInt64 = 200
+    /// How long the members of a new cluster must stand still before one of them begins its log.
+    package var foundMilliseconds: UInt64 = 50
+    /// How long a side of a split without a majority waits before it goes on, where it may.
+    package var branchMilliseconds: UInt64 = 3000
+    /// Settings of the cluster log.
+    package var log = ClusterLogConfiguration()
+    /// How long a stop hands slices over before it ends anyway.
+    package var stopMilliseconds: UInt64 = 10_000
+    /// How long clients have to finish what they sent before their connections are closed anyway.
+    package var closeMilliseconds: UInt64 = 5000
+    /// How long a node that serves nothing any more still tells so to whoever asks, before it ends.
+    package var farewellMilliseconds: UInt64 = 200
+    /// How many membership events are kept for operators; the oldest goes.
+    package var membershipEventsMax = 256
+    /// Whether gossip goes by UDP, and over TCP only where that does not pass.
+    package var usesDatagrams = true
+    /// How long an examination waits for answers.
+    package var examinationMilliseconds: UInt64 = 1000
+    /// How often it asks again who has not shown everything.
+    package var examinationRoundMilliseconds: UInt64 = 200
+    /// Wall clocks that are further apart are worth a finding.
+    package var clockDistanceMaxMilliseconds: UInt64 = 1000
+    /// How long a blank node listens for members of an existing cluster before it bootstraps a new one.
+    package var listenMilliseconds: UInt64 = 1000
+    /// The simulator lowers it to play an older program.
+    package var newestVersion = ClusterVersion.newest
+    /// Only simulations and tests switch a rule off.
+    package var rules: ClusterRules = .all
+
+    package init() {}
+}

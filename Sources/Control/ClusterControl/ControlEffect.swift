@@ -1,0 +1,57 @@
+package import CacheNode
+package import ClusterCore
+package import Raft
+package import Sealing
+
+/// What the shell has to do after a call.
+package enum ControlEffect {
+    case datagram([UInt8], to: Endpoint)
+    /// Gossip over TCP: on the connection on which some came from there, or one of its own.
+    case stream([UInt8], to: Endpoint)
+    /// Look a name up, and answer with `resolved`.
+    case resolve(HostAndPort)
+    /// Exchange membership over TCP with whoever is there.
+    case pull(from: Endpoint)
+    /// Workers read this from now on, and connections follow its peers.
+    case publish(Topology)
+    /// Until when this node may serve.
+    case lease(until: Instant)
+    /// Workers keep the cluster's time by this from now on.
+    case adjustClock(ClockSetting)
+    case log(ControlEvent)
+    /// Keep for the next start.
+    case remember(sawThree: Bool, peers: [Endpoint])
+    /// Keep this for the next start too.
+    case keep(ClusterMemory)
+    /// Record the data directory's version. It must be on disk before any later write of the cluster log.
+    case storeVersion(ClusterVersion)
+    /// This node's id belongs to another process. Reset the data directory, and start again as a new node.
+    case restartAsNewNode(NewIdentity)
+    /// The node cannot go on; the text says why and what to do.
+    case fail(String)
+    /// Take no more clients, and close connections between requests; `clientsClosed` says that it is done.
+    case closeClients
+    /// Stopped or drained: the process ends with 0.
+    case finished
+    /// Keep these cluster keys for the next start, and answer with `stored` once they are on disk.
+    case storeKeys(KeyRing)
+    /// Seal with these cluster keys from now on.
+    case useKeys(KeyRing)
+    /// Bring this to the disk of the cluster log, sync it, and answer with `logStored` and the number.
+    case storeLog(LogWrite, number: Int)
+    /// Put this in the place of all that the disk of the cluster log holds, and answer with `logReplaced`.
+    case replaceLog(StoredLog)
+    /// This node's life is over, and it serves nothing any more. Draw a higher generation, bring it to disk, and answer with
+    /// `begin`.
+    case beginLife
+    /// A member wants to know this of the admin port: say `answer` with the same number.
+    case question(id: UInt64, target: String, from: PeerNumber)
+}
+
+/// Why a node takes a new id, and so what it discards.
+package enum NewIdentity: Hashable, Sendable {
+    /// Its directory is a copy of a running node's. It discards its id, log, keys and remembered peers.
+    case clone(of: Endpoint)
+    /// The cluster knows a higher generation of its id. It discards its id and log.
+    case superseded
+}

@@ -1,0 +1,138 @@
+package import CacheNode
+package import ClusterCore
+import ClusterLog
+import Membership
+package import PeerProtocol
+import SliceTable
+
+// What the shell brings from the network and from the shards.
+
+extension ControlPlane {
+    /// Gossip; `isStreamed`: over TCP. `ageNanoseconds`: how long it had lain in the socket.
+    package mutating func receive(
+        datagram: UnsafeRawBufferPointer,
+        from endpoint: Endpoint,
+        isStreamed: Bool = false,
+        ageNanoseconds: UInt64 = 0,
+        _ call: inout ControlCall
+    ) {
+        withMembership(&call) {
+            $0.receive(
+                datagram,
+                from: endpoint,
+                isStreamed: isStreamed,
+                ageNanoseconds: ageNanoseconds,
+                now: $1,
+                effects: &$2
+            )
+        }
+    }
+
+    package mutating func resolved(_ seed: HostAndPort, to addresses: [Endpoint], _ call: inout ControlCall) {
+        withMembership(&call) { $0.resolved(seed, to: addresses, now: $1, effects: &$2) }
+    }
+
+    /// The bytes that begin a membership exchange over TCP.
+    package func exchangeRequest(now: Instant) -> [UInt8] { membership.exchangeRequest(now: now) }
+
+    /// The other side's part of a membership exchange; returns the answer, empty where none is due.
+    package mutating func exchange(with bytes: UnsafeRawBufferPointer, _ call: inout ControlCall) -> [UInt8] {
+        withMembership(&call) { $0.exchange(with: bytes, now: $1, effects: &$2) }
+    }
+
+    /// A connection on which this node asks a member works, or works no longer.
+    package mutating func connection(
+        to peer: PeerNumber,
+        lane: Hello.Lane,
+        worker: UInt8,
+        isUp: Bool,
+        _ call: inout ControlCall
+    ) {
+        guard let index = peers.index(ofOther: peer) else { return }
+        hasten(call.now.instant)
+        let wasReachable = peers.isReachable(index)
+        switch lane {
+        case .control:
+            peers.setControlLane(index, isUp: isUp, now: call.now.instant)
+            if !isUp { localLog.log.noteDisconnection(of: peers[index].life.node, now: call.now.instant) }
+        case .data: peers.setDataLane(index, worker: worker, isUp: isUp)
+        case .exchange, .gossip: return
+        }
+        let isReachable = peers.isReachable(index)
+        // Before streams end: what begins anew must not count on what is broken.
+        tellShards(of: index, &call)
+        if wasReachable, !isReachable { interrupt(index, &call) }
+        if wasReachable != isReachable, let id = peers[index].record?.id {
+            withMembership(&call) {
+                if isReachable {
+                    $0.reportReachable(id, now: $1, effects: &$2)
+                } else {
+                    $0.reportUnreachable(id, now: $1, effects: &$2)
+                }
+            }
+        }
+        if lane == .control, isUp {
+            tellReport(to: index, &call.turn)
+            sendKeys(to: index, &call.turn)
+        }
+    }
+
+    /// A connection on which the peer asks a thread of this node has ended, or begins.
+    ///
+    /// Between the two the peer may have said that it follows a stream no more, and nobody heard.
+    package mutating func interruption(from peer: PeerNumber, _ call: inout ControlCall) {
+        if let index = peers.index(ofOther: peer) { interrupt(index, &call) }
+    }
+
+    private mutating func interrupt(_ index: Int, _ call: inout ControlCall) {
+        withShards(&call) { $0.interrupt(PeerNumber(UInt32(index)), &$1) }
+    }
+
+    /// A word from a shard. What it wants recorded goes with the next turn, together with what others want.
+    package mutating func receive(_ signal: Turn.Signal, _ call: inout ControlCall) {
+        switch signal {
+        case .proposes(let slice):
+            let proposal = shards.withShard(shards.index(of: slice)) { $0.proposal(of: slice) }
+            localLog.note(proposal, of: slice, now: call.now.instant)
+        }
+    }
+
+    /// A control frame from a member; `link` is the connection that it came on, where the shell can answer on it.
+    package mutating func receive(
+        _ message: ControlMessage,
+        from peer: PeerNumber,
+        link: UInt32? = nil,
+        _ call: inout ControlCall
+    ) {
+        guard let index = peers.index(ofOther: peer) else { return }
+        guard !peers[index].isGone, peers[index].supported ?? clusterVersion >= clusterVersion else { return }
+        switch message {
+        case .report(let report):
+            let isNews = peers[index].report.readsCopies != report.readsCopies
+            peers.note(report, of: index)
+            if configuration.newestVersion > .first { adopt(report.hold, &call) }
+            drains.hear(report, from: peers[index].name)
+            noteDrains(&call)
+            if isNews { tellShards(of: index, &call) }
+        case .log(let bytes, let stamp): receiveLog(bytes, stamp: stamp, from: index, &call)
+        case .stopping:
+            peers.noteStopping(index)
+            hasten(call.now.instant)
+            tellShards(of: index, &call)
+        case .order(let id, let order, let by):
+            let outcome = carryOut(order, by: by, &call)
+            call.turn.send(.orderReply(id: id, refusal: outcome.replyText), to: peer)
+        case .orderReply(let id, let refusal):
+            requests.receive(id, OrderOutcome(replyText: refusal))
+        case .keyRing(let ring): receive(ring, from: peer, &call)
+        case .examine(let number, let round):
+            answerExamination(number, round, from: peer, link: link, &call)
+        case .examined(let reply): requests.receive(reply, from: peer, clock.wall)
+        case .readRequest(let request): receive(request, from: index, &call)
+        case .readPermit(let permit): receive(permit, from: index, &call)
+        case .question(let id, let target): call.effects.append(.question(id: id, target: target, from: peer))
+        case .answer(let id, let answer): requests.receive(id, answer, from: peer)
+        }
+        publishIfDue(&call)
+    }
+}

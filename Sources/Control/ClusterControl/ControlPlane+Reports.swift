@@ -1,0 +1,56 @@
+import CacheNode
+import CacheStore
+import ClusterCore
+import ClusterLog
+import PeerProtocol
+
+// The report that this node sends to its peers.
+
+extension ControlPlane {
+    func census() -> ShardPlane.Census {
+        var census = ShardPlane.Census()
+        shards.withEach { $0.count(topology: topology, copiesWanted: topology.copies, into: &census) }
+        return census
+    }
+
+    /// Tells the others of this node, where there is anything new.
+    mutating func tellNews(_ turn: inout Turn) {
+        refreshReport()
+        guard peers.takeReportChange() else { return }
+        for index in peers.others { tellReport(to: index, &turn) }
+    }
+
+    func tellReport(to index: Int, _ turn: inout Turn) {
+        guard peers[index].isControlConnected, !peers[index].isGone else { return }
+        turn.send(.report(peers.own.report), to: PeerNumber(UInt32(index)))
+    }
+
+    /// Renews what this node tells the others about itself.
+    mutating func refreshReport() {
+        let census = census()
+        let statistics = shards.storeStatistics()
+        var report = NodeReport()
+        report.primaries = UInt32(census.held)
+        report.copies = UInt32(census.copies)
+        report.settled = UInt32(census.settled)
+        report.moving = UInt32(census.moving)
+        report.short = UInt32(census.short)
+        report.items = UInt64(statistics.items)
+        report.bytes = UInt64(statistics.bytes)
+        report.hasDiskFailed = log.hasStorageFailed
+        if configuration.newestVersion > .first {
+            report.settings = ownSettings
+            report.hold = recovery.memory.hold
+            report.syncMilliseconds = UInt16(clamping: log.syncMilliseconds)
+        }
+        report.readsCopies = configuration.replication.reads == .nearest
+        if let drain = drains.own {
+            report.drainTotal = UInt32(drain.total)
+            report.drainLeft = UInt32(drain.left)
+            report.sentBytes = drain.movedBytes
+            report.drain = drain.stamp
+            report.blocked = drain.blocked
+        }
+        peers.note(report, of: PeerTable.ownIndex)
+    }
+}

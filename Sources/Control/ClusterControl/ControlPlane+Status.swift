@@ -1,0 +1,143 @@
+import CacheNode
+package import ClusterCore
+import ClusterLog
+import HashRing
+import Membership
+import PeerProtocol
+import Raft
+import SliceTable
+
+// What `status` and other admin requests show of the cluster.
+
+extension ControlPlane {
+    /// Where a key lives, as far as this node knows. `key` is as nodes know it (`StoredKey`).
+    package func placement(of key: [UInt8]) -> KeyPlacement {
+        let hash = KeyHash.hash(key)
+        let slice = Slice.index(of: hash)
+        let row = log.table[slice]
+        let holder = publisher.holders[slice]
+        let others = row.copies.compactMap { peers.number(of: log.table.life(in: $0)) }.filter { $0 != holder }
+        return KeyPlacement(
+            hash: hash,
+            slice: slice,
+            epoch: row.epoch,
+            holder: holder == .none ? nil : peers[holder].name,
+            successors: others.map { peers[$0].name },
+            inSync: row.copies.count,
+            learners: ring.owners(of: slice).filter { $0 != .none && $0 != holder && !others.contains($0) }
+                .map { peers[$0].name }
+        )
+    }
+
+    /// By name.
+    package mutating func memberViews(_ now: Now) -> [MemberView] {
+        refreshReport()
+        let members = presentMembers.map { index, record in
+            let number = PeerNumber(UInt32(index))
+            let share = ring.share(of: number)
+            return MemberView(
+                record: record,
+                report: peers[index].report,
+                number: number,
+                isOwn: number == Self.own,
+                wantedPrimaries: share.primaries,
+                wantedCopies: share.copies,
+                isExpectedBack: !record.isLiving && expectedMilliseconds(index, now.instant) != nil,
+                lateCount: peers[index].lateCount
+            )
+        }
+        return members.sorted { $0.record.name < $1.record.name }
+    }
+
+    /// The cluster as this node knows it.
+    package mutating func snapshot(now: Now) -> ClusterSnapshot {
+        let members = memberViews(now)
+        var totals = (settled: 0, moving: 0, short: 0)
+        for member in members where member.isOwn || member.record.isLiving {
+            totals.settled += Int(member.report.settled)
+            totals.moving += Int(member.report.moving)
+            totals.short += Int(member.report.short)
+        }
+        let away = peers.indices.map { peers.isAway($0) }
+        let unavailable = publisher.holders.count { away[Int($0.value)] }
+        var reasons: [String] = []
+        let unheld = "\(unavailable) slices have no primary"
+        if case .seeking(let seeking) = membership.phase {
+            reasons.append(Self.text(of: seeking))
+        } else {
+            switch membership.ownRecord.lifecycle {
+            case .joining: reasons.append("joining: resyncing slices")
+            case .draining: reasons.append("draining")
+            case .left: reasons.append("left")
+            case .up: break
+            }
+            if !hasQuorum(now: now.instant) { reasons.append("no serving lease: no quorum") }
+            if unavailable > 0 { reasons.append(unheld) }
+            if reasons.isEmpty, !lifecycle.hadReplicas { reasons.append("replicas are resyncing") }
+        }
+        if lifecycle.isStopping { reasons.append("stopping") }
+        var outcomes = outcome
+        outcomes.ringChanges = ring.changes
+        outcomes.ringChangesCoalesced = ring.coalesced
+        return ClusterSnapshot(
+            ringHash: ring.hash,
+            ringSize: ring.members.count,
+            settled: totals.settled,
+            moving: totals.moving,
+            short: totals.short,
+            unavailable: unavailable,
+            members: members,
+            drains: drains.all,
+            ownDrain: drains.own,
+            clusterID: clusterID,
+            upgrade: upgradeView(now: now.instant),
+            replicas: replicas,
+            partition: partition,
+            settingsDifferences: settingsDifferences,
+            isSafe: isSafe,
+            hasLease: leaseUntil > now.instant,
+            voters: log.appliedVoters.all.map { name(of: $0) }.sorted(),
+            logLeader: log.leader.map { name(of: $0) },
+            logIndex: log.appliedIndex,
+            phase: membership.phase,
+            lifecycle: membership.ownRecord.lifecycle,
+            isReady: reasons.isEmpty,
+            notReadyBecause: reasons,
+            takesClients: reasons.isEmpty || (lifecycle.hadReplicas && reasons == [unheld]),
+            outcomes: outcomes,
+            brake: ring.brake.engagement,
+            brakeLeftMilliseconds: ring.brake.engagement?.until?.milliseconds(since: now.instant),
+            membership: membership.statistics,
+            streamedCount: membership.streamedCount,
+            journal: journal,
+            keyRing: keyRingView()
+        )
+    }
+
+    func name(of id: NodeID) -> String { membership.record(of: id)?.name ?? id.description }
+
+    /// Which seeds a node waits for, in words.
+    static func text(of seeking: MembershipSeeking) -> String {
+        if let delay = seeking.delay { return delay.description }
+        var unresolved: [String] = []
+        var silent: [String] = []
+        var foreign: [String] = []
+        for contact in seeking.contacts {
+            switch contact.answer {
+            case .unresolved: unresolved.append(contact.label)
+            case .silent: silent.append(contact.label)
+            case .foreign(let name): foreign.append("\(contact.label) belongs to cluster \(name)")
+            case .itself, .seeking, .joined: break
+            }
+        }
+        // Who is not in the list can only join.
+        var text =
+            seeking.majority > 0
+            ? "waiting for seeds: \(seeking.agreeing) of the \(seeking.majority) needed to bootstrap agree"
+            : "waiting for seeds: none is part of this cluster"
+        for line in foreign { text += "; " + line }
+        if !unresolved.isEmpty { text += "; cannot resolve " + unresolved.joined(separator: ", ") }
+        if !silent.isEmpty { text += "; no answer from " + silent.joined(separator: ", ") }
+        return text
+    }
+}

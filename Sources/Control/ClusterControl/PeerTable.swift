@@ -1,0 +1,181 @@
+import ClusterCore
+import Membership
+import PeerProtocol
+
+/// Every generation of every member that this node has heard of, by peer number, with its connections and its last
+/// report. Number 0 is nobody and 1 is this node. Entries are never removed, so a number stays valid.
+struct PeerTable: RandomAccessCollection, Sendable {
+    /// What is known of one life of a member.
+    struct Peer {
+        var life: Life
+        /// Nil once the member is gone or was never more than a name in another's table.
+        var record: MemberRecord?
+        /// A later life of the same node exists, or it left: this one serves nothing any more.
+        var isGone = false
+        /// It said that it stops: it is given nothing any more.
+        var isStopping = false
+        /// The newest cluster version that its program supports; nil until it has called.
+        var supported: ClusterVersion?
+        var isControlConnected = false
+        /// Since when it is not, where it has been.
+        var disconnectedSince: Instant?
+        /// Data lanes that work, one bit a worker.
+        var dataLanes: UInt64 = 0
+        var report = NodeReport()
+        var downSince: Instant?
+        /// When it was told last that a copy there is late.
+        var lateAt: Instant?
+        /// How often: once a second at most, and again for as long as it goes on.
+        var lateCount: UInt64 = 0
+
+        var name: String { record?.name ?? hexadecimal(life.node.high) }
+    }
+
+    static let ownIndex = 1
+    /// A late replica is reported at most this often.
+    static let lateReportMilliseconds: UInt64 = 1000
+
+    private var peers: [Peer]
+    private var numbers: [Life: PeerNumber]
+    /// One bit for each worker.
+    private let allLanes: UInt64
+    /// The report that all peers have; nil if some may have another.
+    private var sentReport: NodeReport?
+    /// When the members or their ring last changed.
+    private(set) var changedAt: Instant
+
+    init(own: MemberRecord, workers: Int, now: Instant) {
+        let life = Life(node: own.id, generation: own.generation)
+        peers = [Peer(life: Life(node: NodeID(high: 0, low: 0), generation: 0)), Peer(life: life, record: own)]
+        numbers = [life: PeerNumber(UInt32(Self.ownIndex))]
+        allLanes = workers >= 64 ? UInt64.max : (UInt64(1) << UInt64(workers)) - 1
+        changedAt = now
+    }
+
+    // MARK: - Queries
+
+    var startIndex: Int { 0 }
+    var endIndex: Int { peers.count }
+    var own: Peer { _read { yield peers[Self.ownIndex] } }
+    /// The indices of all other nodes' generations, past ones included.
+    var others: Range<Int> { (Self.ownIndex + 1)..<peers.count }
+
+    subscript(index: Int) -> Peer { _read { yield peers[index] } }
+    subscript(number: PeerNumber) -> Peer { _read { yield peers[Int(number.value)] } }
+
+    func number(of life: Life) -> PeerNumber? { numbers[life] }
+
+    /// The index of another node; nil for nobody, for this node and for an unknown number.
+    func index(ofOther number: PeerNumber) -> Int? { others.contains(Int(number.value)) ? Int(number.value) : nil }
+
+    /// Whether everything can be sent to the peer.
+    func isReachable(_ index: Int) -> Bool {
+        peers[index].isControlConnected && peers[index].dataLanes & allLanes == allLanes && !peers[index].isGone
+    }
+
+    func isAway(_ index: Int) -> Bool {
+        if index == Self.ownIndex { return false }
+        return peers[index].isGone || peers[index].downSince != nil || peers[index].record == nil
+    }
+
+    /// Whether a member can have copies, as far as gossip tells.
+    func isOwnerExpected(_ owner: PeerNumber) -> Bool {
+        guard let record = peers[Int(owner.value)].record, record.liveness == .alive, !record.isWitness else {
+            return false
+        }
+        return record.lifecycle == .up || record.lifecycle == .joining
+    }
+
+    /// Whether another member could take what a node that stops still holds.
+    var isAnyoneLeft: Bool {
+        peers.indices.contains { index in
+            guard index > 1, !peers[index].isStopping, isReachable(index) else {
+                return false
+            }
+            return isOwnerExpected(PeerNumber(UInt32(index)))
+        }
+    }
+
+    /// The present life of the member with that name, id or address; tombstones are no members.
+    func member(called name: String) -> Int? {
+        peers.indices.first { index in
+            guard !peers[index].isGone, let record = peers[index].record else { return false }
+            return !record.isTombstone && record.isCalled(name)
+        }
+    }
+
+    // MARK: - Membership
+
+    /// The number of a life of a member, known or new.
+    mutating func number(for life: Life) -> PeerNumber {
+        if let number = numbers[life] { return number }
+        let number = PeerNumber(UInt32(peers.count))
+        numbers[life] = number
+        peers.append(Peer(life: life))
+        return number
+    }
+
+    /// Takes gossip's record of a member.
+    mutating func update(_ index: Int, record: MemberRecord, now: Instant) {
+        peers[index].record = record
+        peers[index].downSince = record.liveness == .down ? peers[index].downSince ?? now : nil
+    }
+
+    /// That generation of the member has ended.
+    mutating func retire(_ index: Int) {
+        peers[index].isGone = true
+        peers[index].isControlConnected = false
+        peers[index].dataLanes = 0
+    }
+
+    /// This node's next generation keeps its number.
+    mutating func beginOwnGeneration(_ generation: UInt64) {
+        let old = own.life
+        let life = Life(node: old.node, generation: generation)
+        numbers[old] = nil
+        numbers[life] = PeerNumber(UInt32(Self.ownIndex))
+        peers[Self.ownIndex].life = life
+    }
+
+    mutating func noteChange(now: Instant) { changedAt = now }
+
+    // MARK: - Connections
+
+    mutating func setControlLane(_ index: Int, isUp: Bool, now: Instant) {
+        if isUp != peers[index].isControlConnected { peers[index].disconnectedSince = isUp ? nil : now }
+        peers[index].isControlConnected = isUp
+        // A new connection gets the present report, which may be newer than the one that the others have.
+        if isUp { sentReport = nil }
+    }
+
+    mutating func setDataLane(_ index: Int, worker: UInt8, isUp: Bool) {
+        let bit = UInt64(1) << UInt64(worker & 63)
+        if isUp { peers[index].dataLanes |= bit } else { peers[index].dataLanes &= ~bit }
+    }
+
+    mutating func noteSupported(_ version: ClusterVersion, by number: PeerNumber) {
+        peers[Int(number.value)].supported = version
+    }
+
+    // MARK: - Reports
+
+    mutating func note(_ report: NodeReport, of index: Int) { peers[index].report = report }
+
+    mutating func noteStopping(_ index: Int) { peers[index].isStopping = true }
+
+    /// A replica at the peer is late. Returns whether that is to be logged.
+    mutating func noteLate(_ number: PeerNumber, now: Instant) -> Bool {
+        let index = Int(number.value)
+        if let last = peers[index].lateAt, now.milliseconds(since: last) < Self.lateReportMilliseconds { return false }
+        peers[index].lateAt = now
+        peers[index].lateCount += 1
+        return true
+    }
+
+    /// Whether this node's report has to be sent to all peers. It counts as sent afterwards.
+    mutating func takeReportChange() -> Bool {
+        guard own.report != sentReport else { return false }
+        sentReport = own.report
+        return true
+    }
+}

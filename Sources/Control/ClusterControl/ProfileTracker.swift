@@ -1,0 +1,52 @@
+import ClusterCore
+import SliceTable
+
+/// The cluster version and the cluster-wide settings that this node follows. It paces proposals of others.
+struct ProfileTracker: Sendable {
+    /// The version of the data directory, which is the newest that the log has named.
+    private(set) var version: ClusterVersion
+    /// The cluster's settings: the log's, or at cluster version 1 those of this node's start.
+    private(set) var settings: ClusterSettings
+    var upgrades = UpgradeWatch()
+    /// The differing own settings that were last warned about.
+    private var warnedSettings: ClusterSettings?
+    private var nextProposal = Instant(nanoseconds: 0)
+    private let newestVersion: ClusterVersion
+    private let retryMilliseconds: UInt64
+
+    init(version: ClusterVersion, settings: ClusterSettings, newestVersion: ClusterVersion, retryMilliseconds: UInt64) {
+        self.version = version
+        self.settings = settings
+        self.newestVersion = newestVersion
+        self.retryMilliseconds = retryMilliseconds
+    }
+
+    mutating func setVersion(_ version: ClusterVersion) { self.version = version }
+
+    /// Returns whether the settings have changed.
+    mutating func adopt(_ settings: ClusterSettings) -> Bool {
+        defer { self.settings = settings }
+        return settings != self.settings
+    }
+
+    /// A warning that this node's settings are not the cluster's, once for each set of values.
+    mutating func takeWarning(own: ClusterSettings) -> String? {
+        let differing = own == settings ? nil : own
+        guard differing != warnedSettings else { return nil }
+        warnedSettings = differing
+        guard differing != nil else { return nil }
+        let condition = version == .first ? "after 'henge upgrade finalize', " : ""
+        return
+            "this node has replicas=\(own.replicas) partition=\(own.partition.rawValue), but follows the cluster's "
+            + "replicas=\(settings.replicas) partition=\(settings.partition.rawValue); the cluster adopts new values "
+            + "\(condition)when all members have them"
+    }
+
+    func mayPropose(at now: Instant) -> Bool { nextProposal <= now }
+
+    /// The profile to propose, at the newest version. The next proposal waits for the retry interval.
+    mutating func propose(id: UInt64, settings: ClusterSettings, now: Instant) -> ClusterProfile {
+        nextProposal = now.advanced(byMilliseconds: retryMilliseconds)
+        return ClusterProfile(version: newestVersion, id: id, settings: settings)
+    }
+}

@@ -1,0 +1,61 @@
+import ClusterCore
+import Membership
+import PeerProtocol
+import Raft
+
+/// What decides whether a node without a quorum may begin a log: whether it formed the cluster, whether an operator
+/// forced a bootstrap, and which members it remembers.
+struct RecoveryState: Sendable {
+    /// What `memory` was last derived from.
+    struct Basis: Equatable {
+        var membersHash: UInt64
+        var voters: VoterLists
+        var clusterID: UInt64?
+    }
+
+    /// How long after `henge form` at a seeking node the nodes that it has found may show that a quorum exists.
+    static let forcedPatienceMilliseconds: UInt64 = 1500
+
+    private(set) var memory: ClusterMemory
+    private var basis: Basis?
+    /// Whether this node formed the cluster, with others or alone.
+    private(set) var hasFormed = false
+    /// When the operator forced a bootstrap that has not happened yet.
+    private var forcedAt: Instant?
+
+    init(memory: ClusterMemory) {
+        self.memory = memory
+    }
+
+    mutating func noteFormed() { hasFormed = true }
+
+    mutating func scheduleForcedBootstrap(now: Instant) { forcedAt = now }
+
+    /// Whether a forced bootstrap has waited long enough; true once.
+    mutating func takeForcedBootstrap(now: Instant) -> Bool {
+        guard let forcedAt, now.milliseconds(since: forcedAt) >= Self.forcedPatienceMilliseconds else { return false }
+        self.forcedAt = nil
+        return true
+    }
+
+    /// The node has a lease: a forced bootstrap is cancelled, and the members are remembered.
+    ///
+    /// - Parameter members: evaluated only if the basis has changed.
+    /// - Returns: whether `memory` has changed and must be stored.
+    mutating func noteLease(_ basis: Basis, own: NodeID, members: @autoclosure () -> [MemberRecord]) -> Bool {
+        forcedAt = nil
+        guard basis != self.basis else { return false }
+        self.basis = basis
+        let before = memory
+        memory.remember(members().filter { $0.id != own }, isVoter: basis.voters.contains)
+        memory.clusterID = basis.clusterID
+        return memory != before
+    }
+
+    /// Returns whether the hold is newer than the remembered one, so that `memory` must be stored.
+    mutating func adopt(_ hold: UpgradeHold) -> Bool {
+        guard hold > memory.hold else { return false }
+        memory.hold = hold
+        return true
+    }
+}

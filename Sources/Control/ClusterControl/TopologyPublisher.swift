@@ -1,0 +1,97 @@
+import CacheNode
+import ClusterCore
+import Membership
+
+/// Collects changes of primaries, members and settings, and publishes them to the workers as one `Topology` at a time.
+struct TopologyPublisher: Sendable {
+    /// Changes come in bursts while slices move; workers lose at most a hop by being a little behind.
+    static let intervalMilliseconds: UInt64 = 2
+
+    /// The last one that was published.
+    private(set) var topology: Topology
+    /// By the log, who holds each slice, and in which epoch.
+    private(set) var holders: [PeerNumber] = Array(repeating: .none, count: Slice.count)
+    private var epochs: [UInt32] = Array(repeating: 0, count: Slice.count)
+    private var isOutdated = true
+    private var publishAt = Instant(nanoseconds: 0)
+
+    init(own: PeerNumber, version: ClusterVersion, replicas: Int) {
+        topology = Topology(
+            version: 0,
+            own: own,
+            ringHash: 0,
+            peers: [],
+            holders: holders,
+            epochs: epochs,
+            copies: 1,
+            wanted: Array(repeating: .none, count: Slice.count),
+            clusterVersion: version,
+            replicas: replicas
+        )
+    }
+
+    var nextDeadline: Instant { isOutdated ? publishAt : .distantFuture }
+
+    /// Call `invalidate` after the last slice of a change.
+    mutating func setPrimary(_ primary: PeerNumber, epoch: UInt32, of slice: Int) {
+        epochs[slice] = epoch
+        holders[slice] = primary
+    }
+
+    /// Something has changed that may wait for the end of the interval.
+    mutating func invalidate() { isOutdated = true }
+
+    /// Something has changed that workers must get at once.
+    mutating func invalidate(dueAt now: Instant) {
+        isOutdated = true
+        publishAt = now
+    }
+
+    /// Makes the next topology. Call it when `nextDeadline` has come.
+    mutating func publish(
+        peers: PeerTable,
+        ring: WantedRing,
+        clusterVersion: ClusterVersion,
+        replicas: Int,
+        now: Now
+    ) -> Topology {
+        var shown: [Topology.Peer] = []
+        for index in peers.indices where index > 0 && !peers[index].isGone {
+            guard let record = peers[index].record, !record.isTombstone else { continue }
+            shown.append(
+                Topology.Peer(
+                    number: PeerNumber(UInt32(index)),
+                    life: peers[index].life,
+                    name: record.name,
+                    cluster: record.cluster
+                )
+            )
+        }
+        var clients = topology.clients
+        let takers = peers.filter { !$0.isGone }.compactMap(\.record)
+            .filter { $0.lifecycle == .up && $0.isLiving && !$0.isWitness }
+        let endpoints = takers.map(\.client).filter { $0.port != 0 }.sorted()
+        let secured = takers.compactMap(\.securedClient).sorted()
+        if endpoints != clients.endpoints || secured != clients.secured {
+            clients.endpoints = endpoints
+            clients.secured = secured
+            clients.changedAt = now.unixSeconds
+        }
+        topology = Topology(
+            version: topology.version + 1,
+            own: topology.own,
+            ringHash: ring.hash,
+            peers: shown,
+            holders: holders,
+            epochs: epochs,
+            copies: ring.copies,
+            wanted: ring.owners,
+            clients: clients,
+            clusterVersion: clusterVersion,
+            replicas: replicas
+        )
+        isOutdated = false
+        publishAt = now.instant.advanced(byMilliseconds: Self.intervalMilliseconds)
+        return topology
+    }
+}

@@ -1,0 +1,41 @@
+import ClusterCore
+import Membership
+import Testing
+
+@testable import ClusterControl
+
+@Suite struct AdminRequestsTests {
+    @Test func `an order for a member that is not connected is refused at once`() {
+        var peers = PeerTable.sample(members: 3)
+        var down = MemberRecord.sample(3)
+        down.liveness = .down
+        peers.update(3, record: down, now: .at(0))
+        var requests = AdminRequests()
+        let sent = [2, 3].map { requests.order(PeerNumber($0), peers: peers, now: .at(0)).isSent }
+        #expect(sent == [false, false])
+        let outcomes = requests.takeOrderResults().map(\.outcome)
+        #expect(outcomes == [.refused(.memberUnreachable(name: "n2")), .refused(.memberDown(name: "n3"))])
+    }
+
+    @Test func `an order fails when its member's generation ends`() {
+        var peers = PeerTable.sample(members: 2)
+        peers.setControlLane(2, isUp: true, now: .at(0))
+        var requests = AdminRequests()
+        _ = requests.order(PeerNumber(2), peers: peers, now: .at(0))
+        requests.expire(now: .at(1), peers: peers)
+        #expect(requests.isOrderWaiting)
+        peers.retire(2)
+        requests.expire(now: .at(2), peers: peers)
+        #expect(requests.takeOrderResults().map(\.outcome) == [.refused(.noAnswer(name: "n2"))])
+    }
+
+    @Test func `an examination covers the other present members`() {
+        var peers = PeerTable.sample(members: 3)
+        peers.retire(2)
+        var requests = AdminRequests()
+        #expect(requests.nextDeadline == .distantFuture)
+        requests.examine(peers, number: 1, ControlConfiguration(), now: .at(0))
+        #expect(requests.examiner?.members.map(\.record.name) == ["n3"])
+        #expect(requests.nextDeadline < .distantFuture)
+    }
+}

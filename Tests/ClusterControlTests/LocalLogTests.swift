@@ -1,0 +1,31 @@
+import ClusterCore
+import ClusterLog
+import Raft
+import Testing
+
+@testable import ClusterControl
+
+@Suite struct LocalLogTests {
+    private let life = Life(node: NodeID(high: 0, low: 1), generation: 1)
+
+    private func blank() -> LocalLog {
+        LocalLog(life: life, stored: StoredLog(), configuration: ClusterLogConfiguration(), now: .at(1), randomSeed: 1)
+    }
+
+    @Test func `a log that is being replaced has no lease and no deadline`() {
+        var local = blank()
+        local.beginReplacement(by: ClusterLog.founding([life.node]), arrival: nil)
+        let (lease, deadline, mayAdvance) = (local.leaseUntil, local.nextDeadline, local.mayAdvance(to: .at(60_000)))
+        #expect(lease == .at(0) && deadline == .distantFuture && !mayAdvance)
+    }
+
+    @Test func `a replacement has a new number, and takes effect when it is stored`() {
+        var local = blank()
+        local.beginReplacement(by: ClusterLog.founding([life.node]), arrival: nil)
+        let (number, before) = (local.number, local.log.raft.newestVoters.all)
+        #expect(number == 1 && before.isEmpty)
+        local.finishReplacement(life: life, now: .at(2), randomSeed: 2)
+        let (isBeingReplaced, after) = (local.isBeingReplaced, local.log.raft.newestVoters.all)
+        #expect(!isBeingReplaced && after == [life.node])
+    }
+}

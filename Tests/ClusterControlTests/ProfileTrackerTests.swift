@@ -1,0 +1,32 @@
+import ClusterCore
+import Testing
+
+@testable import ClusterControl
+
+@Suite struct ProfileTrackerTests {
+    private func settings(_ replicas: Int) -> ClusterSettings { ClusterSettings(replicas: replicas, partition: .auto) }
+
+    private func tracker() -> ProfileTracker {
+        ProfileTracker(version: .first, settings: settings(1), newestVersion: .newest, retryMilliseconds: 100)
+    }
+
+    @Test func `differing settings are warned about once for each set of values`() {
+        var tracker = tracker()
+        let warnings = [1, 2, 2, 3, 1, 3].map { tracker.takeWarning(own: settings($0)) }
+        #expect(warnings.map { $0 != nil } == [false, true, false, true, false, true])
+        #expect(warnings[1]?.hasSuffix("values after 'henge upgrade finalize', when all members have them") == true)
+    }
+
+    @Test func `adopting the same settings is no change`() {
+        var tracker = tracker()
+        let changes = [1, 2, 2].map { tracker.adopt(settings($0)) }
+        #expect(changes == [false, true, false])
+    }
+
+    @Test func `a proposal is not repeated before the retry interval`() {
+        var tracker = tracker()
+        _ = tracker.propose(id: 7, settings: settings(2), now: .at(10))
+        #expect(!tracker.mayPropose(at: .at(109)))
+        #expect(tracker.mayPropose(at: .at(110)))
+    }
+}

@@ -1,0 +1,36 @@
+import CacheNode
+import ClusterCore
+import Testing
+
+@testable import ClusterControl
+
+@Suite struct TopologyPublisherTests {
+    private func publish(_ publisher: inout TopologyPublisher, _ peers: PeerTable, at time: UInt64) -> Topology {
+        let ring = WantedRing(brakeMilliseconds: 0, now: .at(0))
+        let now = Now(instant: .at(time), unixMilliseconds: time)
+        return publisher.publish(peers: peers, ring: ring, clusterVersion: .first, replicas: 1, now: now)
+    }
+
+    @Test func `a change waits for the interval, unless it is urgent`() {
+        var publisher = TopologyPublisher(own: PeerNumber(1), version: .first, replicas: 1)
+        _ = publish(&publisher, .sample(members: 2), at: 10)
+        #expect(publisher.nextDeadline == .distantFuture)
+        publisher.invalidate()
+        #expect(publisher.nextDeadline == .at(10 + TopologyPublisher.intervalMilliseconds))
+        publisher.invalidate(dueAt: .at(10))
+        #expect(publisher.nextDeadline == .at(10))
+    }
+
+    @Test func `changes show in the next topology, and leave the published one as it is`() {
+        var publisher = TopologyPublisher(own: PeerNumber(1), version: .first, replicas: 1)
+        var peers = PeerTable.sample(members: 3)
+        let first = publish(&publisher, peers, at: 10)
+        publisher.setPrimary(PeerNumber(2), epoch: 4, of: 7)
+        peers.retire(3)
+        let second = publish(&publisher, peers, at: 20)
+        #expect(first.holders[7] == PeerNumber.none)
+        #expect(second.holders[7] == PeerNumber(2) && second.epochs[7] == 4)
+        #expect(second.peers.map(\.name) == ["n1", "n2"])
+        #expect(second.version == first.version + 1)
+    }
+}
