@@ -65,8 +65,3 @@ final class ControlPort: Sendable {
         if posting.needsWake { waker.wake() }
     }
 }
-
-extension OrderOutcome {
-    /// A refusal of which only the text is known.
-    static func refused(_ text: String) -> OrderOutcome { .refused(.reported(text)) }
-}
