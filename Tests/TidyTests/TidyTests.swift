@@ -22,62 +22,30 @@ import Testing
         #"\.random\((?![^\n]*using:)"#, #"\.shuffled\(\)"#, #"\.shuffle\(\)"#, #"\.randomElement\(\)"#,
     ]
 
-    private static let root = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-        .deletingLastPathComponent()
-
-    /// Files below a folder whose names end in one of the endings; all where there is none.
-    private static func files(_ folder: String, endings: [String] = []) -> [URL] {
-        let start = root.appending(path: folder)
-        guard let all = FileManager.default.enumerator(at: start, includingPropertiesForKeys: [.isRegularFileKey])
-        else { return [] }
-        return all.compactMap { $0 as? URL }.filter { file in
-            guard (try? file.resourceValues(forKeys: [.isRegularFileKey]))?.isRegularFile == true else { return false }
-            return endings.isEmpty || endings.contains { file.path().hasSuffix($0) }
-        }.sorted { $0.path() < $1.path() }
-    }
-
-    private func name(_ file: URL) -> String {
-        String(file.path().dropFirst(Self.root.path().count))
-    }
-
-    /// A line without what stands behind `//` and without what stands in quotation marks.
-    private func code(_ line: Substring) -> String {
-        var text = ""
-        var isQuoted = false
-        var previous: Character = " "
-        for character in line {
-            if character == "\"", previous != "\\" { isQuoted.toggle() }
-            if character == "/", previous == "/", !isQuoted { return String(text.dropLast()) }
-            if !isQuoted { text.append(character) }
-            previous = character
-        }
-        return text
-    }
-
     private func complaints(_ text: String) throws -> [String] {
         // Unicode's word boundaries would take `Task.sleep` for one word.
         let words = try Self.forbidden.map { try Regex($0).wordBoundaryKind(.simple) }
         var found: [String] = []
         for (number, line) in text.split(separator: "\n", omittingEmptySubsequences: false).enumerated() {
-            let code = code(line)
+            let code = SourceTree.code(line)
             for word in words where code.contains(word) { found.append("\(number + 1): \(line)") }
         }
         return found
     }
 
     @Test func `the list of pure targets is the manifest's`() throws {
-        let manifest = try String(contentsOf: Self.root.appending(path: "Package.swift"), encoding: .utf8)
+        let manifest = try String(contentsOf: SourceTree.root.appending(path: "Package.swift"), encoding: .utf8)
         let declared = manifest.matches(of: /\bpure\(\s*"([\w\/]+)"/).map { String($0.output.1) }
         #expect(declared.sorted() == Self.pureTargets.sorted())
     }
 
     @Test(arguments: pureTargets)
     func `a pure target asks for no time, chance, thread or output`(_ target: String) throws {
-        let files = Self.files("Sources/\(target)", endings: [".swift"])
+        let files = SourceTree.files("Sources/\(target)", endings: [".swift"])
         #expect(!files.isEmpty)
         for file in files {
             let found = try complaints(String(contentsOf: file, encoding: .utf8))
-            #expect(found.isEmpty, "\(name(file))")
+            #expect(found.isEmpty, "\(SourceTree.name(file))")
         }
     }
 
@@ -103,9 +71,9 @@ import Testing
 
     /// All of Foundation would bring 40 MB of texts in all languages along; `test_package.py` looks at the program's size.
     @Test func `the program uses the essentials of Foundation only`() throws {
-        for file in Self.files("Sources", endings: [".swift"]) {
+        for file in SourceTree.files("Sources", endings: [".swift"]) {
             let text = try String(contentsOf: file, encoding: .utf8)
-            #expect(!text.contains(/\bimport Foundation\n/), "\(name(file))")
+            #expect(!text.contains(/\bimport Foundation\n/), "\(SourceTree.name(file))")
         }
     }
 
@@ -113,9 +81,9 @@ import Testing
         // Put together, or this file would find itself.
         let marks = ["TO" + "DO", "FIX" + "ME", "XX" + "X"]
         for folder in ["Sources", "Tests", "cluster", "ops"] {
-            for file in Self.files(folder) {
+            for file in SourceTree.files(folder) {
                 guard let text = try? String(contentsOf: file, encoding: .utf8) else { continue }
-                for mark in marks where text.contains(mark) { Issue.record("\(name(file)) says \(mark)") }
+                for mark in marks where text.contains(mark) { Issue.record("\(SourceTree.name(file)) says \(mark)") }
             }
         }
     }
@@ -123,7 +91,7 @@ import Testing
     @Test func `what is built is not tracked`() throws {
         let git = Process()
         git.executableURL = URL(filePath: "/usr/bin/env")
-        git.arguments = ["git", "-C", Self.root.path(), "ls-files"]
+        git.arguments = ["git", "-C", SourceTree.root.path(), "ls-files"]
         let output = Pipe()
         git.standardOutput = output
         git.standardError = Pipe()

@@ -1,0 +1,63 @@
+import Foundation
+import Testing
+
+/// The arrows of the diagram in ARCHITECTURE.md.
+@Suite struct LayerTests {
+    /// What each folder of Sources may import besides itself.
+    private static let allowed: [String: Set<String>] = [
+        "Base": [],
+        "Store": ["Base"],
+        "Cluster": ["Base"],
+        "Protocols": ["Base", "Cluster"],
+        "Admin": ["Base", "Protocols"],
+        "Data": ["Base", "Store", "Cluster", "Protocols"],
+        "Control": ["Base", "Store", "Cluster", "Protocols", "Data"],
+        "Node": ["Base", "Store", "Cluster", "Protocols", "Data", "Control", "Admin"],
+        "Tools": ["Base", "Store", "Cluster", "Protocols", "Data", "Control"],
+    ]
+
+    private func entries(_ folder: String) throws -> [String] {
+        try FileManager.default.contentsOfDirectory(atPath: SourceTree.root.appending(path: folder).path())
+    }
+
+    @Test func `every folder of Sources has a rule`() throws {
+        #expect(try entries("Sources").sorted() == Self.allowed.keys.sorted())
+    }
+
+    @Test(arguments: allowed.keys.sorted())
+    func `a folder imports only the folders below it`(_ folder: String) throws {
+        var folderOfTarget: [String: String] = [:]
+        for each in Self.allowed.keys {
+            for target in try entries("Sources/\(each)") { folderOfTarget[target] = each }
+        }
+        let allowed = try #require(Self.allowed[folder]).union([folder])
+        var count = 0
+        for file in try SourceTree.swiftFiles("Sources/\(folder)") {
+            for line in file.lines where line.contains("import ") {
+                guard let target = SourceTree.words(line).last, let other = folderOfTarget[target] else { continue }
+                count += 1
+                #expect(allowed.contains(other), "\(file.name) imports \(target) from \(other)")
+            }
+        }
+        #expect(count > 0)
+    }
+
+    /// The data path is one module, because calls between modules are slow. So the compiler cannot check this.
+    @Test(arguments: [("Routing", "Sessions"), ("Replication", "Sessions"), ("Replication", "Routing")])
+    func `a layer of the data path names no type of a layer above it`(_ lower: String, _ upper: String) throws {
+        var types: Set<String> = []
+        for file in try SourceTree.swiftFiles("Sources/Data/CacheNode/\(upper)") {
+            for line in file.lines where line.first?.isLetter == true {
+                let words = SourceTree.words(line)
+                let keyword = words.firstIndex { ["struct", "class", "enum", "protocol"].contains($0) }
+                if let keyword, !words.contains("private") { types.insert(words[keyword + 1]) }
+            }
+        }
+        #expect(!types.isEmpty)
+        types.insert("DataPlane")
+        for file in try SourceTree.swiftFiles("Sources/Data/CacheNode/\(lower)") {
+            let named = types.intersection(file.lines.flatMap(SourceTree.words))
+            #expect(named.isEmpty, "\(file.name)")
+        }
+    }
+}
