@@ -65,11 +65,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
             lane: .control,
             worker: 0
         )
-        switch shared.configuration.onStop {
-        case .handOver: self.plane.setStopAction(.handOver)
-        case .drain: self.plane.setStopAction(.drain)
-        case .none: self.plane.setStopAction(.none)
-        }
+        self.plane.setStopAction(configuration.onStop)
         try gossip.start()
         try peers.start(on: cluster.listener)
     }

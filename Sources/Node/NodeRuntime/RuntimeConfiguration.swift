@@ -40,7 +40,7 @@ package struct RuntimeConfiguration: Sendable {
     /// What holds at first.
     package var live: LiveSettings
     package var verbosity: Int
-    package var onStop: StopAction
+    package var onStop: NodeLifecycle.StopAction
     package var control: ControlConfiguration
     package var dataPlane: DataPlaneConfiguration
     package var membership: MembershipConfiguration
@@ -64,13 +64,6 @@ package struct RuntimeConfiguration: Sendable {
         case tcp
     }
 
-    /// What a first SIGTERM does.
-    package enum StopAction: Sendable {
-        case handOver
-        case drain
-        case none
-    }
-
     package init(
         name: String,
         clusterName: String,
@@ -82,7 +75,7 @@ package struct RuntimeConfiguration: Sendable {
         itemBytesMax: Int,
         live: LiveSettings,
         verbosity: Int,
-        onStop: StopAction,
+        onStop: NodeLifecycle.StopAction,
         control: ControlConfiguration,
         dataPlane: DataPlaneConfiguration,
         membership: MembershipConfiguration,

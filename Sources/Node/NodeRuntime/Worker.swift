@@ -27,7 +27,7 @@ final class Worker: LinkOwner, ValueSender {
     let shared: SharedState
     private let port: WorkerPort
     private(set) var hello: Hello
-    /// In memory of their own, as in `ClientSession.State`.
+    /// In memory of their own, as in `ClientSession.Storage`.
     private let plane: UnsafeMutablePointer<DataPlane>
     private let room: UnsafeMutablePointer<Turn>
     private let clock: UnsafeMutablePointer<WorkerClock>
