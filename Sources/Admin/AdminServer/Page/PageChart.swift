@@ -1,53 +1,53 @@
 extension Page {
     /// `/chart.js`: the picture of one figure over time.
     static let chartModule = #"""
-        import {svg} from './dom.js';
+import {svg} from './dom.js';
 
-        // The picture is stretched: across it counts seconds, upwards hundredths of the scale.
-        const HEIGHT = 100, MARGIN = 4, TICK = 9;
+// The picture is stretched: across it counts seconds, upwards hundredths of the scale.
+const HEIGHT = 100, MARGIN = 4, TICK = 9;
 
-        export const isPartial = sample => sample.told < sample.members;
+export const isPartial = sample => sample.told < sample.members;
 
-        // The next round number; none where there is nothing to draw.
-        export function scaleFor(values) {
-          if (!values.some(Number.isFinite)) return undefined;
-          const most = Math.max(1, ...values.filter(Number.isFinite)), power = 10 ** Math.floor(Math.log10(most));
-          return power * [1, 1.5, 2, 2.5, 3, 4, 5, 6, 8, 10].find(factor => factor * power >= most);
-        }
+// The next round number; none where there is nothing to draw.
+export function scaleFor(values) {
+  if (!values.some(Number.isFinite)) return undefined;
+  const most = Math.max(1, ...values.filter(Number.isFinite)), power = 10 ** Math.floor(Math.log10(most));
+  return power * [1, 1.5, 2, 2.5, 3, 4, 5, 6, 8, 10].find(factor => factor * power >= most);
+}
 
-        // A line ends where a sample is missing, and where whole and partial ones meet.
-        function stretches(points, interval) {
-          const all = [];
-          points.forEach((point, index) => {
-            const before = points[index - 1];
-            if (before?.x !== point.x - interval || before.isPartial !== point.isPartial) all.push([]);
-            all.at(-1).push(point);
-          });
-          return all;
-        }
+// A line ends where a sample is missing, and where whole and partial ones meet.
+function stretches(points, interval) {
+  const all = [];
+  points.forEach((point, index) => {
+    const before = points[index - 1];
+    if (before?.x !== point.x - interval || before.isPartial !== point.isPartial) all.push([]);
+    all.at(-1).push(point);
+  });
+  return all;
+}
 
-        // A sample tells of the interval before it, so that even a single one is a line.
-        function stretchView(points, interval) {
-          const [first] = points, start = Math.max(0, first.x - interval);
-          const line = `M${start} ${first.y}${points.map(({x, y}) => `L${x} ${y}`).join('')}`;
-          if (first.isPartial) return svg('path.line.partial', {d: line});
-          return [svg('path.area', {d: `${line}V${HEIGHT}H${start}Z`}), svg('path.line.whole', {d: line})];
-        }
+// A sample tells of the interval before it, so that even a single one is a line.
+function stretchView(points, interval) {
+  const [first] = points, start = Math.max(0, first.x - interval);
+  const line = `M${start} ${first.y}${points.map(({x, y}) => `L${x} ${y}`).join('')}`;
+  if (first.isPartial) return svg('path.line.partial', {d: line});
+  return [svg('path.area', {d: `${line}V${HEIGHT}H${start}Z`}), svg('path.line.whole', {d: line})];
+}
 
-        // `value` reads the figure from a sample's rates. `marks`, `moment` and the span are in Unix seconds.
-        export function chart({samples, value, scale, span: {start, end, interval}, marks, moment}, attributes) {
-          const width = end - start;
-          const points = samples.filter(sample => value(sample.rates) !== undefined).map(sample => ({
-            x: sample.unixSeconds - start,
-            y: (HEIGHT * (1 - value(sample.rates) / scale)).toFixed(1),
-            isPartial: isPartial(sample),
-          }));
-          const viewBox = `0 ${-MARGIN} ${width} ${HEIGHT + 2 * MARGIN + TICK}`;
-          return svg('svg.chart', {viewBox, preserveAspectRatio: 'none', ...attributes},
-            svg('path.grid', {d: `M0 0H${width}M0 ${HEIGHT}H${width}`}),
-            stretches(points, interval).map(stretch => stretchView(stretch, interval)),
-            svg('path.marks', {d: marks.map(at => `M${at - start} ${HEIGHT + MARGIN}v${TICK}`).join('')}),
-            moment && svg('path.moment', {d: `M${moment - start} 0V${HEIGHT}`}));
-        }
-        """#
+// `value` reads the figure from a sample's rates. `marks`, `moment` and the span are in Unix seconds.
+export function chart({samples, value, scale, span: {start, end, interval}, marks, moment}, attributes) {
+  const width = end - start;
+  const points = samples.filter(sample => value(sample.rates) !== undefined).map(sample => ({
+    x: sample.unixSeconds - start,
+    y: (HEIGHT * (1 - value(sample.rates) / scale)).toFixed(1),
+    isPartial: isPartial(sample),
+  }));
+  const viewBox = `0 ${-MARGIN} ${width} ${HEIGHT + 2 * MARGIN + TICK}`;
+  return svg('svg.chart', {viewBox, preserveAspectRatio: 'none', ...attributes},
+    svg('path.grid', {d: `M0 0H${width}M0 ${HEIGHT}H${width}`}),
+    stretches(points, interval).map(stretch => stretchView(stretch, interval)),
+    svg('path.marks', {d: marks.map(at => `M${at - start} ${HEIGHT + MARGIN}v${TICK}`).join('')}),
+    moment && svg('path.moment', {d: `M${moment - start} 0V${HEIGHT}`}));
+}
+"""#
 }

@@ -1,134 +1,134 @@
 extension Page {
     /// `/history.js`: four charts of the last hour, and the moment that is pointed at.
     static let historyModule = #"""
-        import {onDemand} from './api.js';
-        import {chart, isPartial, scaleFor} from './chart.js';
-        import {byId, html, on, show} from './dom.js';
-        import {eventList} from './events.js';
-        import {members, requests, shortName} from './members.js';
-        import {heading, note, problem} from './parts.js';
-        import {state} from './state.js';
-        import {amount, clock, duration, latency, listed, minute, ratio} from './words.js';
+import {onDemand} from './api.js';
+import {chart, isPartial, scaleFor} from './chart.js';
+import {byId, html, on, show} from './dom.js';
+import {eventList} from './events.js';
+import {members, requests, shortName} from './members.js';
+import {heading, note, problem} from './parts.js';
+import {state} from './state.js';
+import {amount, clock, duration, latency, listed, minute, ratio} from './words.js';
 
-        // In seconds. A young cluster's minutes fill the charts, instead of a corner of them.
-        const INTERVAL = 10, HOUR = 3600, MINUTE = 60;
-        const KEY_STEPS = {
-          ArrowLeft: -INTERVAL, ArrowRight: INTERVAL, PageDown: -MINUTE, PageUp: MINUTE, Home: -HOUR, End: HOUR,
-        };
-        const EVENTS_MAX = 8;
+// In seconds. A young cluster's minutes fill the charts, instead of a corner of them.
+const INTERVAL = 10, HOUR = 3600, MINUTE = 60;
+const KEY_STEPS = {
+  ArrowLeft: -INTERVAL, ArrowRight: INTERVAL, PageDown: -MINUTE, PageUp: MINUTE, Home: -HOUR, End: HOUR,
+};
+const EVENTS_MAX = 8;
 
-        const FIGURES = [
-          {title: 'Requests per second', value: requests, words: amount},
-          {title: 'Hit ratio', value: rates => rates.hitRatio, words: ratio},
-          {title: 'Latency, p99', value: rates => rates.p99, words: latency},
-          {title: 'Evictions per second', value: rates => rates.evictions, words: amount},
-        ];
+const FIGURES = [
+  {title: 'Requests per second', value: requests, words: amount},
+  {title: 'Hit ratio', value: rates => rates.hitRatio, words: ratio},
+  {title: 'Latency, p99', value: rates => rates.p99, words: latency},
+  {title: 'Evictions per second', value: rates => rates.evictions, words: amount},
+];
 
-        const historyOfNode = onDemand('history');
-        // The name of the one node that is shown, and the end of the interval that is pointed at.
-        let chosen, moment;
+const historyOfNode = onDemand('history');
+// The name of the one node that is shown, and the end of the interval that is pointed at.
+let chosen, moment;
 
-        // What is told again replaces what was known of that time, unless a node that told of it is gone since.
-        export function withSamples(known, {samples}) {
-          const fullestLast = [...known, ...samples].sort((one, other) =>
-            one.unixSeconds - other.unixSeconds || one.told - other.told);
-          return [...new Map(fullestLast.map(one => [one.unixSeconds, one])).values()].slice(-HOUR / INTERVAL);
-        }
+// What is told again replaces what was known of that time, unless a node that told of it is gone since.
+export function withSamples(known, {samples}) {
+  const fullestLast = [...known, ...samples].sort((one, other) =>
+    one.unixSeconds - other.unixSeconds || one.told - other.told);
+  return [...new Map(fullestLast.map(one => [one.unixSeconds, one])).values()].slice(-HOUR / INTERVAL);
+}
 
-        const endOfInterval = milliseconds => Math.ceil(milliseconds / 1000 / INTERVAL) * INTERVAL;
+const endOfInterval = milliseconds => Math.ceil(milliseconds / 1000 / INTERVAL) * INTERVAL;
 
-        // By the node's clock: the browser's may be wrong.
-        function currentSpan() {
-          const end = endOfInterval(state.overview.unixMilliseconds);
-          const known = end - (state.samples[0]?.unixSeconds ?? end) + INTERVAL;
-          const length = Math.min(HOUR, Math.max(2, Math.ceil(known / MINUTE)) * MINUTE);
-          return {start: end - length, end, interval: INTERVAL};
-        }
+// By the node's clock: the browser's may be wrong.
+function currentSpan() {
+  const end = endOfInterval(state.overview.unixMilliseconds);
+  const known = end - (state.samples[0]?.unixSeconds ?? end) + INTERVAL;
+  const length = Math.min(HOUR, Math.max(2, Math.ceil(known / MINUTE)) * MINUTE);
+  return {start: end - length, end, interval: INTERVAL};
+}
 
-        // The samples and the present rates of the cluster, or of the chosen node.
-        function source(node) {
-          const {report, failure} = historyOfNode(node && !node.silent && {node: node.name}, state.samples);
-          if (!node) return {samples: state.samples, now: state.overview.total};
-          if (node.silent) return {samples: [], failure: `${node.name} is not responding; its history is unavailable`};
-          // Of itself a node tells all, however many members there were.
-          return {samples: report?.samples.map(sample => ({...sample, members: 1})) ?? [], now: node.rates, failure};
-        }
+// The samples and the present rates of the cluster, or of the chosen node.
+function source(node) {
+  const {report, failure} = historyOfNode(node && !node.silent && {node: node.name}, state.samples);
+  if (!node) return {samples: state.samples, now: state.overview.total};
+  if (node.silent) return {samples: [], failure: `${node.name} is not responding; its history is unavailable`};
+  // Of itself a node tells all, however many members there were.
+  return {samples: report?.samples.map(sample => ({...sample, members: 1})) ?? [], now: node.rates, failure};
+}
 
-        function figureView({title, value, words}, rates, picture) {
-          const {span, samples} = picture, scale = scaleFor(samples.map(sample => value(sample.rates)));
-          const figure = words(rates && value(rates)), when = moment ? clock(moment * 1000) : 'latest';
-          return html('figure',
-            html('figcaption', title),
-            html('p', html('strong', figure), scale && html('small', {title: 'axis maximum'}, words(scale))),
-            chart({...picture, value, scale, moment}, {
-              'data-do': 'point', tabindex: 0, role: 'slider', 'aria-label': title, 'aria-valuemin': span.start,
-              'aria-valuemax': span.end, 'aria-valuenow': moment ?? span.end, 'aria-valuetext': `${when}: ${figure}`,
-            }),
-            html('p', [span.start, span.end].map(seconds => html('small', minute(seconds * 1000)))));
-        }
+function figureView({title, value, words}, rates, picture) {
+  const {span, samples} = picture, scale = scaleFor(samples.map(sample => value(sample.rates)));
+  const figure = words(rates && value(rates)), when = moment ? clock(moment * 1000) : 'latest';
+  return html('figure',
+    html('figcaption', title),
+    html('p', html('strong', figure), scale && html('small', {title: 'axis maximum'}, words(scale))),
+    chart({...picture, value, scale, moment}, {
+      'data-do': 'point', tabindex: 0, role: 'slider', 'aria-label': title, 'aria-valuemin': span.start,
+      'aria-valuemax': span.end, 'aria-valuenow': moment ?? span.end, 'aria-valuetext': `${when}: ${figure}`,
+    }),
+    html('p', [span.start, span.end].map(seconds => html('small', minute(seconds * 1000)))));
+}
 
-        function momentView(sample) {
-          const events = state.events.filter(event => Math.abs(endOfInterval(event.at) - moment) <= INTERVAL);
-          return [
-            html('p', listed(`At ${clock(moment * 1000)}`, !sample && 'no data',
-              sample && isPartial(sample) && `data from only ${sample.told} of ${sample.members} nodes`,
-              !events.length && 'no events')),
-            eventList(events.slice(0, EVENTS_MAX)),
-            events.length > EVENTS_MAX && note(`and ${events.length - EVENTS_MAX} more`),
-          ];
-        }
+function momentView(sample) {
+  const events = state.events.filter(event => Math.abs(endOfInterval(event.at) - moment) <= INTERVAL);
+  return [
+    html('p', listed(`At ${clock(moment * 1000)}`, !sample && 'no data',
+      sample && isPartial(sample) && `data from only ${sample.told} of ${sample.members} nodes`,
+      !events.length && 'no events')),
+    eventList(events.slice(0, EVENTS_MAX)),
+    events.length > EVENTS_MAX && note(`and ${events.length - EVENTS_MAX} more`),
+  ];
+}
 
-        const legend = samples => note(listed('Hover over a chart or use the arrow keys', 'ticks mark events',
-          samples.some(isPartial) && 'dotted line: data from some nodes is missing'));
+const legend = samples => note(listed('Hover over a chart or use the arrow keys', 'ticks mark events',
+  samples.some(isPartial) && 'dotted line: data from some nodes is missing'));
 
-        const chooser = nodes => html('select', {'data-do': 'whose-hour', 'aria-label': 'Show history for'},
-          html('option', {value: ''}, 'all nodes'),
-          nodes.map(({name}) => html('option', {value: name, 'data-id': name}, shortName(name))));
+const chooser = nodes => html('select', {'data-do': 'whose-hour', 'aria-label': 'Show history for'},
+  html('option', {value: ''}, 'all nodes'),
+  nodes.map(({name}) => html('option', {value: name, 'data-id': name}, shortName(name))));
 
-        export function showHistory() {
-          const nodes = members().filter(node => node.lifecycle !== 'left'), span = currentSpan();
-          if (!nodes.some(node => node.name === chosen)) chosen = undefined;
-          const {samples: all, now, failure} = source(nodes.find(node => node.name === chosen));
-          const isShown = seconds => seconds > span.start && seconds <= span.end;
-          const samples = all.filter(sample => isShown(sample.unixSeconds));
-          const marks = [...new Set(state.events.map(event => endOfInterval(event.at)))].filter(isShown);
-          const pointed = samples.find(sample => sample.unixSeconds === moment), length = span.end - span.start;
-          show(byId('history'),
-            heading(length === HOUR ? 'Last hour' : `Last ${duration(length)}`, chooser(nodes)),
-            problem(failure),
-            html('div.charts',
-              FIGURES.map(one => figureView(one, moment ? pointed?.rates : now, {samples, span, marks}))),
-            html('div', {id: 'moment'}, moment ? momentView(pointed) : legend(samples)));
-        }
+export function showHistory() {
+  const nodes = members().filter(node => node.lifecycle !== 'left'), span = currentSpan();
+  if (!nodes.some(node => node.name === chosen)) chosen = undefined;
+  const {samples: all, now, failure} = source(nodes.find(node => node.name === chosen));
+  const isShown = seconds => seconds > span.start && seconds <= span.end;
+  const samples = all.filter(sample => isShown(sample.unixSeconds));
+  const marks = [...new Set(state.events.map(event => endOfInterval(event.at)))].filter(isShown);
+  const pointed = samples.find(sample => sample.unixSeconds === moment), length = span.end - span.start;
+  show(byId('history'),
+    heading(length === HOUR ? 'Last hour' : `Last ${duration(length)}`, chooser(nodes)),
+    problem(failure),
+    html('div.charts',
+      FIGURES.map(one => figureView(one, moment ? pointed?.rates : now, {samples, span, marks}))),
+    html('div', {id: 'moment'}, moment ? momentView(pointed) : legend(samples)));
+}
 
-        // At nothing, without seconds.
-        function pointAt(seconds) {
-          const {start, end} = currentSpan();
-          moment = seconds && Math.min(end, Math.max(start + INTERVAL, Math.round(seconds / INTERVAL) * INTERVAL));
-          showHistory();
-        }
+// At nothing, without seconds.
+function pointAt(seconds) {
+  const {start, end} = currentSpan();
+  moment = seconds && Math.min(end, Math.max(start + INTERVAL, Math.round(seconds / INTERVAL) * INTERVAL));
+  showHistory();
+}
 
-        function followPointer(element, {clientX}) {
-          const {left, width} = element.getBoundingClientRect(), {start, end} = currentSpan();
-          pointAt(start + (end - start) * (clientX - left) / width);
-        }
+function followPointer(element, {clientX}) {
+  const {left, width} = element.getBoundingClientRect(), {start, end} = currentSpan();
+  pointAt(start + (end - start) * (clientX - left) / width);
+}
 
-        on('pointermove', 'point', followPointer);
-        on('click', 'point', followPointer);
-        // A finger leaves as soon as it has pointed.
-        on('pointerout', 'point', (_, {pointerType}) => pointerType === 'touch' || pointAt());
-        on('focusout', 'point', () => state.overview && pointAt());
+on('pointermove', 'point', followPointer);
+on('click', 'point', followPointer);
+// A finger leaves as soon as it has pointed.
+on('pointerout', 'point', (_, {pointerType}) => pointerType === 'touch' || pointAt());
+on('focusout', 'point', () => state.overview && pointAt());
 
-        on('keydown', 'point', (_, event) => {
-          if (event.key === 'Escape') pointAt();
-          if (!(event.key in KEY_STEPS)) return;
-          event.preventDefault();
-          pointAt((moment ?? currentSpan().end) + KEY_STEPS[event.key]);
-        });
+on('keydown', 'point', (_, event) => {
+  if (event.key === 'Escape') pointAt();
+  if (!(event.key in KEY_STEPS)) return;
+  event.preventDefault();
+  pointAt((moment ?? currentSpan().end) + KEY_STEPS[event.key]);
+});
 
-        on('change', 'whose-hour', ({value}) => {
-          chosen = value;
-          showHistory();
-        });
-        """#
+on('change', 'whose-hour', ({value}) => {
+  chosen = value;
+  showHistory();
+});
+"""#
 }

@@ -1,97 +1,97 @@
 extension Page {
     /// `/key.js`: a key that is looked up, and its value.
     static let keyModule = #"""
-        import {onDemand, request} from './api.js';
-        import {byId, html, on, onSubmit, show} from './dom.js';
-        import {nameTag} from './members.js';
-        import {button, note, problem} from './parts.js';
-        import {may, state, update} from './state.js';
-        import {bytes, clock, duration, escaped, listed, printable, whole} from './words.js';
+import {onDemand, request} from './api.js';
+import {byId, html, on, onSubmit, show} from './dom.js';
+import {nameTag} from './members.js';
+import {button, note, problem} from './parts.js';
+import {may, state, update} from './state.js';
+import {bytes, clock, duration, escaped, listed, printable, whole} from './words.js';
 
-        const TYPING_MILLISECONDS = 300;
-        const VALUE_BYTES_MAX = 2048;
+const TYPING_MILLISECONDS = 300;
+const VALUE_BYTES_MAX = 2048;
 
-        const inspect = onDemand('key');
-        // {key, tenant}, and `value` once that was asked for.
-        let wanted = {};
-        let typing;
+const inspect = onDemand('key');
+// {key, tenant}, and `value` once that was asked for.
+let wanted = {};
+let typing;
 
-        const query = () => ({key: wanted.key, tenant: wanted.tenant});
-        export const foundKey = () => inspect(state.access.keys && wanted.key && query(), state.overview);
+const query = () => ({key: wanted.key, tenant: wanted.tenant});
+export const foundKey = () => inspect(state.access.keys && wanted.key && query(), state.overview);
 
-        function contents({silent, item}) {
-          if (silent) return note('not responding');
-          if (!item) return note('item not found');
-          const expiry = item.secondsLeft === undefined ? 'never expires' : `expires in ${duration(item.secondsLeft)}`;
-          return [note(item.deleted ? 'deleted' : listed(bytes(item.bytes), expiry)), note(`version ${item.version}`)];
-        }
+function contents({silent, item}) {
+  if (silent) return note('not responding');
+  if (!item) return note('item not found');
+  const expiry = item.secondsLeft === undefined ? 'never expires' : `expires in ${duration(item.secondsLeft)}`;
+  return [note(item.deleted ? 'deleted' : listed(bytes(item.bytes), expiry)), note(`version ${item.version}`)];
+}
 
-        const ownerLine = (owner, holder) => html('li', {'data-id': owner.name},
-          owner.name === holder ? 'Primary ' : 'Replica ', nameTag(owner),
-          owner.inSync ? ', in sync' : html('span.warn', ', not in sync'), contents(owner));
+const ownerLine = (owner, holder) => html('li', {'data-id': owner.name},
+  owner.name === holder ? 'Primary ' : 'Replica ', nameTag(owner),
+  owner.inSync ? ', in sync' : html('span.warn', ', not in sync'), contents(owner));
 
-        function valueView({data, size, readAt, failure}) {
-          if (failure) return problem(failure);
-          const text = new TextDecoder().decode(data).split('\n').map(escaped).join('\n');
-          return html('div', html('pre', {tabindex: 0}, text),
-            note(listed(`read at ${clock(readAt)}`, size > VALUE_BYTES_MAX && `truncated, ${bytes(size)} total`)));
-        }
+function valueView({data, size, readAt, failure}) {
+  if (failure) return problem(failure);
+  const text = new TextDecoder().decode(data).split('\n').map(escaped).join('\n');
+  return html('div', html('pre', {tabindex: 0}, text),
+    note(listed(`read at ${clock(readAt)}`, size > VALUE_BYTES_MAX && `truncated, ${bytes(size)} total`)));
+}
 
-        function reportView({key, slice, holder, owners}) {
-          const {value} = wanted, hasValue = owners.some(({item}) => item && !item.deleted);
-          return [
-            html('p', html('code', printable(key, 80)), html('span.soft', ` is in slice ${whole(slice)}`),
-              !holder && html('span.bad', ', which has no primary')),
-            html('ul', owners.map(owner => ownerLine(owner, holder))),
-            may('admin') && (hasValue || value) && button('value', value ? 'Hide value' : 'Show value'),
-            value && valueView(value),
-          ];
-        }
+function reportView({key, slice, holder, owners}) {
+  const {value} = wanted, hasValue = owners.some(({item}) => item && !item.deleted);
+  return [
+    html('p', html('code', printable(key, 80)), html('span.soft', ` is in slice ${whole(slice)}`),
+      !holder && html('span.bad', ', which has no primary')),
+    html('ul', owners.map(owner => ownerLine(owner, holder))),
+    may('admin') && (hasValue || value) && button('value', value ? 'Hide value' : 'Show value'),
+    value && valueView(value),
+  ];
+}
 
-        export function showKey() {
-          if (!may('admin')) delete wanted.value;
-          byId('find').hidden = !state.access.keys;
-          byId('whose').hidden &&= !state.traffic?.tenants.length;
-          const {report, failure} = foundKey();
-          show(byId('found'), problem(failure), report && reportView(report));
-        }
+export function showKey() {
+  if (!may('admin')) delete wanted.value;
+  byId('find').hidden = !state.access.keys;
+  byId('whose').hidden &&= !state.traffic?.tenants.length;
+  const {report, failure} = foundKey();
+  show(byId('found'), problem(failure), report && reportView(report));
+}
 
-        function lookUp(key, tenant) {
-          clearTimeout(typing);
-          wanted = {key, tenant};
-          update();
-        }
+function lookUp(key, tenant) {
+  clearTimeout(typing);
+  wanted = {key, tenant};
+  update();
+}
 
-        const lookUpTyped = () => lookUp(byId('key').value, byId('tenant').value);
+const lookUpTyped = () => lookUp(byId('key').value, byId('tenant').value);
 
-        async function readValue() {
-          try {
-            const data = await (await request('value', {query: query()})).arrayBuffer();
-            return {data: data.slice(0, VALUE_BYTES_MAX), size: data.byteLength, readAt: Date.now()};
-          } catch (error) {
-            return {failure: error.message};
-          }
-        }
+async function readValue() {
+  try {
+    const data = await (await request('value', {query: query()})).arrayBuffer();
+    return {data: data.slice(0, VALUE_BYTES_MAX), size: data.byteLength, readAt: Date.now()};
+  } catch (error) {
+    return {failure: error.message};
+  }
+}
 
-        onSubmit('find', lookUpTyped);
-        byId('tenant').addEventListener('change', lookUpTyped);
-        byId('key').addEventListener('input', () => {
-          clearTimeout(typing);
-          typing = setTimeout(lookUpTyped, TYPING_MILLISECONDS);
-        });
+onSubmit('find', lookUpTyped);
+byId('tenant').addEventListener('change', lookUpTyped);
+byId('key').addEventListener('input', () => {
+  clearTimeout(typing);
+  typing = setTimeout(lookUpTyped, TYPING_MILLISECONDS);
+});
 
-        on('click', 'look-up', ({dataset: {key, tenant = ''}}) => {
-          byId('key').value = key;
-          byId('tenant').value = tenant;
-          lookUp(key, tenant);
-          byId('key').focus();
-        });
+on('click', 'look-up', ({dataset: {key, tenant = ''}}) => {
+  byId('key').value = key;
+  byId('tenant').value = tenant;
+  lookUp(key, tenant);
+  byId('key').focus();
+});
 
-        on('click', 'value', async () => {
-          // Another key may be typed before the answer is there.
-          const asked = wanted;
-          asked.value = asked.value ? undefined : await readValue();
-          update();
-        });
-        """#
+on('click', 'value', async () => {
+  // Another key may be typed before the answer is there.
+  const asked = wanted;
+  asked.value = asked.value ? undefined : await readValue();
+  update();
+});
+"""#
 }

@@ -1,85 +1,85 @@
 extension Page {
     /// `/live.js`: the stream of `/v1/live`, its loss, and the next attempt.
     static let liveModule = #"""
-        import {ask, dropToken, keptToken, request} from './api.js';
-        import {withEvents} from './events.js';
-        import {withSamples} from './history.js';
-        import {NOTHING_TOLD, state, update} from './state.js';
+import {ask, dropToken, keptToken, request} from './api.js';
+import {withEvents} from './events.js';
+import {withSamples} from './history.js';
+import {NOTHING_TOLD, state, update} from './state.js';
 
-        // Three rounds of the stream, and a little.
-        export const SILENCE_MILLISECONDS = 7000;
-        const RETRY_MILLISECONDS = 2000;
+// Three rounds of the stream, and a little.
+export const SILENCE_MILLISECONDS = 7000;
+const RETRY_MILLISECONDS = 2000;
 
-        // What each kind of message changes. The first of its kind on a connection tells all, later ones what is new.
-        const CHANGES = {
-          overview: overview => ({overview, heardAt: Date.now(), lost: undefined}),
-          traffic: traffic => ({traffic}),
-          events: (list, isFirst) => ({events: withEvents(isFirst ? [] : state.events, list)}),
-          history: (report, isFirst) => ({samples: withSamples(isFirst ? [] : state.samples, report)}),
-        };
+// What each kind of message changes. The first of its kind on a connection tells all, later ones what is new.
+const CHANGES = {
+  overview: overview => ({overview, heardAt: Date.now(), lost: undefined}),
+  traffic: traffic => ({traffic}),
+  events: (list, isFirst) => ({events: withEvents(isFirst ? [] : state.events, list)}),
+  history: (report, isFirst) => ({samples: withSamples(isFirst ? [] : state.samples, report)}),
+};
 
-        let connection, timer;
+let connection, timer;
 
-        // One thing is awaited at a time: the next bytes, or the next attempt.
-        function after(milliseconds, action) {
-          clearTimeout(timer);
-          timer = setTimeout(action, milliseconds);
-        }
+// One thing is awaited at a time: the next bytes, or the next attempt.
+function after(milliseconds, action) {
+  clearTimeout(timer);
+  timer = setTimeout(action, milliseconds);
+}
 
-        function retry(reason) {
-          connection.abort();
-          after(RETRY_MILLISECONDS, connect);
-          update({lost: reason});
-        }
+function retry(reason) {
+  connection.abort();
+  after(RETRY_MILLISECONDS, connect);
+  update({lost: reason});
+}
 
-        // A node that hangs, or a cable that is pulled, closes nothing.
-        const expectBytes = () => after(SILENCE_MILLISECONDS, () => retry('the node is not responding'));
+// A node that hangs, or a cable that is pulled, closes nothing.
+const expectBytes = () => after(SILENCE_MILLISECONDS, () => retry('the node is not responding'));
 
-        // Server-sent events, read by hand since EventSource cannot send a token.
-        async function* messages(answer) {
-          const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
-          for (let rest = ''; ;) {
-            const {done, value} = await reader.read().catch(() => ({done: true}));
-            if (done) throw new Error('the connection was closed');
-            expectBytes();
-            const blocks = (rest + value).split('\n\n');
-            rest = blocks.pop();
-            for (const block of blocks) {
-              const [, name, data] = block.match(/^event: (\w+)\ndata: (.*)$/s) ?? [];
-              if (name in CHANGES) yield [name, JSON.parse(data)];
-            }
-          }
-        }
+// Server-sent events, read by hand since EventSource cannot send a token.
+async function* messages(answer) {
+  const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
+  for (let rest = ''; ;) {
+    const {done, value} = await reader.read().catch(() => ({done: true}));
+    if (done) throw new Error('the connection was closed');
+    expectBytes();
+    const blocks = (rest + value).split('\n\n');
+    rest = blocks.pop();
+    for (const block of blocks) {
+      const [, name, data] = block.match(/^event: (\w+)\ndata: (.*)$/s) ?? [];
+      if (name in CHANGES) yield [name, JSON.parse(data)];
+    }
+  }
+}
 
-        // A token that was taken back is not tried again: that would count as guessing.
-        async function askAccess(signal) {
-          const access = await ask('access', {signal});
-          if (access.who || !keptToken()) return access;
-          dropToken();
-          return {...await ask('access', {signal}), isRevoked: true};
-        }
+// A token that was taken back is not tried again: that would count as guessing.
+async function askAccess(signal) {
+  const access = await ask('access', {signal});
+  if (access.who || !keptToken()) return access;
+  dropToken();
+  return {...await ask('access', {signal}), isRevoked: true};
+}
 
-        async function follow(signal) {
-          const access = await askAccess(signal);
-          if (!access.role) {
-            clearTimeout(timer);
-            return update({...NOTHING_TOLD, access, lost: undefined});
-          }
-          update({access, traffic: access.keys ? state.traffic : undefined});
-          const seen = new Set();
-          for await (const [name, report] of messages(await request('live', {signal}))) {
-            update(CHANGES[name](report, !seen.has(name)));
-            seen.add(name);
-          }
-        }
+async function follow(signal) {
+  const access = await askAccess(signal);
+  if (!access.role) {
+    clearTimeout(timer);
+    return update({...NOTHING_TOLD, access, lost: undefined});
+  }
+  update({access, traffic: access.keys ? state.traffic : undefined});
+  const seen = new Set();
+  for await (const [name, report] of messages(await request('live', {signal}))) {
+    update(CHANGES[name](report, !seen.has(name)));
+    seen.add(name);
+  }
+}
 
-        // Begins anew, as whoever is signed in now.
-        export function connect() {
-          connection?.abort();
-          connection = new AbortController();
-          const {signal} = connection;
-          expectBytes();
-          follow(signal).catch(error => signal.aborted || retry(error.message));
-        }
-        """#
+// Begins anew, as whoever is signed in now.
+export function connect() {
+  connection?.abort();
+  connection = new AbortController();
+  const {signal} = connection;
+  expectBytes();
+  follow(signal).catch(error => signal.aborted || retry(error.message));
+}
+"""#
 }

@@ -1,65 +1,65 @@
 extension Page {
     /// `/members.js`: the members as ring, table and charts need them.
     static let membersModule = #"""
-        import {html} from './dom.js';
-        import {state} from './state.js';
-        import {printable} from './words.js';
+import {html} from './dom.js';
+import {state} from './state.js';
+import {printable} from './words.js';
 
-        const COLOURS = 8;
-        // Among more, colours are noise: only nodes with which something is the matter have one.
-        const COLOURED_MEMBERS_MAX = 24;
-        const BY_NUMBER = new Intl.Collator('en', {numeric: true});
-        const colours = new Map();
+const COLOURS = 8;
+// Among more, colours are noise: only nodes with which something is the matter have one.
+const COLOURED_MEMBERS_MAX = 24;
+const BY_NUMBER = new Intl.Collator('en', {numeric: true});
+const colours = new Map();
 
-        export const sum = (list, value) => list.reduce((total, one) => total + (value(one) ?? 0), 0);
-        export const requests = rates => rates && rates.reads + rates.writes;
+export const sum = (list, value) => list.reduce((total, one) => total + (value(one) ?? 0), 0);
+export const requests = rates => rates && rates.reads + rates.writes;
 
-        // A node keeps its colour while others come and go.
-        function colourOf(name, tone) {
-          if (state.overview.status.members.length > COLOURED_MEMBERS_MAX) return tone ?? 'grey';
-          if (!colours.has(name)) colours.set(name, `c${colours.size % COLOURS}`);
-          return colours.get(name);
-        }
+// A node keeps its colour while others come and go.
+function colourOf(name, tone) {
+  if (state.overview.status.members.length > COLOURED_MEMBERS_MAX) return tone ?? 'grey';
+  if (!colours.has(name)) colours.set(name, `c${colours.size % COLOURS}`);
+  return colours.get(name);
+}
 
-        // In a word, and the class that colours it; none where it is as usual.
-        function conditionOf({lifecycle, liveness, stopped, diskFailed, damped, weight}) {
-          if (lifecycle === 'left') return ['left', 'soft'];
-          if (stopped) return ['stopped, expected back', 'busy'];
-          if (liveness !== 'alive') return [liveness, liveness === 'down' ? 'bad' : 'warn'];
-          if (diskFailed) return [`${lifecycle}, disk failed`, 'warn'];
-          if (damped) return ['damped', 'warn'];
-          if (lifecycle !== 'up') return [lifecycle, 'busy'];
-          return [weight ? 'up' : 'witness'];
-        }
+// In a word, and the class that colours it; none where it is as usual.
+function conditionOf({lifecycle, liveness, stopped, diskFailed, damped, weight}) {
+  if (lifecycle === 'left') return ['left', 'soft'];
+  if (stopped) return ['stopped, expected back', 'busy'];
+  if (liveness !== 'alive') return [liveness, liveness === 'down' ? 'bad' : 'warn'];
+  if (diskFailed) return [`${lifecycle}, disk failed`, 'warn'];
+  if (damped) return ['damped', 'warn'];
+  if (lifecycle !== 'up') return [lifecycle, 'busy'];
+  return [weight ? 'up' : 'witness'];
+}
 
-        const isAway = ({liveness, lifecycle, stopped}) => liveness === 'down' || lifecycle === 'left' || stopped;
+const isAway = ({liveness, lifecycle, stopped}) => liveness === 'down' || lifecycle === 'left' || stopped;
 
-        // Status and figures of each member in one object, n2 before n10.
-        export function members() {
-          const {status, nodes} = state.overview;
-          const figures = new Map(nodes.map(node => [node.name, node]));
-          const copies = sum(status.members, member => isAway(member) ? 0 : member.copies);
-          return status.members.toSorted((one, other) => BY_NUMBER.compare(one.name, other.name)).map(member => {
-            const [condition, tone] = conditionOf(member);
-            return {
-              ...member, ...figures.get(member.name), condition, tone,
-              isAway: isAway(member),
-              // Not of the primaries: a node that drains gives those up long before its items.
-              share: member.copies / (copies || 1),
-              colour: colourOf(member.name, tone),
-              look: isAway(member) ? 'hollow' : member.lifecycle === 'draining' && 'pale',
-            };
-          });
-        }
+// Status and figures of each member in one object, n2 before n10.
+export function members() {
+  const {status, nodes} = state.overview;
+  const figures = new Map(nodes.map(node => [node.name, node]));
+  const copies = sum(status.members, member => isAway(member) ? 0 : member.copies);
+  return status.members.toSorted((one, other) => BY_NUMBER.compare(one.name, other.name)).map(member => {
+    const [condition, tone] = conditionOf(member);
+    return {
+      ...member, ...figures.get(member.name), condition, tone,
+      isAway: isAway(member),
+      // Not of the primaries: a node that drains gives those up long before its items.
+      share: member.copies / (copies || 1),
+      colour: colourOf(member.name, tone),
+      look: isAway(member) ? 'hollow' : member.lifecycle === 'draining' && 'pale',
+    };
+  });
+}
 
-        // Without the domain, where all members have the same.
-        export function shortName(name, lengthMax = 21) {
-          const [domain] = name.match(/\.[a-z].*/i) ?? [];
-          const isShared = domain && state.overview.status.members.every(member => member.name.endsWith(domain));
-          return printable(isShared ? name.slice(0, -domain.length) : name, lengthMax);
-        }
+// Without the domain, where all members have the same.
+export function shortName(name, lengthMax = 21) {
+  const [domain] = name.match(/\.[a-z].*/i) ?? [];
+  const isShared = domain && state.overview.status.members.every(member => member.name.endsWith(domain));
+  return printable(isShared ? name.slice(0, -domain.length) : name, lengthMax);
+}
 
-        export const nameTag = ({name, tone, look}) => html('span.name', {title: name},
-          html('span.swatch', {class: [colourOf(name, tone), look]}), html('strong', shortName(name)));
-        """#
+export const nameTag = ({name, tone, look}) => html('span.name', {title: name},
+  html('span.swatch', {class: [colourOf(name, tone), look]}), html('strong', shortName(name)));
+"""#
 }

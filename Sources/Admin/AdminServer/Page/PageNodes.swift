@@ -1,96 +1,96 @@
 extension Page {
     /// `/nodes.js`: the cluster's totals, a row for each node, and the details of one.
     static let nodesModule = #"""
-        import {actButton} from './acts.js';
-        import {byId, html, on, show} from './dom.js';
-        import {members, nameTag, requests, sum} from './members.js';
-        import {bar, button, facts, heading, more, note, row, table} from './parts.js';
-        import {may, state} from './state.js';
-        import {amount, bytes, counted, duration, latency, percent, printable, ratio, whole} from './words.js';
+import {actButton} from './acts.js';
+import {byId, html, on, show} from './dom.js';
+import {members, nameTag, requests, sum} from './members.js';
+import {bar, button, facts, heading, more, note, row, table} from './parts.js';
+import {may, state} from './state.js';
+import {amount, bytes, counted, duration, latency, percent, printable, ratio, whole} from './words.js';
 
-        const ROWS_MAX = 10;
+const ROWS_MAX = 10;
 
-        // The name of the node whose details are shown.
-        let chosen;
+// The name of the node whose details are shown.
+let chosen;
 
-        const memory = node => `${bytes(node.bytes)} of ${bytes(node.memory)}`;
+const memory = node => `${bytes(node.bytes)} of ${bytes(node.memory)}`;
 
-        const nameCell = node => button('choose', nameTag(node),
-          {class: 'plain', value: node.name, 'aria-expanded': `${node.name === chosen}`});
+const nameCell = node => button('choose', nameTag(node),
+  {class: 'plain', value: node.name, 'aria-expanded': `${node.name === chosen}`});
 
-        function stateCell({condition, tone, silent, isAway, ageMilliseconds}) {
-          const age = ageMilliseconds !== undefined && `data ${duration(ageMilliseconds / 1000)} old`;
-          return [html('span', {class: tone}, condition, silent && !isAway && ', no response'),
-            age && html('small', age)];
-        }
+function stateCell({condition, tone, silent, isAway, ageMilliseconds}) {
+  const age = ageMilliseconds !== undefined && `data ${duration(ageMilliseconds / 1000)} old`;
+  return [html('span', {class: tone}, condition, silent && !isAway && ', no response'),
+    age && html('small', age)];
+}
 
-        const whilePresent = cell => node => node.isAway ? '–' : cell(node);
-        const memoryCell = node => [bar(node.bytes / (node.memory || 1), memory(node)), ' ', bytes(node.bytes)];
+const whilePresent = cell => node => node.isAway ? '–' : cell(node);
+const memoryCell = node => [bar(node.bytes / (node.memory || 1), memory(node)), ' ', bytes(node.bytes)];
 
-        // Narrow screens leave out `wide` and `wider` ones; a node's details have them all.
-        const FIGURES = [
-          {title: 'share', cell: whilePresent(node => percent(node.share)), kind: 'wide'},
-          {title: 'memory', cell: whilePresent(memoryCell), kind: 'wide left'},
-          {title: 'req/s', cell: node => amount(requests(node.rates))},
-          {title: 'hits', cell: node => ratio(node.rates?.hitRatio)},
-          {title: 'p99', cell: node => latency(node.rates?.p99), kind: 'wide'},
-          {title: 'cpu', cell: node => percent(node.rates?.processor), kind: 'wider'},
-          {title: 'clients', cell: node => whole(node.connections), kind: 'wider'},
-          {title: 'uptime', cell: whilePresent(node => duration(node.uptimeSeconds)), kind: 'wider'},
-        ];
-        const COLUMNS = [{title: 'node', cell: nameCell}, {title: 'state', cell: stateCell, kind: 'state'}, ...FIGURES];
+// Narrow screens leave out `wide` and `wider` ones; a node's details have them all.
+const FIGURES = [
+  {title: 'share', cell: whilePresent(node => percent(node.share)), kind: 'wide'},
+  {title: 'memory', cell: whilePresent(memoryCell), kind: 'wide left'},
+  {title: 'req/s', cell: node => amount(requests(node.rates))},
+  {title: 'hits', cell: node => ratio(node.rates?.hitRatio)},
+  {title: 'p99', cell: node => latency(node.rates?.p99), kind: 'wide'},
+  {title: 'cpu', cell: node => percent(node.rates?.processor), kind: 'wider'},
+  {title: 'clients', cell: node => whole(node.connections), kind: 'wider'},
+  {title: 'uptime', cell: whilePresent(node => duration(node.uptimeSeconds)), kind: 'wider'},
+];
+const COLUMNS = [{title: 'node', cell: nameCell}, {title: 'state', cell: stateCell, kind: 'state'}, ...FIGURES];
 
-        function actFor({name, lifecycle, isAway}) {
-          if (lifecycle === 'left') return undefined;
-          return actButton(isAway ? 'forget' : lifecycle === 'draining' ? 'undrain' : 'drain', name);
-        }
+function actFor({name, lifecycle, isAway}) {
+  if (lifecycle === 'left') return undefined;
+  return actButton(isAway ? 'forget' : lifecycle === 'draining' ? 'undrain' : 'drain', name);
+}
 
-        const details = node => html('tr.details', {'data-id': 'details'}, html('td', {colspan: COLUMNS.length},
-          facts('tiles', [
-            ...FIGURES.map(({title, cell}) => [title, cell(node)]),
-            ['memory limit', bytes(node.memory)], ['items', whole(node.items)],
-            ['errors/s', amount(node.rates?.errors)],
-            ['evictions/s', amount(node.rates?.evictions)], ['eviction age', duration(node.rates?.evictedAgeSeconds)],
-            ['primary slices', whole(node.primaries)], ['stored slices', whole(node.copies)],
-            ['weight', `${node.weight}`], ['zone', printable(node.zone)], ['client address', printable(node.client)],
-          ]),
-          actFor(node)));
+const details = node => html('tr.details', {'data-id': 'details'}, html('td', {colspan: COLUMNS.length},
+  facts('tiles', [
+    ...FIGURES.map(({title, cell}) => [title, cell(node)]),
+    ['memory limit', bytes(node.memory)], ['items', whole(node.items)],
+    ['errors/s', amount(node.rates?.errors)],
+    ['evictions/s', amount(node.rates?.evictions)], ['eviction age', duration(node.rates?.evictedAgeSeconds)],
+    ['primary slices', whole(node.primaries)], ['stored slices', whole(node.copies)],
+    ['weight', `${node.weight}`], ['zone', printable(node.zone)], ['client address', printable(node.client)],
+  ]),
+  actFor(node)));
 
-        function totals(all) {
-          const {total} = state.overview, present = all.filter(node => !node.isAway);
-          const silent = present.filter(node => node.silent).length;
-          return facts('totals', [
-            ['memory', memory({bytes: sum(present, node => node.bytes), memory: sum(present, node => node.memory)})],
-            ['items incl. replicas', amount(sum(present, node => node.items))],
-            ['connections', whole(sum(present, node => node.silent ? 0 : node.connections))],
-            ['cpu', total ? `${total.processor.toFixed(2)} cores` : '–'],
-            ['errors/s', amount(total?.errors)],
-            ['excluded from rates', silent && html('span.warn', counted(silent, 'unresponsive node'))],
-          ]);
-        }
+function totals(all) {
+  const {total} = state.overview, present = all.filter(node => !node.isAway);
+  const silent = present.filter(node => node.silent).length;
+  return facts('totals', [
+    ['memory', memory({bytes: sum(present, node => node.bytes), memory: sum(present, node => node.memory)})],
+    ['items incl. replicas', amount(sum(present, node => node.items))],
+    ['connections', whole(sum(present, node => node.silent ? 0 : node.connections))],
+    ['cpu', total ? `${total.processor.toFixed(2)} cores` : '–'],
+    ['errors/s', amount(total?.errors)],
+    ['excluded from rates', silent && html('span.warn', counted(silent, 'unresponsive node'))],
+  ]);
+}
 
-        // Of many, those come first with which something is the matter.
-        function shown(all) {
-          if (all.length <= ROWS_MAX) return all;
-          const rank = node => node.lifecycle === 'left' ? 2 : node.tone || node.silent ? 0 : 1;
-          return all.toSorted((one, other) => rank(one) - rank(other)).slice(0, state.open.nodes ? Infinity : ROWS_MAX);
-        }
+// Of many, those come first with which something is the matter.
+function shown(all) {
+  if (all.length <= ROWS_MAX) return all;
+  const rank = node => node.lifecycle === 'left' ? 2 : node.tone || node.silent ? 0 : 1;
+  return all.toSorted((one, other) => rank(one) - rank(other)).slice(0, state.open.nodes ? Infinity : ROWS_MAX);
+}
 
-        export function showNodes() {
-          const all = members();
-          show(byId('nodes'),
-            heading('Nodes', may('operate') && note('select a node for actions'),
-              all.length > ROWS_MAX && more('nodes', `all ${all.length} nodes`)),
-            totals(all),
-            table(COLUMNS, shown(all).map(node => [
-              row(COLUMNS, node, {'data-id': node.id, class: node.silent && 'silent'}),
-              node.name === chosen && details(node),
-            ])));
-        }
+export function showNodes() {
+  const all = members();
+  show(byId('nodes'),
+    heading('Nodes', may('operate') && note('select a node for actions'),
+      all.length > ROWS_MAX && more('nodes', `all ${all.length} nodes`)),
+    totals(all),
+    table(COLUMNS, shown(all).map(node => [
+      row(COLUMNS, node, {'data-id': node.id, class: node.silent && 'silent'}),
+      node.name === chosen && details(node),
+    ])));
+}
 
-        on('click', 'choose', ({value}) => {
-          chosen = chosen === value ? undefined : value;
-          showNodes();
-        });
-        """#
+on('click', 'choose', ({value}) => {
+  chosen = chosen === value ? undefined : value;
+  showNodes();
+});
+"""#
 }

@@ -1,28 +1,28 @@
 extension Page {
     /// `/page.js`: where the script begins.
     static let script = #"""
-        import {showAccess} from './access.js';
-        import {byId} from './dom.js';
-        import {showEvents} from './events.js';
-        import {showHistory} from './history.js';
-        import {showKey} from './key.js';
-        import {connect} from './live.js';
-        import {showNodes} from './nodes.js';
-        import {showRing} from './ring.js';
-        import {state, watch} from './state.js';
-        import {showTasks} from './tasks.js';
-        import {showTraffic} from './traffic.js';
-        import {showVerdict} from './verdict.js';
+import {showAccess} from './access.js';
+import {byId} from './dom.js';
+import {showEvents} from './events.js';
+import {showHistory} from './history.js';
+import {showKey} from './key.js';
+import {connect} from './live.js';
+import {showNodes} from './nodes.js';
+import {showRing} from './ring.js';
+import {state, watch} from './state.js';
+import {showTasks} from './tasks.js';
+import {showTraffic} from './traffic.js';
+import {showVerdict} from './verdict.js';
 
-        function showFigures() {
-          byId('figures').hidden = !state.overview;
-          if (!state.overview) return;
-          for (const view of [showRing, showKey, showNodes, showTasks, showEvents, showHistory, showTraffic]) view();
-        }
+function showFigures() {
+  byId('figures').hidden = !state.overview;
+  if (!state.overview) return;
+  for (const view of [showRing, showKey, showNodes, showTasks, showEvents, showHistory, showTraffic]) view();
+}
 
-        watch(showVerdict, showAccess, showFigures);
-        // Figures grow old just when nothing comes.
-        setInterval(showVerdict, 1000);
-        connect();
-        """#
+watch(showVerdict, showAccess, showFigures);
+// Figures grow old just when nothing comes.
+setInterval(showVerdict, 1000);
+connect();
+"""#
 }

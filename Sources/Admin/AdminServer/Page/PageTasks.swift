@@ -1,53 +1,53 @@
 extension Page {
     /// `/tasks.js`: a bar and a report for each task.
     static let tasksModule = #"""
-        import {onDemand} from './api.js';
-        import {byId, html, show} from './dom.js';
-        import {shortName} from './members.js';
-        import {bar, heading, more, note, problem} from './parts.js';
-        import {state} from './state.js';
-        import {bytes, clock, duration, listed, printable, whole} from './words.js';
+import {onDemand} from './api.js';
+import {byId, html, show} from './dom.js';
+import {shortName} from './members.js';
+import {bar, heading, more, note, problem} from './parts.js';
+import {state} from './state.js';
+import {bytes, clock, duration, listed, printable, whole} from './words.js';
 
-        const TONES = {running: 'busy', done: 'good', failed: 'bad', cancelled: 'soft'};
+const TONES = {running: 'busy', done: 'good', failed: 'bad', cancelled: 'soft'};
 
-        const allTasks = onDemand('tasks');
+const allTasks = onDemand('tasks');
 
-        function standing(task, share) {
-          const {secondsLeft, endedUnixMilliseconds: end} = task;
-          if (task.state === 'running') {
-            return listed(`${Math.floor(share * 100)} %`, secondsLeft !== undefined && `${duration(secondsLeft)} left`);
-          }
-          return end ? `${task.state} ${duration((state.overview.unixMilliseconds - end) / 1000)} ago` : task.state;
-        }
+function standing(task, share) {
+  const {secondsLeft, endedUnixMilliseconds: end} = task;
+  if (task.state === 'running') {
+    return listed(`${Math.floor(share * 100)} %`, secondsLeft !== undefined && `${duration(secondsLeft)} left`);
+  }
+  return end ? `${task.state} ${duration((state.overview.unixMilliseconds - end) / 1000)} ago` : task.state;
+}
 
-        function report(task) {
-          const {startedUnixMilliseconds: start, endedUnixMilliseconds: end} = task;
-          return listed(
-            `${whole(task.done)} of ${whole(task.total)} slice replicas`,
-            bytes(task.bytes) + (task.bytesPerSecond ? ` at ${bytes(task.bytesPerSecond)}/s` : ''),
-            start && `started ${clock(start)}${task.by ? ` by ${printable(task.by)}` : ''}`,
-            start && end && `took ${duration((end - start) / 1000)}`,
-            printable(task.id));
-        }
+function report(task) {
+  const {startedUnixMilliseconds: start, endedUnixMilliseconds: end} = task;
+  return listed(
+    `${whole(task.done)} of ${whole(task.total)} slice replicas`,
+    bytes(task.bytes) + (task.bytesPerSecond ? ` at ${bytes(task.bytesPerSecond)}/s` : ''),
+    start && `started ${clock(start)}${task.by ? ` by ${printable(task.by)}` : ''}`,
+    start && end && `took ${duration((end - start) / 1000)}`,
+    printable(task.id));
+}
 
-        function taskView(task) {
-          const title = `${task.kind} ${shortName(task.node)}`;
-          const share = task.state === 'done' ? 1 : task.done / (task.total || 1);
-          return html('li.task', {'data-id': task.id},
-            html('div', html('strong', title), bar(share, title, TONES[task.state]),
-              html('span', standing(task, share))),
-            task.blocked && html('p.warn', task.state === 'running' && 'blocked: ', printable(task.blocked)),
-            html('small', report(task)));
-        }
+function taskView(task) {
+  const title = `${task.kind} ${shortName(task.node)}`;
+  const share = task.state === 'done' ? 1 : task.done / (task.total || 1);
+  return html('li.task', {'data-id': task.id},
+    html('div', html('strong', title), bar(share, title, TONES[task.state]),
+      html('span', standing(task, share))),
+    task.blocked && html('p.warn', task.state === 'running' && 'blocked: ', printable(task.blocked)),
+    html('small', report(task)));
+}
 
-        export function showTasks() {
-          // Old tasks hardly change: they are renewed as seldom as the history, and the overview has the last word.
-          const older = allTasks(state.open.tasks && {}, state.samples);
-          const told = [...older.report?.tasks ?? [], ...state.overview.status.tasks];
-          const tasks = [...new Map(told.map(task => [task.id, task])).values()].reverse();
-          show(byId('tasks'), heading('Tasks', more('tasks', 'older tasks')), problem(older.failure),
-            tasks.length ? html('ul', tasks.map(taskView))
-              : note(older.report ? 'No tasks yet.' : 'No running tasks.'));
-        }
-        """#
+export function showTasks() {
+  // Old tasks hardly change: they are renewed as seldom as the history, and the overview has the last word.
+  const older = allTasks(state.open.tasks && {}, state.samples);
+  const told = [...older.report?.tasks ?? [], ...state.overview.status.tasks];
+  const tasks = [...new Map(told.map(task => [task.id, task])).values()].reverse();
+  show(byId('tasks'), heading('Tasks', more('tasks', 'older tasks')), problem(older.failure),
+    tasks.length ? html('ul', tasks.map(taskView))
+      : note(older.report ? 'No tasks yet.' : 'No running tasks.'));
+}
+"""#
 }

@@ -1,65 +1,65 @@
 extension Page {
     /// `/traffic.js`: hot keys, prefixes and tenants.
     static let trafficModule = #"""
-        import {actButton} from './acts.js';
-        import {onDemand} from './api.js';
-        import {byId, html, show} from './dom.js';
-        import {requests} from './members.js';
-        import {bar, button, heading, more, note, problem, row, table} from './parts.js';
-        import {may, state} from './state.js';
-        import {amount, bytes, printable, ratio} from './words.js';
+import {actButton} from './acts.js';
+import {onDemand} from './api.js';
+import {byId, html, show} from './dom.js';
+import {requests} from './members.js';
+import {bar, button, heading, more, note, problem, row, table} from './parts.js';
+import {may, state} from './state.js';
+import {amount, bytes, printable, ratio} from './words.js';
 
-        const allTraffic = onDemand('traffic');
+const allTraffic = onDemand('traffic');
 
-        const named = ({name, tenant}) => [
-          tenant && html('span.soft', printable(tenant, 21), ' '),
-          html('code', {title: printable(name)}, printable(name, 60)),
-        ];
-        const keyCell = key =>
-          button('look-up', named(key), {class: 'plain', 'data-key': key.name, 'data-tenant': key.tenant});
-        const groupCell = group => group.isRest ? html('span.soft', group.name) : named(group);
-        const hitRatio = ({hits, reads}) => reads ? Math.min(1, hits / reads) : undefined;
+const named = ({name, tenant}) => [
+  tenant && html('span.soft', printable(tenant, 21), ' '),
+  html('code', {title: printable(name)}, printable(name, 60)),
+];
+const keyCell = key =>
+  button('look-up', named(key), {class: 'plain', 'data-key': key.name, 'data-tenant': key.tenant});
+const groupCell = group => group.isRest ? html('span.soft', group.name) : named(group);
+const hitRatio = ({hits, reads}) => reads ? Math.min(1, hits / reads) : undefined;
 
-        const BYTES = {title: 'bytes/s', cell: one => bytes(one.bytes)};
-        const KEY_COLUMNS = [
-          {title: 'key', cell: keyCell, kind: 'key'},
-          {title: 'reads/s', cell: key => amount(key.reads)},
-          {title: 'writes/s', cell: key => amount(key.writes)},
-          {...BYTES, kind: 'roomy'},
-        ];
-        const groupColumns = title => [
-          {title, cell: groupCell, kind: 'key'},
-          {title: 'req/s', cell: group => amount(requests(group))},
-          {title: 'hits', cell: group => ratio(hitRatio(group))},
-          {cell: group => group.reads && bar(hitRatio(group), 'hits'), kind: 'roomy'},
-          {...BYTES, kind: 'roomy'},
-        ];
-        const FLUSH = {cell: tenant => actButton('flush', tenant.name)};
+const BYTES = {title: 'bytes/s', cell: one => bytes(one.bytes)};
+const KEY_COLUMNS = [
+  {title: 'key', cell: keyCell, kind: 'key'},
+  {title: 'reads/s', cell: key => amount(key.reads)},
+  {title: 'writes/s', cell: key => amount(key.writes)},
+  {...BYTES, kind: 'roomy'},
+];
+const groupColumns = title => [
+  {title, cell: groupCell, kind: 'key'},
+  {title: 'req/s', cell: group => amount(requests(group))},
+  {title: 'hits', cell: group => ratio(hitRatio(group))},
+  {cell: group => group.reads && bar(hitRatio(group), 'hits'), kind: 'roomy'},
+  {...BYTES, kind: 'roomy'},
+];
+const FLUSH = {cell: tenant => actButton('flush', tenant.name)};
 
-        const prefixesOf = ({prefixes, other}) => requests(other) ? [...prefixes, {...other, isRest: true}] : prefixes;
+const prefixesOf = ({prefixes, other}) => requests(other) ? [...prefixes, {...other, isRest: true}] : prefixes;
 
-        function cards(all) {
-          function card(id, title, label, columns, rowsOf) {
-            const {report = state.traffic, failure} = state.open[id] ? all : {};
-            const rows = rowsOf(report).map(one =>
-              row(columns, one, {'data-id': JSON.stringify([one.tenant, one.name])}));
-            return html('section.card', {id}, heading(`${title}, last minute`, more(id, label)), problem(failure),
-              rows.length ? table(columns, rows) : note('None in the sampled requests.'));
-          }
-          const tenantColumns = [...groupColumns('tenant'), ...may('admin') ? [FLUSH] : []];
-          return [
-            card('hot', 'Hot keys', 'more keys', KEY_COLUMNS, report => report.hotKeys),
-            card('prefixes', 'Prefixes', 'all prefixes', groupColumns('prefix'), prefixesOf),
-            state.traffic.tenants.length
-              && card('tenants', 'Tenants', 'all tenants', tenantColumns, one => one.tenants),
-          ];
-        }
+function cards(all) {
+  function card(id, title, label, columns, rowsOf) {
+    const {report = state.traffic, failure} = state.open[id] ? all : {};
+    const rows = rowsOf(report).map(one =>
+      row(columns, one, {'data-id': JSON.stringify([one.tenant, one.name])}));
+    return html('section.card', {id}, heading(`${title}, last minute`, more(id, label)), problem(failure),
+      rows.length ? table(columns, rows) : note('None in the sampled requests.'));
+  }
+  const tenantColumns = [...groupColumns('tenant'), ...may('admin') ? [FLUSH] : []];
+  return [
+    card('hot', 'Hot keys', 'more keys', KEY_COLUMNS, report => report.hotKeys),
+    card('prefixes', 'Prefixes', 'all prefixes', groupColumns('prefix'), prefixesOf),
+    state.traffic.tenants.length
+      && card('tenants', 'Tenants', 'all tenants', tenantColumns, one => one.tenants),
+  ];
+}
 
-        export function showTraffic() {
-          const {access, traffic, open} = state;
-          const all = allTraffic(traffic && (open.hot || open.prefixes || open.tenants) && {}, traffic);
-          show(byId('traffic'), traffic && cards(all), !access.keys
-            && html('p.card.soft', 'Keys and prefixes are shown on loopback only, unless you sign in.'));
-        }
-        """#
+export function showTraffic() {
+  const {access, traffic, open} = state;
+  const all = allTraffic(traffic && (open.hot || open.prefixes || open.tenants) && {}, traffic);
+  show(byId('traffic'), traffic && cards(all), !access.keys
+    && html('p.card.soft', 'Keys and prefixes are shown on loopback only, unless you sign in.'));
+}
+"""#
 }
