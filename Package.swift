@@ -151,9 +151,13 @@ let package = Package(
         ),
         shell("Node/SystemdSupport", ["CSystemd", logging]),
         shell("Admin/Settings", ["ClusterCore", "Sealing", toml]),
+        .target(name: "CDashboard", path: "Sources/Admin/CDashboard", exclude: ["Files"]),
         shell(
             "Admin/AdminServer",
-            ["Accounts", "ClusterCore", "Reactor", "TLS", logging, nioConcurrency, nioCore, nioHTTP, nioPosix]
+            [
+                "Accounts", "CDashboard", "ClusterCore", "Reactor", "TLS", logging, nioConcurrency, nioCore, nioHTTP,
+                nioPosix,
+            ]
         ),
         shell(
             "Admin/HengeCommands",

@@ -314,4 +314,20 @@ private func text(_ response: AdminResponse) -> String { String(decoding: respon
         }
         #expect(!Page.policy.contains("unsafe"))
     }
+
+    @Test func `every file of the dashboard is served unchanged with the type of its extension`() async throws {
+        let types = ["html": "text/html", "svg": "image/svg+xml", "css": "text/css", "js": "text/javascript"]
+        let directory = URL(filePath: #filePath).deletingLastPathComponent()
+            .appending(path: "../../Sources/Admin/CDashboard/Files").standardized
+        let files = try FileManager.default.contentsOfDirectory(at: directory, includingPropertiesForKeys: nil)
+            .filter { types[$0.pathExtension] != nil }
+        #expect(files.count == Page.files.count)
+        for file in files {
+            let name = file.lastPathComponent
+            let response = await ask("GET", name == "index.html" ? "/" : "/\(name)")
+            let isUnchanged = try response.body == Array(Data(contentsOf: file))
+            #expect(isUnchanged, "\(name)")
+            #expect(String(response.contentType.prefix { $0 != ";" }) == types[file.pathExtension], "\(name)")
+        }
+    }
 }

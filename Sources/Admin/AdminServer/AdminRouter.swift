@@ -102,7 +102,7 @@ package struct AdminRouter: Sendable {
         if let refusal = refusal(host: request.host) { return refusal }
         let (path, query) = Query.split(request.target)
         if scope == .everything, request.method == "GET", let page = Page.files[path] {
-            return AdminResponse(contentType: page.contentType, body: Array(page.text.utf8))
+            return AdminResponse(contentType: page.contentType, body: page.bytes)
         }
         guard let route = Route(rawValue: path), scope == .everything || route.isForProbes else {
             return Self.problem(

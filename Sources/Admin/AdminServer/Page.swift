@@ -1,6 +1,6 @@
 // The page at `/` of the admin port.
 //
-// It is made of texts in the program, which browsers get as they stand here. It asks the node that it came from and
+// It is made of the files in CDashboard/Files, which browsers get unchanged. It asks the node that it came from and
 // nobody else: no framework, no font, no picture from outside, and a policy that forbids all of that. Verdict, rates
 // and previews are the node's; the page judges nothing.
 //
@@ -10,10 +10,12 @@
 // selection from the reader every two seconds, so `dom.js` changes only what differs. It is also the one way into the
 // document, and makes text of every string: keys, names and values are strangers' bytes.
 
+import CDashboard
+
 /// A file of the page.
 struct Page {
     var contentType: String
-    var text: String
+    var bytes: [UInt8]
 
     /// What browsers may load for it, and from where. Those that know trusted types read no string as markup.
     static let policy =
@@ -21,32 +23,10 @@ struct Page {
         + "require-trusted-types-for 'script'"
 
     /// By path; 100 KB at most, all together.
-    static let files: [String: Page] = [
-        "/": Page(contentType: "text/html; charset=utf-8", text: document),
-        "/icon.svg": Page(contentType: "image/svg+xml", text: icon),
-        "/page.css": Page(contentType: "text/css; charset=utf-8", text: style),
-        "/page.js": module(script),
-        "/state.js": module(stateModule),
-        "/api.js": module(apiModule),
-        "/live.js": module(liveModule),
-        "/dom.js": module(domModule),
-        "/parts.js": module(partsModule),
-        "/words.js": module(wordsModule),
-        "/members.js": module(membersModule),
-        "/verdict.js": module(verdictModule),
-        "/ring.js": module(ringModule),
-        "/key.js": module(keyModule),
-        "/nodes.js": module(nodesModule),
-        "/tasks.js": module(tasksModule),
-        "/events.js": module(eventsModule),
-        "/history.js": module(historyModule),
-        "/chart.js": module(chartModule),
-        "/traffic.js": module(trafficModule),
-        "/access.js": module(accessModule),
-        "/acts.js": module(actsModule),
-    ]
-
-    private static func module(_ text: String) -> Page {
-        Page(contentType: "text/javascript; charset=utf-8", text: text)
-    }
+    static let files = Dictionary(
+        uniqueKeysWithValues: UnsafeBufferPointer(start: cdashboard_files, count: cdashboard_file_count).map { file in
+            let bytes = Array(UnsafeBufferPointer(start: file.bytes, count: file.count))
+            return (String(cString: file.path), Page(contentType: String(cString: file.content_type), bytes: bytes))
+        }
+    )
 }

@@ -1,6 +1,5 @@
-extension Page {
-    /// `/access.js`: signing in and out.
-    static let accessModule = #"""
+// Signing in and out.
+
 import {actButton} from './acts.js';
 import {ask, dropToken, keepToken} from './api.js';
 import {byId, html, on, onSubmit, show} from './dom.js';
@@ -51,5 +50,3 @@ byId('sign-in').addEventListener('close', () => {
   byId('token').value = '';
   show(byId('sign-in-problem'));
 });
-"""#
-}

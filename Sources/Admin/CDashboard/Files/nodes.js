@@ -1,6 +1,5 @@
-extension Page {
-    /// `/nodes.js`: the cluster's totals, a row for each node, and the details of one.
-    static let nodesModule = #"""
+// The cluster's totals, a row for each node, and the details of one.
+
 import {actButton} from './acts.js';
 import {byId, html, on, show} from './dom.js';
 import {members, nameTag, requests, sum} from './members.js';
@@ -92,5 +91,3 @@ on('click', 'choose', ({value}) => {
   chosen = chosen === value ? undefined : value;
   showNodes();
 });
-"""#
-}

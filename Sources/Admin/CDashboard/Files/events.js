@@ -1,6 +1,5 @@
-extension Page {
-    /// `/events.js`: what happened, and who did what.
-    static let eventsModule = #"""
+// What happened, and who did what.
+
 import {byId, html, show} from './dom.js';
 import {heading, more, note} from './parts.js';
 import {state} from './state.js';
@@ -31,6 +30,4 @@ export function showEvents() {
   show(byId('events'),
     heading('Events', events.length > ROWS_MAX && more('events', `all ${events.length} events`)),
     events.length ? eventList(open.events ? events : events.slice(0, ROWS_MAX)) : note('No events yet.'));
-}
-"""#
 }

@@ -1,6 +1,5 @@
-extension Page {
-    /// `/acts.js`: the dialogue before drain, undrain, forget and flush.
-    static let actsModule = #"""
+// The dialogue before drain, undrain, forget and flush.
+
 import {ask} from './api.js';
 import {byId, html, on, onSubmit, show} from './dom.js';
 import {button, facts, note, problem} from './parts.js';
@@ -99,5 +98,3 @@ onSubmit('act-form', () => {
   const {act, target, force} = Object.assign(current, {isSent: true, failure: undefined});
   advance(ask(act, {body: {[ACTS[act].subject]: target, force}}).then(() => ({isDone: true})));
 });
-"""#
-}

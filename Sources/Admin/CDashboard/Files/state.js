@@ -1,6 +1,5 @@
-extension Page {
-    /// `/state.js`: what is known, and who is told when that changes.
-    static let stateModule = #"""
+// What is known, and who is told when that changes.
+
 // What the node has told, before it has. The reports are those of ops/api.json.
 export const NOTHING_TOLD = {overview: undefined, traffic: undefined, samples: [], events: []};
 
@@ -22,5 +21,3 @@ export function update(changes) {
 
 const ROLES = ['read', 'operate', 'admin'];
 export const may = role => ROLES.indexOf(state.access?.role) >= ROLES.indexOf(role);
-"""#
-}

@@ -1,6 +1,5 @@
-extension Page {
-    /// `/verdict.js`: the node's verdict, and whether it is still news.
-    static let verdictModule = #"""
+// The node's verdict, and whether it is still news.
+
 import {byId, html, show} from './dom.js';
 import {SILENCE_MILLISECONDS} from './live.js';
 import {note} from './parts.js';
@@ -65,6 +64,4 @@ export function showVerdict() {
   show(byId('connection'), connection());
   show(byId('verdict'), status && verdict(health()));
   byId('figures').classList.toggle('old', isOld());
-}
-"""#
 }

@@ -1,6 +1,5 @@
-extension Page {
-    /// `/api.js`: requests to the node, with the token.
-    static let apiModule = #"""
+// Requests to the node, with the token.
+
 import {update} from './state.js';
 
 const TOKEN = 'henge-token';
@@ -43,6 +42,4 @@ export function onDemand(resource) {
     if (query && round !== current.round && !current.isUnderWay) renew(current, query, round);
     return current.result ?? {};
   };
-}
-"""#
 }

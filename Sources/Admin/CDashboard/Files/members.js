@@ -1,6 +1,5 @@
-extension Page {
-    /// `/members.js`: the members as ring, table and charts need them.
-    static let membersModule = #"""
+// The members as ring, table and charts need them.
+
 import {html} from './dom.js';
 import {state} from './state.js';
 import {printable} from './words.js';
@@ -61,5 +60,3 @@ export function shortName(name, lengthMax = 21) {
 
 export const nameTag = ({name, tone, look}) => html('span.name', {title: name},
   html('span.swatch', {class: [colourOf(name, tone), look]}), html('strong', shortName(name)));
-"""#
-}

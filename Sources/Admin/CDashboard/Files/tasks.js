@@ -1,6 +1,5 @@
-extension Page {
-    /// `/tasks.js`: a bar and a report for each task.
-    static let tasksModule = #"""
+// A bar and a report for each task.
+
 import {onDemand} from './api.js';
 import {byId, html, show} from './dom.js';
 import {shortName} from './members.js';
@@ -48,6 +47,4 @@ export function showTasks() {
   show(byId('tasks'), heading('Tasks', more('tasks', 'older tasks')), problem(older.failure),
     tasks.length ? html('ul', tasks.map(taskView))
       : note(older.report ? 'No tasks yet.' : 'No running tasks.'));
-}
-"""#
 }

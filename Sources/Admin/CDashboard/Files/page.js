@@ -1,6 +1,5 @@
-extension Page {
-    /// `/page.js`: where the script begins.
-    static let script = #"""
+// Where the script begins.
+
 import {showAccess} from './access.js';
 import {byId} from './dom.js';
 import {showEvents} from './events.js';
@@ -24,5 +23,3 @@ watch(showVerdict, showAccess, showFigures);
 // Figures grow old just when nothing comes.
 setInterval(showVerdict, 1000);
 connect();
-"""#
-}

@@ -1,6 +1,5 @@
-extension Page {
-    /// `/dom.js`: how elements are made and kept up to date.
-    static let domModule = #"""
+// How elements are made and kept up to date.
+
 export const byId = id => document.getElementById(id);
 
 // Lists may be nested, and `condition && part` may leave a part out.
@@ -89,6 +88,4 @@ export function onSubmit(id, handler) {
     event.preventDefault();
     handler();
   });
-}
-"""#
 }

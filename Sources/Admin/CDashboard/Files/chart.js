@@ -1,6 +1,5 @@
-extension Page {
-    /// `/chart.js`: the picture of one figure over time.
-    static let chartModule = #"""
+// The picture of one figure over time.
+
 import {svg} from './dom.js';
 
 // The picture is stretched: across it counts seconds, upwards hundredths of the scale.
@@ -48,6 +47,4 @@ export function chart({samples, value, scale, span: {start, end, interval}, mark
     stretches(points, interval).map(stretch => stretchView(stretch, interval)),
     svg('path.marks', {d: marks.map(at => `M${at - start} ${HEIGHT + MARGIN}v${TICK}`).join('')}),
     moment && svg('path.moment', {d: `M${moment - start} 0V${HEIGHT}`}));
-}
-"""#
 }

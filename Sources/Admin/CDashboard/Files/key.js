@@ -1,6 +1,5 @@
-extension Page {
-    /// `/key.js`: a key that is looked up, and its value.
-    static let keyModule = #"""
+// A key that is looked up, and its value.
+
 import {onDemand, request} from './api.js';
 import {byId, html, on, onSubmit, show} from './dom.js';
 import {nameTag} from './members.js';
@@ -93,5 +92,3 @@ on('click', 'value', async () => {
   asked.value = asked.value ? undefined : await readValue();
   update();
 });
-"""#
-}

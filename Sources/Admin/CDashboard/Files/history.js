@@ -1,6 +1,5 @@
-extension Page {
-    /// `/history.js`: four charts of the last hour, and the moment that is pointed at.
-    static let historyModule = #"""
+// Four charts of the last hour, and the moment that is pointed at.
+
 import {onDemand} from './api.js';
 import {chart, isPartial, scaleFor} from './chart.js';
 import {byId, html, on, show} from './dom.js';
@@ -130,5 +129,3 @@ on('change', 'whose-hour', ({value}) => {
   chosen = value;
   showHistory();
 });
-"""#
-}

@@ -1,6 +1,5 @@
-extension Page {
-    /// `/traffic.js`: hot keys, prefixes and tenants.
-    static let trafficModule = #"""
+// Hot keys, prefixes and tenants.
+
 import {actButton} from './acts.js';
 import {onDemand} from './api.js';
 import {byId, html, show} from './dom.js';
@@ -60,6 +59,4 @@ export function showTraffic() {
   const all = allTraffic(traffic && (open.hot || open.prefixes || open.tenants) && {}, traffic);
   show(byId('traffic'), traffic && cards(all), !access.keys
     && html('p.card.soft', 'Keys and prefixes are shown on loopback only, unless you sign in.'));
-}
-"""#
 }

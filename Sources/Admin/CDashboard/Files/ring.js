@@ -1,6 +1,5 @@
-extension Page {
-    /// `/ring.js`: stones for shares, streams for slices that move, lamps for the owners of a key.
-    static let ringModule = #"""
+// Stones for shares, streams for slices that move, lamps for the owners of a key.
+
 import {byId, show, svg} from './dom.js';
 import {foundKey} from './key.js';
 import {members, requests, shortName, sum} from './members.js';
@@ -121,6 +120,4 @@ export function showRing() {
   byId('ring').setAttribute('aria-label', runs.map(describe).join('; '));
   show(byId('ring'), runs.map(stones), labels(runs, owners), streams(named), middle(),
     owners.map(run => lamp(run, run.name === key.holder)));
-}
-"""#
 }

@@ -1,6 +1,5 @@
-extension Page {
-    /// `/words.js`: figures, times and strangers' bytes as people read them.
-    static let wordsModule = #"""
+// Figures, times and strangers' bytes as people read them.
+
 const orDash = format => value => value === undefined ? '–' : format(value);
 const short = value => String(Number(value.toFixed(value < 9.95 ? 1 : 0)));
 
@@ -54,5 +53,3 @@ export const escaped = text => text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, lett
   `\\u{${letter.codePointAt(0).toString(16)}}`);
 
 export const printable = (text, lengthMax = 400) => cut(escaped(text), lengthMax);
-"""#
-}

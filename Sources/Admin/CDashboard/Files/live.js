@@ -1,6 +1,5 @@
-extension Page {
-    /// `/live.js`: the stream of `/v1/live`, its loss, and the next attempt.
-    static let liveModule = #"""
+// The stream of `/v1/live`, its loss, and the next attempt.
+
 import {ask, dropToken, keptToken, request} from './api.js';
 import {withEvents} from './events.js';
 import {withSamples} from './history.js';
@@ -80,6 +79,4 @@ export function connect() {
   const {signal} = connection;
   expectBytes();
   follow(signal).catch(error => signal.aborted || retry(error.message));
-}
-"""#
 }

@@ -1,6 +1,5 @@
-extension Page {
-    /// `/parts.js`: tables, bars and buttons, which all views share.
-    static let partsModule = #"""
+// Tables, bars and buttons, which all views share.
+
 import {html, on} from './dom.js';
 import {state, update} from './state.js';
 import {printable} from './words.js';
@@ -32,5 +31,3 @@ export function more(list, label) {
 
 on('click', 'more', ({dataset}) => update({open: {...state.open, [dataset.id]: !state.open[dataset.id]}}));
 on('click', 'close', element => element.closest('dialog').close());
-"""#
-}
