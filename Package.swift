@@ -151,7 +151,11 @@ let package = Package(
         ),
         shell("Node/SystemdSupport", ["CSystemd", logging]),
         shell("Admin/Settings", ["ClusterCore", "Sealing", toml]),
-        .target(name: "CDashboard", path: "Sources/Admin/CDashboard", exclude: ["Files"]),
+        .target(
+            name: "CDashboard",
+            path: "Sources/Admin/CDashboard",
+            exclude: ["Files", "browser.d.ts", "jsconfig.json"]
+        ),
         shell(
             "Admin/AdminServer",
             [

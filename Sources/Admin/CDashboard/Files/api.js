@@ -10,12 +10,17 @@ export const keepToken = token => sessionStorage.setItem(TOKEN, token);
 export const dropToken = () => sessionStorage.removeItem(TOKEN);
 
 // A POST where there is a body. Throws an error whose message is for people.
+/**
+ * @param {string} resource
+ * @param {{query?: object, body?: object, token?: string, signal?: AbortSignal}} options
+ */
 export async function request(resource, {query = {}, body, token = keptToken(), signal} = {}) {
   const pairs = String(new URLSearchParams(Object.entries(query).filter(([, value]) => value)));
   const answer = await fetch(`v1/${resource}${pairs && '?'}${pairs}`, {
     method: body ? 'POST' : 'GET',
     headers: {...token && {authorization: `Bearer ${token}`}, ...body && {'content-type': 'application/json'}},
     body: JSON.stringify(body),
+    // @ts-ignore: TypeScript 4.8 lacks AbortSignal.timeout, and its declaration cannot be extended.
     signal: signal ?? AbortSignal.timeout(PATIENCE_MILLISECONDS),
   }).catch(() => { throw new Error('the node is not responding'); });
   if (answer.ok) return answer;

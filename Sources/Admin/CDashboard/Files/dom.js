@@ -1,5 +1,6 @@
 // How elements are made and kept up to date.
 
+/** @returns {any} an element whose kind the caller knows */
 export const byId = id => document.getElementById(id);
 
 // Lists may be nested, and `condition && part` may leave a part out.

@@ -39,6 +39,7 @@ const prefixesOf = ({prefixes, other}) => requests(other) ? [...prefixes, {...ot
 
 function cards(all) {
   function card(id, title, label, columns, rowsOf) {
+    /** @type {{report?: object, failure?: string}} */
     const {report = state.traffic, failure} = state.open[id] ? all : {};
     const rows = rowsOf(report).map(one =>
       row(columns, one, {'data-id': JSON.stringify([one.tenant, one.name])}));

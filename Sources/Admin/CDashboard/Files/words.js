@@ -25,7 +25,7 @@ export const bytes = orDash(value => {
 // In its two largest units.
 export const duration = orDash(seconds => {
   const parts = [[seconds / 86400, 'd'], [seconds / 3600 % 24, 'h'], [seconds / 60 % 60, 'min'],
-    [seconds % 60, 's']].map(([count, unit]) => count >= 1 && `${Math.floor(count)} ${unit}`);
+    [seconds % 60, 's']].map((/** @type {any[]} */ [count, unit]) => count >= 1 && `${Math.floor(count)} ${unit}`);
   const first = parts.findIndex(Boolean);
   return first < 0 ? '0 s' : parts.slice(first, first + 2).filter(Boolean).join(' ');
 });
