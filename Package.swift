@@ -115,18 +115,19 @@ let package = Package(
                 "Raft", "Sealing", "SliceTable",
             ]
         ),
+        pure("Tools/SimulationSupport", [heap]),
         pure(
             "Tools/Simulation",
             [
                 "Accounts", "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "ClusterLog", "Membership",
-                "MemcacheProtocol", "PeerProtocol", "Raft", "SliceTable", deque, heap,
+                "MemcacheProtocol", "PeerProtocol", "Raft", "SimulationSupport", "SliceTable", deque,
             ],
             // Its world is objects that know each other. To check each access at run time takes a twelfth of a run.
             [.unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))]
         ),
-        pure("Tools/MembershipSimulation", ["ClusterCore", "Membership"]),
-        pure("Tools/RaftSimulation", ["ClusterCore", "Raft"]),
-        pure("Tools/ClusterLogSimulation", ["ClusterCore", "ClusterLog", "Raft", "RaftSimulation", "SliceTable"]),
+        pure("Tools/MembershipSimulation", ["ClusterCore", "Membership", "SimulationSupport"]),
+        pure("Tools/RaftSimulation", ["ClusterCore", "Raft", "SimulationSupport"]),
+        pure("Tools/ClusterLogSimulation", ["ClusterCore", "ClusterLog", "Raft", "SimulationSupport", "SliceTable"]),
         program(
             "Tools/henge-sim",
             [
@@ -246,6 +247,7 @@ let package = Package(
         tests("ReactorTests", ["ClusterCore", "Reactor"]),
         tests("SealingTests", ["ClusterCore", "Membership", "Sealing"]),
         tests("SettingsTests", ["ClusterCore", "Settings"]),
+        tests("SimulationSupportTests", ["ClusterCore", "SimulationSupport"]),
         tests(
             "SimulationTests",
             ["CacheNode", "ClusterControl", "ClusterCore", "Membership", "PeerProtocol", "Simulation"]

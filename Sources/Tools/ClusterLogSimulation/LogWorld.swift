@@ -1,7 +1,7 @@
 package import ClusterCore
 import ClusterLog
 import Raft
-import RaftSimulation
+import SimulationSupport
 package import SliceTable
 
 /// Some nodes with the cluster log in virtual time, and clients that write to slices of one item. Messages are lost and
@@ -24,7 +24,7 @@ package final class LogWorld {
     var random: Xoshiro256
     var configuration = ClusterLogConfiguration()
     var nodes: [LogNode] = []
-    private var queue = EventQueue<Event>()
+    private var queue = EventQueue<Instant, Event>()
     package private(set) var now = Instant(nanoseconds: 1_000_000_000)
     /// The first thing that went wrong.
     package private(set) var harm: String?
@@ -91,8 +91,8 @@ package final class LogWorld {
             nodes.append(LogNode(index: index, disk: isVoter ? founding : StoredLog(), configuration))
         }
         for index in nodes.indices { start(index) }
-        queue.insert(.turn, at: now)
-        queue.insert(.fault, at: now.advanced(byMilliseconds: 2000))
+        queue.schedule(.turn, at: now)
+        queue.schedule(.fault, at: now.advanced(byMilliseconds: 2000))
     }
 
     /// What a seed draws: a cluster that needs a majority, a pair in which nodes fail, or one in which both sides of a split
@@ -150,8 +150,8 @@ package final class LogWorld {
                 if let deadline = due.log?.nextDeadline, deadline <= now, before == (due.beginnings, due.generation) {
                     fail("n\(due.index) leaves work behind")
                 }
-            } else if let event = queue.popFirst() {
-                handle(event)
+            } else if let event = queue.next() {
+                handle(event.kind)
             }
         }
         if harm == nil { now = end }
@@ -204,13 +204,13 @@ package final class LogWorld {
         case .message(let message, let sender, let to, let run):
             let node = nodes[to]
             guard node.run == run else { return }
-            if node.pausedUntil > now { return queue.insert(event, at: node.pausedUntil) }
+            if node.pausedUntil > now { return queue.schedule(event, at: node.pausedUntil) }
             node.heard[sender.node] = now
             act(node) { log, now, effects in log.receive(message, from: sender, now: now, effects: &effects) }
         case .word(let word, let slice, let branch, let sender, let to, let run):
             let node = nodes[to]
             guard node.run == run else { return }
-            if node.pausedUntil > now { return queue.insert(event, at: node.pausedUntil) }
+            if node.pausedUntil > now { return queue.schedule(event, at: node.pausedUntil) }
             node.heard[sender.node] = now
             if node.log?.table.branches.mark == branch {
                 receive(word, slice, from: sender, at: node)
@@ -220,7 +220,7 @@ package final class LogWorld {
         case .diskDone(let index, let number):
             let node = nodes[index]
             guard node.writeNumber == number, let write = node.write else { return }
-            if node.pausedUntil > now { return queue.insert(event, at: node.pausedUntil) }
+            if node.pausedUntil > now { return queue.schedule(event, at: node.pausedUntil) }
             node.write = nil
             node.disk.apply(write)
             act(node) { log, now, effects in log.stored(now: now, effects: &effects) }
@@ -232,11 +232,11 @@ package final class LogWorld {
                 propose(at: node)
             }
             checkHolders()
-            queue.insert(.turn, at: now.advanced(byMilliseconds: 7))
+            queue.schedule(.turn, at: now.advanced(byMilliseconds: 7))
         case .fault:
             guard !isHealed else { return }
             causeFault()
-            queue.insert(.fault, at: now.advanced(byMilliseconds: UInt64.random(in: 50...2500, using: &random)))
+            queue.schedule(.fault, at: now.advanced(byMilliseconds: UInt64.random(in: 50...2500, using: &random)))
         }
     }
 
@@ -266,7 +266,7 @@ package final class LogWorld {
                 node.write = write
                 node.writeNumber += 1
                 let delay = UInt64.random(in: 50...(isHealed ? 2000 : diskMicroseconds), using: &random)
-                queue.insert(
+                queue.schedule(
                     .diskDone(node.index, number: node.writeNumber),
                     at: now.advanced(byNanoseconds: delay * 1000)
                 )
@@ -318,7 +318,7 @@ package final class LogWorld {
         let pair = from.index * nodes.count + to.index
         let arrival = max(arrivals[pair] ?? now, now.advanced(byNanoseconds: delay * 1000))
         arrivals[pair] = arrival
-        queue.insert(event(to.index, to.run), at: arrival)
+        queue.schedule(event(to.index, to.run), at: arrival)
     }
 
     /// Sends a word about a slice. A connection loses nothing before it breaks.
@@ -403,7 +403,7 @@ package final class LogWorld {
         node.slices = Array(repeating: ModelSlice(), count: sliceCount)
         node.proposals = ProposalBook(configuration)
         for other in nodes where other !== node { interrupt(node, other) }
-        if let milliseconds { queue.insert(.start(index), at: now.advanced(byMilliseconds: milliseconds)) }
+        if let milliseconds { queue.schedule(.start(index), at: now.advanced(byMilliseconds: milliseconds)) }
     }
 
     package func pause(_ index: Int, milliseconds: UInt64) {

@@ -1,5 +1,6 @@
 import ClusterCore
 package import Membership
+import SimulationSupport
 
 // The faults of a plan on a network of members, from one seed; then all is healed, and the members must agree.
 //
@@ -113,8 +114,7 @@ package struct GossipCampaign {
     let plan: GossipPlan
     var simulator: GossipSimulator
     var outcome = Outcome()
-    private var sequels: [(at: Instant, order: Int, sequel: Sequel)] = []
-    private var sequelCount = 0
+    private var sequels = EventQueue<Instant, Sequel>()
 
     /// For each node and member, by number: the highest record that the node has shown since it started.
     var known: [[MemberRecord?]]
@@ -231,24 +231,20 @@ package struct GossipCampaign {
     /// Lets time pass, and does what is due in it.
     mutating func go(milliseconds: UInt64) {
         let end = simulator.now.advanced(byMilliseconds: milliseconds)
-        while let next = sequels.first, next.at <= end {
-            sequels.removeFirst()
-            simulator.run(until: next.at)
-            perform(next.sequel)
+        while let time = sequels.nextTime, time <= end, let sequel = sequels.next() {
+            simulator.run(until: time)
+            perform(sequel.kind)
         }
         simulator.run(until: end)
     }
 
     mutating func schedule(_ sequel: Sequel, afterMilliseconds delay: UInt64) {
-        let at = simulator.now.advanced(byMilliseconds: delay)
-        sequelCount += 1
-        let place = sequels.firstIndex { $0.at > at } ?? sequels.endIndex
-        sequels.insert((at, sequelCount, sequel), at: place)
+        sequels.schedule(sequel, at: simulator.now.advanced(byMilliseconds: delay))
     }
 
     private mutating func heal() {
         log("all is healed")
-        sequels = []
+        sequels = EventQueue()
         simulator.endLinkFaults()
         if !splits.isEmpty { lastSplit = simulator.now }
         splits = []

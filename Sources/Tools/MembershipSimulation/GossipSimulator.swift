@@ -1,5 +1,6 @@
 package import ClusterCore
 package import Membership
+import SimulationSupport
 
 /// Nodes on a network that delays, loses, duplicates and reorders datagrams, in virtual time and one thread: the
 /// production membership of each, and nothing else of a node. The same seed gives the same run, which `trace` proves.
@@ -105,14 +106,6 @@ package struct GossipSimulator {
         case wake(Int)
     }
 
-    private struct Pending {
-        var at: Instant
-        var order: UInt64
-        var action: Action
-
-        static func < (left: Pending, right: Pending) -> Bool { (left.at, left.order) < (right.at, right.order) }
-    }
-
     package var network = Network()
     /// Host names and what they resolve to; addresses need no entry. `3/name` is the name as node 3 sees it.
     package var names: [String: [Endpoint]] = [:]
@@ -148,8 +141,7 @@ package struct GossipSimulator {
     private var deliveryCount = 0
     /// Which nodes have an address. Only asked, never listed: its order is not the seed's.
     private var owners: [Endpoint: [Int]] = [:]
-    private var queue: [Pending] = []
-    private var order: UInt64 = 0
+    private var queue = EventQueue<Instant, Action>()
 
     package init(seed: UInt64) {
         random = Xoshiro256(seed: seed)
@@ -216,7 +208,7 @@ package struct GossipSimulator {
     }
 
     package mutating func start(_ index: Int, afterMilliseconds delay: UInt64) {
-        push(.start(index), at: now.advanced(byMilliseconds: delay))
+        queue.schedule(.start(index), at: now.advanced(byMilliseconds: delay))
     }
 
     package mutating func crash(_ index: Int) {
@@ -228,7 +220,7 @@ package struct GossipSimulator {
     package mutating func pause(_ index: Int, milliseconds: UInt64) {
         let end = now.advanced(byMilliseconds: milliseconds)
         nodes[index].pausedUntil = end
-        push(.resume(index), at: end)
+        queue.schedule(.resume(index), at: end)
     }
 
     /// Lets a process go on that was stopped.
@@ -323,13 +315,12 @@ package struct GossipSimulator {
         return nil
     }
 
-    private var nextEvent: Instant { queue.first?.at ?? .distantFuture }
+    private var nextEvent: Instant { queue.nextTime ?? .distantFuture }
 
     private mutating func step(until end: Instant) -> Bool {
-        guard let pending = queue.first, pending.at <= end else { return false }
-        now = max(now, pending.at)
-        pop()
-        run(pending.action)
+        guard let time = queue.nextTime, time <= end, let event = queue.next() else { return false }
+        now = max(now, time)
+        run(event.kind)
         return true
     }
 
@@ -338,7 +329,7 @@ package struct GossipSimulator {
         let deadline = nodes[index].deadline
         guard deadline < nodes[index].wakeAt else { return }
         nodes[index].wakeAt = deadline
-        push(.wake(index), at: max(now, deadline))
+        queue.schedule(.wake(index), at: max(now, deadline))
     }
 
     private mutating func wake(_ index: Int) {
@@ -347,7 +338,7 @@ package struct GossipSimulator {
         guard nodes[index].isRunning, nodes[index].pausedUntil == nil else { return }
         if nodes[index].busyUntil > now {
             nodes[index].wakeAt = nodes[index].busyUntil
-            push(.wake(index), at: nodes[index].busyUntil)
+            queue.schedule(.wake(index), at: nodes[index].busyUntil)
         } else if nodes[index].deadline <= now {
             note(UInt64(index))
             call(index) { $0.advance(to: $1, effects: &$2) }
@@ -376,7 +367,7 @@ package struct GossipSimulator {
                 isStreamed: datagram.isStreamed,
                 since: datagram.arrived
             )
-            if !nodes[index].inbox.isEmpty { push(.serve(index), at: nodes[index].busyUntil) }
+            if !nodes[index].inbox.isEmpty { queue.schedule(.serve(index), at: nodes[index].busyUntil) }
         case .datagram(let to, let from, let bytes, let isStreamed):
             guard let index = reachable(to, from: from) else { return }
             arrive(bytes, at: index, from: from, isStreamed: isStreamed, since: now)
@@ -386,7 +377,7 @@ package struct GossipSimulator {
             call(index) { membership, now, effects in
                 answer = bytes.withUnsafeBytes { membership.exchange(with: $0, now: now, effects: &effects) }
             }
-            push(.exchangeReply(to: from, from: to, bytes: answer), at: now.advanced(byMilliseconds: 2))
+            queue.schedule(.exchangeReply(to: from, from: to, bytes: answer), at: now.advanced(byMilliseconds: 2))
         case .exchangeReply(let to, let from, let bytes):
             guard let index = reachable(to, from: from), nodes[index].pausedUntil == nil else { return }
             call(index) { membership, now, effects in
@@ -410,7 +401,7 @@ package struct GossipSimulator {
         guard nodes[index].inbox.count < nodes[index].inboxMax else { return }
         nodes[index].inbox.append((from, bytes, isStreamed, arrived))
         if nodes[index].pausedUntil == nil, nodes[index].inbox.count == 1 {
-            push(.serve(index), at: nodes[index].busyUntil)
+            queue.schedule(.serve(index), at: nodes[index].busyUntil)
         }
     }
 
@@ -559,7 +550,7 @@ package struct GossipSimulator {
                 let target = aliases[endpoint] ?? endpoint
                 guard isConnected(own, target) else { continue }
                 let delay = 2 * UInt64.random(in: network.delayMicroseconds, using: &random) * 1000
-                push(
+                queue.schedule(
                     .datagram(to: target, from: own, bytes: bytes, isStreamed: true),
                     at: now.advanced(byNanoseconds: delay)
                 )
@@ -569,7 +560,7 @@ package struct GossipSimulator {
             case .pull(let endpoint):
                 guard isConnected(own, endpoint), let request = nodes[index].membership?.exchangeRequest(now: now)
                 else { continue }
-                push(
+                queue.schedule(
                     .exchangeRequest(to: endpoint, from: own, bytes: request),
                     at: now.advanced(byMilliseconds: 2)
                 )
@@ -622,7 +613,10 @@ package struct GossipSimulator {
             if chance(network.lossPercent) { continue }
             var delay = UInt64.random(in: network.delayMicroseconds, using: &random) * 1000 + extra
             if chance(network.detourPercent) { delay += UInt64.random(in: 0...20_000_000, using: &random) }
-            push(.datagram(to: to, from: from, bytes: bytes, isStreamed: false), at: now.advanced(byNanoseconds: delay))
+            queue.schedule(
+                .datagram(to: to, from: from, bytes: bytes, isStreamed: false),
+                at: now.advanced(byNanoseconds: delay)
+            )
         }
     }
 
@@ -632,33 +626,6 @@ package struct GossipSimulator {
 
     private mutating func note(_ word: UInt64) {
         trace = KeyHash.fold(trace ^ word ^ KeyHash.seed, now.nanoseconds | 1)
-    }
-
-    // MARK: The queue, a binary heap by time and order of arrival
-
-    private mutating func push(_ action: Action, at: Instant) {
-        order += 1
-        queue.append(Pending(at: at, order: order, action: action))
-        var child = queue.count - 1
-        while child > 0, queue[child] < queue[(child - 1) / 2] {
-            queue.swapAt(child, (child - 1) / 2)
-            child = (child - 1) / 2
-        }
-    }
-
-    private mutating func pop() {
-        queue.swapAt(0, queue.count - 1)
-        queue.removeLast()
-        var parent = 0
-        while true {
-            var least = parent
-            for child in [2 * parent + 1, 2 * parent + 2] where child < queue.count && queue[child] < queue[least] {
-                least = child
-            }
-            if least == parent { return }
-            queue.swapAt(parent, least)
-            parent = least
-        }
     }
 }
 

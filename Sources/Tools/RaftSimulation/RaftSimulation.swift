@@ -4,6 +4,7 @@
 
 package import ClusterCore
 package import Raft
+import SimulationSupport
 
 package struct RaftSimulation {
     package struct Node {
@@ -31,7 +32,7 @@ package struct RaftSimulation {
     var random: Xoshiro256
     var configuration = RaftConfiguration()
     package private(set) var nodes: [Node] = []
-    var queue = EventQueue<Event>()
+    var queue = EventQueue<Instant, Event>()
     package private(set) var now = Instant(nanoseconds: 1_000_000_000)
     var checks = RaftChecks()
     /// The first thing that went wrong; nil where nothing did.
@@ -112,8 +113,8 @@ package struct RaftSimulation {
             if let due {
                 act(due) { raft, now, effects in raft.advance(to: now, effects: &effects) }
                 checks.expect(nodes[due].deadline > now, "work is left behind by node", UInt64(due))
-            } else if let event = queue.popFirst() {
-                handle(event)
+            } else if let event = queue.next() {
+                handle(event.kind)
             }
         }
         if checks.breach == nil { now = end }
@@ -145,7 +146,7 @@ package struct RaftSimulation {
     }
 
     private mutating func schedule(_ event: Event, inMicroseconds delay: UInt64) {
-        queue.insert(event, at: now.advanced(byNanoseconds: delay * 1000))
+        queue.schedule(event, at: now.advanced(byNanoseconds: delay * 1000))
     }
 
     /// Lets a node do something, and does what it wants done.

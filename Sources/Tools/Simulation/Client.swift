@@ -3,6 +3,7 @@ import CacheNode
 import CacheStore
 import ClusterControl
 import ClusterCore
+import SimulationSupport
 
 /// A client of the cluster: one connection at a time, a few requests in flight.
 final class Client {

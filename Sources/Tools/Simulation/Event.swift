@@ -1,10 +1,10 @@
 import ClusterCore
-import HeapModule
 import PeerProtocol
 import Raft
+import SimulationSupport
 
 /// Something that happens at a moment of virtual time.
-struct Event {
+enum Event {
     enum Kind {
         case datagram(from: Endpoint, node: Int, bytes: [UInt8], isStreamed: Bool)
         /// A call has reached the called machine.
@@ -27,42 +27,7 @@ struct Event {
         case clientTurn(Client)
         case check
     }
-
-    var time: UInt64
-    var kind: Kind
 }
 
-/// Events in the order of their time, and of their scheduling where that is equal.
-struct EventQueue {
-    /// What the heap moves about. The events themselves stay where they are: to move one counts all its references.
-    private struct Ticket: Comparable {
-        var time: UInt64
-        var number: UInt64
-        var place: Int
-
-        static func < (left: Ticket, right: Ticket) -> Bool {
-            left.time != right.time ? left.time < right.time : left.number < right.number
-        }
-    }
-
-    private var tickets = Heap<Ticket>()
-    private var kinds: [Event.Kind?] = []
-    private var freePlaces: [Int] = []
-    private var counter: UInt64 = 0
-
-    var nextTime: UInt64? { tickets.min?.time }
-    var count: Int { tickets.count }
-
-    mutating func schedule(_ kind: Event.Kind, at time: UInt64) {
-        counter += 1
-        let place = freePlaces.popLast() ?? kinds.count
-        if place == kinds.count { kinds.append(kind) } else { kinds[place] = kind }
-        tickets.insert(Ticket(time: time, number: counter, place: place))
-    }
-
-    mutating func next() -> Event? {
-        guard let ticket = tickets.popMin(), let kind = kinds[ticket.place].take() else { return nil }
-        freePlaces.append(ticket.place)
-        return Event(time: ticket.time, kind: kind)
-    }
-}
+/// Times are nanoseconds since the start of the run.
+typealias EventQueue = SimulationSupport.EventQueue<UInt64, Event.Kind>

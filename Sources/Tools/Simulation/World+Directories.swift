@@ -1,5 +1,6 @@
 import ClusterControl
 import ClusterCore
+import SimulationSupport
 
 // Faults of data directories and disks: wipes, backups, clones, reused addresses and slow syncs.
 

@@ -2,6 +2,7 @@ import CacheNode
 import ClusterControl
 import ClusterCore
 import PeerProtocol
+import SimulationSupport
 
 // TCP between nodes as the shell keeps it: each thread has a connection with every member.
 

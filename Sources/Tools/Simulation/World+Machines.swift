@@ -6,6 +6,7 @@ import ClusterLog
 import Membership
 package import PeerProtocol
 import Raft
+import SimulationSupport
 
 // What befalls machines: start, crash, pause, orderly ends, and what befalls the network between them.
 

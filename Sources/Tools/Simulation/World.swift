@@ -14,6 +14,7 @@ package import ClusterCore
 import Membership
 import PeerProtocol
 import Raft
+import SimulationSupport
 import SliceTable
 
 /// What is fixed for a run.
