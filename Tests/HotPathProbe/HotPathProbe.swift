@@ -193,11 +193,7 @@ private enum HotPathProbe {
             place: "asker", requests: ["get", "set"], references: UInt(3),
             reason:
                 "it keeps its session until it is answered, and so does the list of those that have something to say"
-        ),
-        (
-            place: "holder", requests: ["set"], references: UInt(2),
-            reason: "the library's queue counts one when it is asked whether it is empty"
-        ),
+        )
     ]
 
     /// Requests that another node answers: what each of the three nodes pays. Returns how many pay more than they may.
