@@ -69,17 +69,7 @@ struct Responder: ~Copyable, RouterDelegate {
         let key = entry.pointee.frame.key
         switch entry.pointee.details.format.style.language {
         case .text:
-            let unique = entry.pointee.details.format.command == .gets ? item.unique : nil
-            TextReplies.hit(
-                unique,
-                item.flags,
-                item.value,
-                StoredKey.shown(key),
-                to: &storage.pointee.replies.output.buffer
-            )
-            if entry.pointee.details.format.isLast {
-                ResponseWriter.status(.end, to: &storage.pointee.replies.output.buffer)
-            }
+            Self.writeTextHit(item, entry, to: &storage.pointee.replies.output.buffer)
         case .meta:
             if MetaReplies.plainHit(
                 item,
@@ -107,6 +97,15 @@ struct Responder: ~Copyable, RouterDelegate {
                 to: &storage.pointee.replies.output.buffer
             )
         }
+    }
+
+    /// A function of its own, because in a large caller the compiler stops inlining the appends, which costs more than
+    /// this one call.
+    @inline(never)
+    private static func writeTextHit(_ item: ItemView, _ entry: Submitted, to buffer: inout ByteBuffer) {
+        let unique = entry.pointee.details.format.command == .gets ? item.unique : nil
+        TextReplies.hit(unique, item.flags, item.value, StoredKey.shown(entry.pointee.frame.key), to: &buffer)
+        if entry.pointee.details.format.isLast { ResponseWriter.status(.end, to: &buffer) }
     }
 
     /// Answers a read with an item whose value is sent from the store. False, and nothing done, where there is no socket.
