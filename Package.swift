@@ -33,6 +33,8 @@ let toml: Target.Dependency = .product(name: "TOMLKit", package: "TOMLKit")
 /// cannot be linked so, share its objects. Foundation's parts name each other only to who compiles against archives, too.
 let staticRuntime: [LinkerSetting] = [
     .unsafeFlags(["-static-stdlib"]), .linkedLibrary("_FoundationCollections"), .linkedLibrary("_FoundationCShims"),
+    // The program loads no plug-ins. Exporting its symbols would add 3.5 MB of tables.
+    .unsafeFlags(["-Xlinker", "--no-export-dynamic"]),
 ]
 
 /// A target is declared by its place below Sources, "Folder/Target".
