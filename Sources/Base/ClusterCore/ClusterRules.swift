@@ -30,6 +30,8 @@ package struct ClusterRules: RuleSet {
     package var keepsSteadyClock = true
     /// A pause during which the monotonic clock stood still voids the lease.
     package var detectsPauses = true
+    /// A voter counts a node's silence only while it runs itself and is in touch with a quorum.
+    package var discountsVoterPauses = true
     /// Leases allow for clock slewing, not only for crystal drift.
     package var allowsForSlewing = true
     /// A write that is retried after its slice restarted empty gets an error.

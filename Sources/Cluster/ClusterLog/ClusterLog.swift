@@ -100,6 +100,7 @@ package struct ClusterLog: ~Copyable, Sendable {
     private var isEndTold = false
 
     var leaseVoter: LeaseVoter
+    private var silenceWatch: SilenceWatch
     /// Until when this node, which began the log and votes alone, gives no lease that rests on it alone.
     private var foundingUntil: Instant?
     private var lease: ServingLease
@@ -183,6 +184,7 @@ package struct ClusterLog: ~Copyable, Sendable {
             foundingUntil = now.advanced(byMilliseconds: configuration.leases.expiryMilliseconds)
         }
         leaseVoter.note(stored.segment)
+        silenceWatch = SilenceWatch(own: life.node, configuration.leases, rules: configuration.clusterRules, now: now)
         lease = ServingLease(configuration.leases)
         feed = Feed(nextPull: now)
         ping = Routine(due: now)
@@ -360,6 +362,7 @@ package struct ClusterLog: ~Copyable, Sendable {
             return
         }
         branching.strangers.remove(sender.node)
+        if raft.newestVoters.contains(sender.node) { silenceWatch.hear(sender.node, now: now) }
         switch message.content {
         case .raft(let message):
             guard isAcceptable(message) else { break }
@@ -597,7 +600,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         let number = lease.ping(now: now)
         forks.notePing(number)
         let isVoting = isVoter
-        let isStranded = leaseGiven.nanoseconds > 0 && leaseGiven <= now
+        let isStranded = hasLeaseExpired(now)
         for voter in VoterLists(appliedVoters.all + lease.namedVoters + (isVoting ? raft.newestVoters.all : [])).current
         {
             if voter == id {
@@ -608,6 +611,9 @@ package struct ClusterLog: ~Copyable, Sendable {
         }
     }
 
+    /// Whether this generation had a lease and has none now.
+    private func hasLeaseExpired(_ now: Instant) -> Bool { leaseGiven.nanoseconds > 0 && leaseGiven <= now }
+
     /// A voter's answer; nil for a life that gets none.
     private mutating func answer(
         _ number: UInt64,
@@ -617,7 +623,12 @@ package struct ClusterLog: ~Copyable, Sendable {
     ) -> LeasePong? {
         guard isVoter, !raft.isCatchingUp else { return nil }
         let voters = namedVoters(now)
-        guard leaseVoter.answer(sender, table, isStranded: isStranded, naming: voters, now: now) else { return nil }
+        guard leaseVoter.answer(sender, table, naming: voters, now: now) else { return nil }
+        // A node whose lease has expired may be unable to hear the answers, so its ping does not end its silence.
+        if !isStranded {
+            silenceWatch.advance(to: now, voters: raft.newestVoters, leader: raft.leader)
+            silenceWatch.noteReached(sender)
+        }
         return LeasePong(number: number, voters: voters, leader: raft.leader)
     }
 
@@ -637,6 +648,10 @@ package struct ClusterLog: ~Copyable, Sendable {
     private mutating func receive(_ pong: LeasePong, from voter: NodeID, counts: Bool = true, _ now: Instant) {
         if counts { lease.receive(pong.number, from: voter, naming: pong.voters) }
         if let until = lease.validUntil(appliedVoters) {
+            // The voters count this node as silent until it pings with a valid lease.
+            if hasLeaseExpired(now), until > now, configuration.clusterRules.discountsVoterPauses {
+                ping.hasten(to: now.advanced(byMilliseconds: 1))
+            }
             leaseGiven = max(leaseGiven, until)
             quorumUntil = max(quorumUntil, until)
             if serving == nil, table.slot(of: life) != nil { serving = (0, now) }
@@ -667,6 +682,7 @@ package struct ClusterLog: ~Copyable, Sendable {
 
     /// Tells the leader whom this voter has not answered for long, and when it answered those last whose life ends.
     private mutating func reportSilences(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
+        silenceWatch.advance(to: now, voters: raft.newestVoters, leader: raft.leader)
         guard isVoter, let leader = raft.leader else { return }
         var silences: [SilenceReport.Silence] = []
         // Only what this leader's log certainly has: other ends may be cut off again, and their lives be answered.
@@ -676,9 +692,9 @@ package struct ClusterLog: ~Copyable, Sendable {
             silences.append(.init(life: life, milliseconds: UInt32(clamping: silence), isEnding: true))
         }
         for life in table.lastingLives where !ending.contains(life) {
-            leaseVoter.meet(life, now: now)
-            let silence = leaseVoter.unreachedMilliseconds(life, now: now)
-            guard silence * 2 >= configuration.leases.silenceMilliseconds else { continue }
+            silenceWatch.meet(life)
+            let silence = silenceWatch.silenceMilliseconds(of: life)
+            guard silence >= configuration.leases.overdueMilliseconds else { continue }
             silences.append(.init(life: life, milliseconds: UInt32(clamping: silence), isEnding: false))
         }
         let report = SilenceReport(term: raft.term, silences: silences)

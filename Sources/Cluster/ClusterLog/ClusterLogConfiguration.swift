@@ -43,6 +43,9 @@ package struct ClusterLogConfiguration: Hashable, Sendable {
         if leases.pingMilliseconds == 0 || leases.pingMilliseconds * 2 > leases.silenceMilliseconds {
             return "silenceMilliseconds must be at least twice pingMilliseconds, and that not 0"
         }
+        if leases.stepMillisecondsMax < lookMilliseconds {
+            return "stepMillisecondsMax must be at least lookMilliseconds"
+        }
         if let branchMilliseconds, branchMilliseconds < leases.expiryMilliseconds * 2 {
             return "branchMilliseconds must be at least twice as long as a lease"
         }

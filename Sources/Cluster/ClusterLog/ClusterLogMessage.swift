@@ -79,7 +79,7 @@ package struct LeasePong: Hashable, Sendable {
 package struct SilenceReport: Hashable, Sendable {
     package struct Silence: Hashable, Sendable {
         package var life: Life
-        /// How long ago the voter answered the life last.
+        /// If `isEnding`, the elapsed time since the voter's last answer; otherwise the silence that `SilenceWatch` counted.
         package var milliseconds: UInt32
         /// Whether the end of the life is in the voter's log, so that it answers it no more.
         package var isEnding: Bool

@@ -7,6 +7,8 @@ package struct LeaseConfiguration: Hashable, Sendable {
     package var pingMilliseconds: UInt64 = 200
     /// A life that a majority of the voters has not heard for this time is ended.
     package var silenceMilliseconds: UInt64 = 600
+    /// A voter counts at most this much of one gap between its ticks as silence; the rest was its own pause.
+    package var stepMillisecondsMax: UInt64 = 120
     /// How much faster one node's clock may run than another's, in thousandths. chrony slews a clock by up to a twelfth,
     /// and two clocks may be slewed in opposite directions: 13/11.
     package var driftPermille: UInt64 = 182
@@ -14,6 +16,9 @@ package struct LeaseConfiguration: Hashable, Sendable {
     package var marginMilliseconds: UInt64 = 5
 
     package init() {}
+
+    /// A node that has been silent for this long has missed a ping.
+    package var overdueMilliseconds: UInt64 { pingMilliseconds + pingMilliseconds / 2 }
 
     /// From a voter's last answer, by another clock than the life's, until the life can have no lease from it any more.
     package var expiryMilliseconds: UInt64 {

@@ -13,8 +13,6 @@ package struct LeaseVoter: Sendable {
     private struct Answer {
         var generation: UInt64
         var at: Instant
-        /// When it was answered last and had its lease, so that the answers before had reached it.
-        var reachedAt: Instant
     }
 
     /// The newest life of each node that was answered. Looked up only, never walked through.
@@ -52,21 +50,11 @@ package struct LeaseVoter: Sendable {
 
     /// Whether a life is to be answered; if so, that is noted.
     ///
-    /// - Parameters:
-    ///   - isStranded: it had a lease and has none now: it asks, and does not hear the answers.
-    ///   - voters: the lists that the answer names.
-    package mutating func answer(
-        _ life: Life,
-        _ table: SliceTable,
-        isStranded: Bool = false,
-        naming voters: VoterLists,
-        now: Instant
-    ) -> Bool {
+    /// - Parameter voters: the lists that the answer names.
+    package mutating func answer(_ life: Life, _ table: SliceTable, naming voters: VoterLists, now: Instant) -> Bool {
         if table.hasEnded(life) || isEnding(life) { return false }
-        let last = answered[life.node]
-        if let last, last.generation > life.generation { return false }
-        let reachedAt = isStranded ? last?.reachedAt ?? now : now
-        answered[life.node] = Answer(generation: life.generation, at: now, reachedAt: reachedAt)
+        if let last = answered[life.node], last.generation > life.generation { return false }
+        answered[life.node] = Answer(generation: life.generation, at: now)
         if naming.voters != voters { naming = (voters, nil, naming.last) }
         naming.last = now
         return true
@@ -88,18 +76,6 @@ package struct LeaseVoter: Sendable {
         return last.map { max(committed, $0.advanced(byMilliseconds: configuration.expiryMilliseconds)) } ?? committed
     }
 
-    /// A life takes part. It is silent from now on, and not from before it was there.
-    package mutating func meet(_ life: Life, now: Instant) {
-        if answered[life.node].map({ $0.generation < life.generation }) ?? true {
-            answered[life.node] = Answer(generation: life.generation, at: now, reachedAt: now)
-        }
-    }
-
-    /// For how long answers have not reached a life, in milliseconds: nothing came from it, or it asks in vain.
-    package func unreachedMilliseconds(_ life: Life, now: Instant) -> UInt64 {
-        now.milliseconds(since: answered[life.node]?.reachedAt ?? started)
-    }
-
     /// Whether the end of a life is in the log and not applied yet.
     package func isEnding(_ life: Life) -> Bool {
         ends.contains { $0.life.node == life.node && $0.life.generation >= life.generation }
@@ -112,8 +88,8 @@ package struct LeaseVoter: Sendable {
     package func endings(through index: UInt64) -> [Life] { ends.filter { $0.index <= index }.map(\.life) }
 
     /// How long ago a life was answered last, in milliseconds, rounded down; an earlier life counts as long as the latest
-    /// one of its node. A voter tells this to the leader with each acknowledgement while the life is ending, and for all
-    /// lives with its answers, for that is how the leader learns that one is silent.
+    /// one of its node. A voter tells this to the leader with each acknowledgement while the life is ending. The
+    /// lease's expiry is computed from it, so it is elapsed time, the voter's own pauses included.
     package func silenceMilliseconds(of life: Life, now: Instant) -> UInt64 {
         now.milliseconds(since: answered[life.node]?.at ?? started)
     }

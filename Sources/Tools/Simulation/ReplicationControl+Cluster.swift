@@ -106,6 +106,12 @@ extension ReplicationControl {
             in: "nodes=3; freeze n3; partition n3 | n1 n2; run 3000; resume n3; run 1000"
         ),
         ReplicationControl(
+            "voterPauses",
+            NodeRules(cluster: .without(\.discountsVoterPauses)),
+            breaks: .noNeedlessFencing,
+            like: "all nodes pause"
+        ),
+        ReplicationControl(
             "slewAllowance",
             NodeRules(cluster: .without(\.allowsForSlewing)),
             breaks: .oneHolder,

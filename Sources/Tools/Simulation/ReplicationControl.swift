@@ -23,6 +23,8 @@ package enum Invariant: String, Sendable {
     case olderClusterContinues = "YOUNGER CLUSTER"
     case writingSideContinues = "DISCARDED"
     case supportedVersion = "VERSION"
+    /// A node is not fenced for a pause that it shared with a quorum of voters.
+    case noNeedlessFencing = "FENCED"
 
     /// Whether that failure is of this invariant.
     package func isBroken(by failure: String) -> Bool { failure.contains(rawValue) }

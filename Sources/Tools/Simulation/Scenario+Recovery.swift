@@ -34,7 +34,7 @@ extension Scenario {
         }
     }
 
-    static let recoveries: [Scenario] = identities + lostQuorums + disksAndClocks + upgrades
+    static let recoveries: [Scenario] = identities + lostQuorums + disksAndClocks + pauses + upgrades
 
     private static let identities: [Scenario] = [
         Scenario(
@@ -202,6 +202,38 @@ extension Scenario {
             nodes: 3,
             steps: [.slewClock(1, -MachineClock.slewThousandthsMax), .run(1000), .partition([1], [0, 2]), .run(2000)],
             [.heal, served]
+        ),
+    ]
+
+    /// Pauses each of these nodes for 1 s, each one `skew` milliseconds after the one before it. No node may be fenced.
+    private static func paused(_ indices: [Int], skew: UInt64 = 0) -> [Step] {
+        let gap: [Step] = skew > 0 ? [.run(skew)] : []
+        var steps = indices.flatMap { [Step.pause($0)] + gap }
+        steps.append(.run(1000 - skew * UInt64(indices.count)))
+        steps += indices.flatMap { [Step.resume($0)] + gap }
+        return steps + [served, .run(1000), .expectFenced([])]
+    }
+
+    private static let pauses: [Scenario] = [
+        Scenario(
+            "all nodes pause",
+            nodes: 3,
+            steps: paused([0, 1, 2]),
+            paused([0, 1, 2], skew: 100),
+            paused([2, 1, 0], skew: 200)
+        ),
+        Scenario("a quorum of voters pauses", nodes: 6, steps: paused([0, 1, 2, 3]), paused([5, 4, 3, 2], skew: 50)),
+        Scenario(
+            "all nodes are cut off from each other",
+            nodes: 3,
+            steps: [.partition([0], [1, 2]), .partition([1], [2]), .run(1000), .heal],
+            [served, .run(1000), .expectFenced([])]
+        ),
+        Scenario(
+            "a node that stays paused after a common pause is fenced",
+            nodes: 3,
+            steps: [.pause(0), .pause(1), .pause(2), .run(1000), .resume(1), .resume(2), .run(1000)],
+            [.resume(0), .run(500), served, .expectFenced([0])]
         ),
     ]
 

@@ -93,6 +93,8 @@ package struct Scenario: Sendable {
         /// For so many milliseconds no member loses its lease.
         case keepLeases(UInt64)
         case expectNoLease(Int)
+        /// Of the running members, exactly these have been fenced since their process started.
+        case expectFenced([Int])
         /// The node has not discarded its side of a split.
         case expectContinued(Int)
         /// All running members have this value within so many milliseconds.
@@ -309,6 +311,7 @@ extension Scenario {
         case .awaitService(let limit): world.awaitService(within: limit)
         case .keepLeases(let milliseconds): world.keepLeases(milliseconds: milliseconds)
         case .expectNoLease(let index): world.expectNoLease(index)
+        case .expectFenced(let indices): world.expectFenced(indices)
         case .expectContinued(let index): world.expectContinued(index)
         case .awaitVersion(let version, let limit): world.awaitVersion(version, within: limit)
         case .awaitReplicas(let replicas, let limit): world.awaitReplicas(replicas, within: limit)

@@ -54,6 +54,7 @@ extension Scenario.Step {
         case .resumeUpgrade(let node): "resumeUpgrade \(name(node))"
         case .cloneApart(let nodes): (["cloneApart"] + nodes.map(name)).joined(separator: " ")
         case .setSeeds(let nodes): (["setSeeds"] + nodes.map(name)).joined(separator: " ")
+        case .expectFenced(let nodes): (["expectFenced"] + nodes.map(name)).joined(separator: " ")
         case .moveClients(let nodes): (["moveClients"] + nodes.map(name)).joined(separator: " ")
         case .awaitService(let milliseconds): "awaitService \(milliseconds)"
         case .keepLeases(let milliseconds): "keepLeases \(milliseconds)"
@@ -111,6 +112,7 @@ extension Scenario.Step {
         case "replaceMachine": self = .replaceMachine(try words.node())
         case "freeze": self = .freeze(try words.node())
         case "expectNoLease": self = .expectNoLease(try words.node())
+        case "expectFenced": self = .expectFenced(try words.nodes())
         case "expectContinued": self = .expectContinued(try words.node())
         case "finalize": self = .finalize(at: try words.node())
         case "holdUpgrade": self = .holdUpgrade(at: try words.node())
@@ -148,7 +150,7 @@ extension Scenario.Step {
             [node]
         case .partition(let left, let right): left + right
         case .cloneApart(let nodes), .setSeeds(let nodes), .moveClients(let nodes), .slowDisk(_, let nodes),
-            .setReplicas(_, let nodes), .setPartition(_, let nodes):
+            .setReplicas(_, let nodes), .setPartition(_, let nodes), .expectFenced(let nodes):
             nodes
         case .cut(let left, let right), .reset(let left, let right), .forget(let left, let right): [left, right]
         case .run, .settle, .addNode, .heal, .flushAll, .flushOther, .flushLater, .loss, .lossOfAll, .slow, .late,

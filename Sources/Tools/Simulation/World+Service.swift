@@ -96,6 +96,15 @@ extension World {
         fail("UNEXPECTED LEASE: \(process.node.name) serves although it should wait")
     }
 
+    /// Fails unless exactly these running members have been fenced since their process started.
+    func expectFenced(_ indices: [Int]) {
+        for process in runningMembers {
+            let wasFenced = process.control.snapshot(now: now(process)).outcomes.livesEnded > 0
+            guard wasFenced != indices.contains(process.node.index) else { continue }
+            fail(wasFenced ? "FENCED: \(process.node.name) was fenced" : "\(process.node.name) was never fenced")
+        }
+    }
+
     /// Fails if this node has discarded its side of a split.
     func expectContinued(_ index: Int) {
         guard nodes[index].process?.hasRejoined != false else { return }

@@ -1,0 +1,52 @@
+"""Pauses that must not fence a node."""
+
+from __future__ import annotations
+
+import time
+
+import support
+from harness.nodes import http_get
+from test_upgrade import NAMES, RollingTest
+
+ITEMS = 2_000
+PAUSE_SECONDS = 1.0
+# Longer than the default fence delay, an election and the commit of the entry together.
+WATCH_SECONDS = 2.0
+
+
+class PauseTest(RollingTest):
+    def fenced(self) -> dict[str, int]:
+        """How often each node has been fenced."""
+        counts = {}
+        for node in self.nodes.nodes:
+            lines = http_get(node.admin, "/metrics")[1].splitlines()
+            (line,) = (line for line in lines if line.startswith("henge_lives_ended_total "))
+            counts[node.name] = int(line.split()[1])
+        return counts
+
+    def pause(self, names: list[str], seconds: float, skew: float = 0.0) -> None:
+        """Pauses each node for `seconds`, and each one `skew` seconds after the one before it."""
+        for name in names:
+            self.nodes.pause(name)
+            time.sleep(skew)
+        time.sleep(seconds - skew * len(names))
+        for name in names:
+            self.nodes.resume(name)
+            time.sleep(skew)
+
+    def assert_fenced_stays(self, expected: dict[str, int]) -> None:
+        self.nodes.wait_ready()
+        is_over = support.deadline(WATCH_SECONDS)
+        while not is_over():
+            self.assertEqual(self.fenced(), expected, "".join(map(self.nodes.log_tail, NAMES)))
+            time.sleep(0.1)
+        self.nodes.wait_settled()
+
+    def test_a_pause_of_all_nodes_or_of_a_quorum_fences_no_node(self) -> None:
+        self.cluster()
+        checker, keys = self.filled(self.nodes, ITEMS)
+        before = self.fenced()
+        for names, skew in ((NAMES, 0.0), (NAMES, 0.1), (NAMES[:2], 0.0)):
+            self.pause(names, PAUSE_SECONDS, skew)
+            self.assert_fenced_stays(before)
+        self.assert_all_there(self.nodes, checker, keys)
