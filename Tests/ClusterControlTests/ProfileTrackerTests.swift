@@ -4,7 +4,9 @@ import Testing
 @testable import ClusterControl
 
 @Suite struct ProfileTrackerTests {
-    private func settings(_ replicas: Int) -> ClusterSettings { ClusterSettings(replicas: replicas, partition: .auto) }
+    private func settings(_ replicas: Int, fenceDelay: UInt64 = 600) -> ClusterSettings {
+        ClusterSettings(replicas: replicas, partition: .auto, fenceDelayMilliseconds: fenceDelay)
+    }
 
     private func tracker() -> ProfileTracker {
         ProfileTracker(version: .first, settings: settings(1), newestVersion: .newest, retryMilliseconds: 100)
@@ -15,6 +17,13 @@ import Testing
         let warnings = [1, 2, 2, 3, 1, 3].map { tracker.takeWarning(own: settings($0)) }
         #expect(warnings.map { $0 != nil } == [false, true, false, true, false, true])
         #expect(warnings[1]?.hasSuffix("values after 'henge upgrade finalize', when all members have them") == true)
+    }
+
+    @Test func `the warning names both fence delays`() throws {
+        var tracker = tracker()
+        let warning = tracker.takeWarning(own: settings(1, fenceDelay: 2000))
+        let words = try #require(warning).split(separator: " ").filter { $0.hasPrefix("fence-delay") }
+        #expect(words == ["fence-delay=2000ms,", "fence-delay=600ms;"])
     }
 
     @Test func `adopting the same settings is no change`() {

@@ -8,7 +8,7 @@ import Testing
 @Suite struct LogFormatTests {
     private let lives = (1...3).map { Life(node: NodeID(high: 0, low: $0), generation: 1) }
     private let now = Instant(nanoseconds: 1)
-    private let settings = ClusterSettings(replicas: 2, partitionCode: 1)
+    private let settings = ClusterSettings(replicas: 2, partitionCode: 1, fenceDelayMilliseconds: 1500)
 
     private func follower() throws -> ClusterLog {
         try ClusterLog(life: lives[0], stored: ClusterLog.founding(lives.map(\.node)), now: now, randomSeed: 1)

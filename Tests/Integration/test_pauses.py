@@ -1,4 +1,4 @@
-"""Pauses that must not fence a node."""
+"""Which pauses fence a node, and the setting `cluster.fence-delay`."""
 
 from __future__ import annotations
 
@@ -50,3 +50,24 @@ class PauseTest(RollingTest):
             self.pause(names, PAUSE_SECONDS, skew)
             self.assert_fenced_stays(before)
         self.assert_all_there(self.nodes, checker, keys)
+
+    def test_a_longer_fence_delay_applies_once_all_members_have_it(self) -> None:
+        def delays() -> set[int]:
+            return {self.nodes.status(name)["fenceDelayMilliseconds"] for name in NAMES}
+
+        def is_warned() -> bool:
+            return any("fence-delay=4000ms" in text for text in self.nodes.status("n3").get("warnings", []))
+
+        self.cluster()
+        for name in ("n1", "n2"):
+            self.reload(name, fence_delay="4s")
+        self.until("a warning about the fence delay", is_warned)
+        self.assertEqual(delays(), {600})
+        self.reload("n3", fence_delay="4s")
+        self.until("the new fence delay", lambda: delays() == {4000})
+
+        before = self.fenced()
+        self.pause(["n3"], 1.5)
+        self.assert_fenced_stays(before)
+        self.pause(["n3"], 6.0)
+        self.until("n3 fenced", lambda: self.fenced()["n3"] > before["n3"])

@@ -48,7 +48,7 @@ private struct Voter {
     @Test func `a voter that is always late reaches the default delay in five ticks`() {
         var voter = Voter()
         voter.tick(5, interval: 900)
-        #expect(voter.silence == LeaseConfiguration().silenceMilliseconds)
+        #expect(voter.silence == LeaseConfiguration().fenceDelayMilliseconds)
     }
 
     @Test func `counting stops when the quorum is overdue and continues when it returns`() {

@@ -53,7 +53,7 @@ enum FrameSamples {
         report.hasDiskFailed = Bool.random(using: &random)
         report.blocked = text(90, &random)
         if Bool.random(using: &random) {
-            report.settings = ClusterSettings(replicas: 2, partitionCode: 1)
+            report.settings = ClusterSettings(replicas: 2, partitionCode: 1, fenceDelayMilliseconds: 1500)
             report.syncMilliseconds = UInt16(truncatingIfNeeded: random.next())
             report.hold = UpgradeHold(serial: UInt32(truncatingIfNeeded: random.next()), version: 1)
         }

@@ -42,7 +42,7 @@ private let others: [(key: String, text: String, toml: String)] = [
     ("cluster.listen", "10.0.0.7", "\"10.0.0.7\""), ("cluster.advertise", "10.0.0.8", "\"10.0.0.8\""),
     ("cluster.seeds", "a,b:5", "[\"a\", \"b:5\"]"), ("cluster.replicas", "2", "2"),
     ("cluster.partition", "safe", "\"safe\""), ("cluster.fill-delay", "2m", "\"2m\""),
-    ("cluster.finalize-delay", "48h", "\"48h\""),
+    ("cluster.finalize-delay", "48h", "\"48h\""), ("cluster.fence-delay", "1500ms", "\"1500ms\""),
     ("cluster.reads", "nearest", "\"nearest\""), ("client.listen-tls", "10.0.0.7", "\"10.0.0.7\""),
     ("client.tls-certificate", "c.pem", "\"c.pem\""), ("client.tls-key", "k.pem", "\"k.pem\""),
     ("client.tls-client-ca", "ca.pem", "\"ca.pem\""), ("client.tls-minimum", "1.3", "\"1.3\""),
@@ -73,6 +73,7 @@ private func expectOthers(_ settings: NodeSettings) {
     #expect(settings.seeds.map(\.description) == ["a:11212", "b:5"])
     #expect(settings.replicas == 2)
     #expect(settings.partition == .safe && settings.reads == .nearest)
+    #expect(settings.fenceDelayMilliseconds == 1500)
     #expect(settings.fillDelaySeconds == 120)
     #expect(settings.finalizeDelaySeconds == 48 * 3600)
     #expect(settings.memoryBytes == 1 << 30)
@@ -97,7 +98,7 @@ private func expectOthers(_ settings: NodeSettings) {
         #expect(settings.replicas == 1 && settings.memoryBytes == 67_108_864 && settings.workers == 3)
         #expect(settings.itemBytesMax == 1_048_576 && settings.maxConnections == 1024)
         #expect(settings.partition == .auto && settings.zone.isEmpty && settings.weightThousandths == 1000)
-        #expect(!settings.isWitness)
+        #expect(!settings.isWitness && settings.fenceDelayMilliseconds == 600)
         #expect(settings.fillDelaySeconds == 30 && settings.onStop == .handOver && settings.logLevel == .info)
     }
 
@@ -385,6 +386,12 @@ private func expectOthers(_ settings: NodeSettings) {
         #expect(Units.seconds(text) == nil)
     }
 
+    @Test(arguments: ["599ms", "11s", "2", "700", "1.5s", "1m", "-1s", "ms", "99999999999999999999s"])
+    func `a fence delay needs a unit and must be in range`(_ text: String) {
+        let error = message { _ = try resolve(flags: [flag("cluster.fence-delay", text)]) }
+        #expect(error.contains("a duration such as 1500ms or 2s, from 600ms to 10s"), "\(error)")
+    }
+
     @Test func `times and decimals`() {
         #expect(Units.seconds("30") == 30 && Units.seconds("30s") == 30 && Units.seconds("5m") == 300)
         #expect(Units.seconds("2h") == 7200 && Units.seconds("2d") == nil)
@@ -461,6 +468,15 @@ private func expectOthers(_ settings: NodeSettings) {
         #expect(taken == ["cluster.replicas", "cluster.partition", "cluster.finalize-delay"] && waiting.isEmpty)
         let settings = running.settings
         #expect(settings.replicas == 2 && settings.partition == .safe && settings.finalizeDelaySeconds == 90)
+    }
+
+    @Test func `the fence delay is reloaded`() throws {
+        var running = try resolved("")
+        let (taken, waiting) = running.takeLive(
+            from: try running.readAgain { _ in "[cluster]\nfence-delay = \"10s\"\n" }
+        )
+        #expect(taken == ["cluster.fence-delay"] && waiting.isEmpty)
+        #expect(running.settings.fenceDelayMilliseconds == 10_000)
     }
 
     @Test func `a file that cannot be used is an error with its place`() throws {

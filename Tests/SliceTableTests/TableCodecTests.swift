@@ -19,7 +19,13 @@ import Testing
         change(.drop(life(2))), change(.add(life(2))), change(.transfer(to: life(3))), change(.settle),
         .end(life(3), isOver: false, heirs: gifts), .over(life(2)), .resume(life(3, 2), after: 1),
         .begin(life(4)), .weigh(77, slices: 5),
-        .configure(ClusterProfile(version: .second, id: 9, settings: ClusterSettings(replicas: 2, partitionCode: 1))),
+        .configure(
+            ClusterProfile(
+                version: .second,
+                id: 9,
+                settings: ClusterSettings(replicas: 2, partitionCode: 1, fenceDelayMilliseconds: 1500)
+            )
+        ),
         .comeBack(
             life(5, 3),
             emptied: [2..<7, 10..<11],

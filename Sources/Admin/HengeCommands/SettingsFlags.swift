@@ -39,6 +39,7 @@ struct SettingsFlags: ParsableArguments {
     @Option(name: .long, help: help("cluster.seeds", "ADDR,…")) var seeds: String?
     @Option(name: .long, help: help("cluster.replicas", "N")) var replicas: String?
     @Option(name: .long, help: help("cluster.partition", "POLICY")) var partition: String?
+    @Option(name: .customLong("fence-delay"), help: help("cluster.fence-delay", "TIME")) var fenceDelay: String?
     @Option(name: .long, help: help("cluster.reads", "PLACE")) var reads: String?
     @Option(name: .customLong("fill-delay"), help: help("cluster.fill-delay", "TIME")) var fillDelay: String?
     @Option(name: .customLong("finalize-delay"), help: help("cluster.finalize-delay", "TIME")) var finalizeDelay:
@@ -149,6 +150,7 @@ struct SettingsFlags: ParsableArguments {
         add("cluster.seeds", "--seeds", seeds)
         add("cluster.replicas", "--replicas", replicas)
         add("cluster.partition", "--partition", partition)
+        add("cluster.fence-delay", "--fence-delay", fenceDelay)
         add("cluster.reads", "--reads", reads)
         add("cluster.fill-delay", "--fill-delay", fillDelay)
         add("cluster.finalize-delay", "--finalize-delay", finalizeDelay)

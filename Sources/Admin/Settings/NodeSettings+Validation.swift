@@ -35,6 +35,11 @@ extension NodeSettings {
         )
         list.check((1...1_000_000).contains(maxConnections), "max-connections must be from 1 to 1000000")
         list.check((0...86_400).contains(idleTimeoutSeconds), "idle-timeout must be from 0 to 86400 seconds")
+        let fenceDelays = ClusterSettings.fenceDelayMillisecondsRange
+        list.check(
+            fenceDelays.contains(fenceDelayMilliseconds),
+            "fence-delay must be from \(fenceDelays.lowerBound) to \(fenceDelays.upperBound) milliseconds"
+        )
         list.check((0...86_400).contains(fillDelaySeconds), "fill-delay must be from 0 to 86400 seconds")
         list.check(
             (0...Self.finalizeDelaySecondsMax).contains(finalizeDelaySeconds),

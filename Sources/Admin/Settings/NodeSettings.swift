@@ -137,6 +137,9 @@ package struct NodeSettings: Hashable, Sendable {
     /// Longer spares traffic at restarts, shorter closes the time with a copy too few.
     package var fillDelaySeconds = 30
 
+    /// How long a node may be unreachable before it is fenced; within `ClusterSettings.fenceDelayMillisecondsRange`.
+    package var fenceDelayMilliseconds = ClusterSettings.defaultFenceDelayMilliseconds
+
     /// How long all members must be up and support a new cluster version before the upgrade is finalized, in seconds.
     package var finalizeDelaySeconds = 24 * 3600
     static let finalizeDelaySecondsMax = 365 * 24 * 3600
@@ -197,6 +200,7 @@ package struct NodeSettings: Hashable, Sendable {
         finalizeDelaySeconds = newer.finalizeDelaySeconds
         replicas = newer.replicas
         partition = newer.partition
+        fenceDelayMilliseconds = newer.fenceDelayMilliseconds
         logLevel = newer.logLevel
     }
 

@@ -9,6 +9,7 @@ package struct Setting: Sendable {
         case decimal
         case bytes
         case seconds
+        case milliseconds
         case choice
         case boolean
     }

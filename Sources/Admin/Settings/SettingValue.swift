@@ -141,6 +141,15 @@ package enum SettingValue: Hashable, Sendable {
         return value
     }
 
+    /// A time with the unit `ms` or `s`.
+    func asMilliseconds(in range: ClosedRange<UInt64>) throws(SettingsError) -> UInt64 {
+        guard let value = words.flatMap(Units.milliseconds), range.contains(value) else {
+            let (least, most) = (Units.text(milliseconds: range.lowerBound), Units.text(milliseconds: range.upperBound))
+            throw mismatch("a duration such as 1500ms or 2s, from \(least) to \(most)")
+        }
+        return value
+    }
+
     /// An address or a name, with a port, which must be given where there is no default.
     func asPlace(defaultPort: UInt16?) throws(SettingsError) -> HostAndPort {
         guard let words, let place = HostAndPort(words, defaultPort: defaultPort) else {

@@ -296,6 +296,21 @@ package enum SettingsTable {
             }
         ),
         Setting(
+            "cluster.fence-delay",
+            "--fence-delay",
+            .milliseconds,
+            help: """
+                how long a node may be paused or unreachable before it is fenced and its slices fail over, 600ms to \
+                10s; requests for a crashed node's slices wait at least this long; the cluster adopts a new value when \
+                all members have it
+                """,
+            show: { quoted(Units.text(milliseconds: $0.fenceDelayMilliseconds)) },
+            apply: { value, settings throws(SettingsError) in
+                let range = ClusterSettings.fenceDelayMillisecondsRange
+                settings.fenceDelayMilliseconds = try value.asMilliseconds(in: range)
+            }
+        ),
+        Setting(
             "cluster.reads",
             "--reads",
             .choice,

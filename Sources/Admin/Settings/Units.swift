@@ -47,6 +47,22 @@ package enum Units {
         seconds > 0 && seconds % 3600 == 0 ? "\(seconds / 3600)h" : "\(seconds)s"
     }
 
+    /// Parses a short time: digits with `ms` or `s`. Nil for anything else; a plain number could mean either.
+    static func milliseconds(_ text: String) -> UInt64? {
+        let digits = text.prefix { $0.isASCII && $0.isNumber }
+        guard let count = UInt32(digits) else { return nil }
+        switch text.dropFirst(digits.count) {
+        case "ms": return UInt64(count)
+        case "s": return UInt64(count) * 1000
+        default: return nil
+        }
+    }
+
+    /// A time that `milliseconds(_:)` reads, in seconds if they are whole: `2s`, `600ms`.
+    static func text(milliseconds: UInt64) -> String {
+        milliseconds % 1000 == 0 ? "\(milliseconds / 1000)s" : "\(milliseconds)ms"
+    }
+
     /// Thousandths as a decimal with at least one place: 1000 is `1.0`, 1250 is `1.25`.
     package static func decimal(thousandths: Int) -> String {
         var places = String(1000 + thousandths % 1000).dropFirst()

@@ -1,17 +1,30 @@
 /// The settings that all nodes of a cluster must follow, as the cluster log and node reports carry them.
 package struct ClusterSettings: Hashable, Sendable {
+    package static let defaultFenceDelayMilliseconds: UInt64 = 600
+    /// A shorter delay would not speed up a failover, which also waits for the node's lease to expire.
+    package static let fenceDelayMillisecondsRange: ClosedRange<UInt64> = 600...10_000
+
     package var replicas: UInt8
     /// The partition policy: 0 is `auto`, 1 `safe`, 2 `available`.
     package var partitionCode: UInt8
+    /// For how long a quorum of voters must fail to reach a node before it is fenced.
+    package let fenceDelayMilliseconds: UInt64
 
-    package init(replicas: UInt8, partitionCode: UInt8) {
+    package init(replicas: UInt8, partitionCode: UInt8, fenceDelayMilliseconds: UInt64) {
+        precondition(
+            Self.fenceDelayMillisecondsRange.contains(fenceDelayMilliseconds),
+            "a fence delay of \(fenceDelayMilliseconds) ms"
+        )
         self.replicas = replicas
         self.partitionCode = partitionCode
+        self.fenceDelayMilliseconds = fenceDelayMilliseconds
     }
 
     package init(_ reader: inout ByteReader) throws(MalformedBytes) {
         replicas = try reader.integer()
         partitionCode = try reader.integer()
+        fenceDelayMilliseconds = UInt64(try reader.integer(UInt16.self))
+        guard Self.fenceDelayMillisecondsRange.contains(fenceDelayMilliseconds) else { throw MalformedBytes() }
         // A slice has at most eight owners.
         guard replicas < 8, partitionCode < 3 else { throw MalformedBytes() }
     }
@@ -19,5 +32,6 @@ package struct ClusterSettings: Hashable, Sendable {
     package func append(to buffer: inout ByteBuffer) {
         buffer.append(replicas)
         buffer.append(partitionCode)
+        buffer.appendInteger(UInt16(fenceDelayMilliseconds))
     }
 }

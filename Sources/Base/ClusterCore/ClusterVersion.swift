@@ -9,7 +9,7 @@ package struct ClusterVersion: Hashable, Comparable, Sendable, CustomStringConve
 
     /// The version of every log that records none.
     package static let first = ClusterVersion(1)
-    /// The log records the cluster's id, `replicas` and `partition`.
+    /// The log records the cluster's id, `replicas`, `partition` and `fence-delay`.
     package static let second = ClusterVersion(2)
     /// The newest version that this program supports.
     package static let newest = second

@@ -9,15 +9,20 @@ package enum PartitionPolicy: String, CaseIterable, Sendable {
 }
 
 extension ClusterSettings {
-    package init(replicas: Int, partition: PartitionPolicy) {
+    package init(replicas: Int, partition: PartitionPolicy, fenceDelayMilliseconds: UInt64) {
         let code: UInt8 =
             switch partition {
             case .auto: 0
             case .safe: 1
             case .available: 2
             }
-        self.init(replicas: UInt8(replicas), partitionCode: code)
+        self.init(replicas: UInt8(replicas), partitionCode: code, fenceDelayMilliseconds: fenceDelayMilliseconds)
     }
 
     package var partition: PartitionPolicy { [.auto, .safe, .available][Int(partitionCode)] }
+
+    /// The settings as `name=value` words, for messages.
+    package var text: String {
+        "replicas=\(replicas) partition=\(partition.rawValue) fence-delay=\(fenceDelayMilliseconds)ms"
+    }
 }

@@ -3,6 +3,8 @@ package struct ReplicationConfiguration: Hashable, Sendable {
     /// Copies beyond the primary.
     package var replicas = 1
     package var partition = PartitionPolicy.auto
+    /// See `ClusterSettings.fenceDelayMilliseconds`.
+    package var fenceDelayMilliseconds = ClusterSettings.defaultFenceDelayMilliseconds
     /// How long a node may serve after it sent a ping that a majority of the voters answered. Longer: takeovers wait longer.
     package var leaseMilliseconds: UInt64 = 700
     /// How long an answer, or the beginning of a holder, waits for a copy before it is to go on without.

@@ -44,14 +44,14 @@ struct Office: Sendable {
         }
     }
 
-    /// Whether a majority of the voters has not heard a life for too long.
-    func isSilent(_ life: Life, _ voters: VoterLists, now: Instant) -> Bool {
+    /// Whether a majority of the voters has not reached a life for `milliseconds`.
+    func isSilent(_ life: Life, for milliseconds: UInt64, _ voters: VoterLists, now: Instant) -> Bool {
         voters.isQuorum { voter in
             guard let report = reports.first(where: { $0.voter == voter }),
                 now.milliseconds(since: report.received) <= configuration.lookMilliseconds * 4,
                 let silence = report.silences.first(where: { $0.life == life })
             else { return false }
-            return UInt64(silence.milliseconds) >= configuration.leases.silenceMilliseconds
+            return UInt64(silence.milliseconds) >= milliseconds
         }
     }
 }
@@ -88,7 +88,7 @@ extension ClusterLog {
             if let latest, latest.generation > life.generation {
                 // Nobody hears of a life before the one before it has ended.
                 entries.append(.end(life, isOver: true, heirs: heirs(of: life)))
-            } else if office.isSilent(life, raft.newestVoters, now: now) {
+            } else if office.isSilent(life, for: fenceDelayMilliseconds, raft.newestVoters, now: now) {
                 entries.append(.end(life, isOver: false, heirs: heirs(of: life)))
             }
         }
@@ -102,6 +102,11 @@ extension ClusterLog {
         for entry in entries {
             if let index = record([entry], now, &effects) { self.office?.awaitedIndex = index }
         }
+    }
+
+    /// The log's value. At cluster version 1 it has none, and the leader uses its own.
+    private var fenceDelayMilliseconds: UInt64 {
+        newestProfile?.settings.fenceDelayMilliseconds ?? configuration.leases.fenceDelayMilliseconds
     }
 
     /// Commands that start slices empty at a time. Every member works on each, and a member that is too busy to ping is

@@ -37,11 +37,11 @@ package struct ClusterLogConfiguration: Hashable, Sendable {
     /// The first two settings that contradict each other, in words; nil where all is well.
     package func contradiction() -> String? {
         if let contradiction = raft.contradiction() { return contradiction }
-        if lookMilliseconds == 0 || lookMilliseconds * 4 > leases.silenceMilliseconds {
-            return "silenceMilliseconds must be at least four times lookMilliseconds, and that not 0"
+        if lookMilliseconds == 0 || lookMilliseconds * 4 > leases.fenceDelayMilliseconds {
+            return "fenceDelayMilliseconds must be at least four times lookMilliseconds, and that not 0"
         }
-        if leases.pingMilliseconds == 0 || leases.pingMilliseconds * 2 > leases.silenceMilliseconds {
-            return "silenceMilliseconds must be at least twice pingMilliseconds, and that not 0"
+        if leases.pingMilliseconds == 0 || leases.pingMilliseconds * 2 > leases.fenceDelayMilliseconds {
+            return "fenceDelayMilliseconds must be at least twice pingMilliseconds, and that not 0"
         }
         if leases.stepMillisecondsMax < lookMilliseconds {
             return "stepMillisecondsMax must be at least lookMilliseconds"

@@ -1,3 +1,5 @@
+import ClusterCore
+
 /// The settings of serving leases; equal on all nodes.
 package struct LeaseConfiguration: Hashable, Sendable {
     /// A node serves for so long after it sent a ping that a majority of the voters answered. Longer: fewer pings, and
@@ -5,8 +7,8 @@ package struct LeaseConfiguration: Hashable, Sendable {
     package var leaseMilliseconds: UInt64 = 700
     /// A node pings all voters so often.
     package var pingMilliseconds: UInt64 = 200
-    /// A life that a majority of the voters has not heard for this time is ended.
-    package var silenceMilliseconds: UInt64 = 600
+    /// A node that a quorum of voters has not reached for this long is fenced, unless the log records another delay.
+    package var fenceDelayMilliseconds = ClusterSettings.defaultFenceDelayMilliseconds
     /// A voter counts at most this much of one gap between its ticks as silence; the rest was its own pause.
     package var stepMillisecondsMax: UInt64 = 120
     /// How much faster one node's clock may run than another's, in thousandths. chrony slews a clock by up to a twelfth,

@@ -42,7 +42,8 @@ package struct ClusterSnapshot: Sendable {
     /// The cluster's settings, and the members whose own differ.
     package var replicas: Int
     package var partition: PartitionPolicy
-    package var settingsDifferences: [(name: String, replicas: Int, partition: PartitionPolicy)]
+    package var fenceDelayMilliseconds: UInt64
+    package var settingsDifferences: [(name: String, settings: ClusterSettings)]
     package var isSafe: Bool
     package var hasLease: Bool
     /// The names of the members that keep the cluster log; their ids where they have none.

@@ -15,6 +15,7 @@ package struct ChangeableSettings: Hashable, Sendable {
     /// This node's own values, if they were reloaded. The cluster adopts them when all members agree.
     package var replicas: Int?
     package var partition: PartitionPolicy?
+    package var fenceDelayMilliseconds: UInt64?
 
     package init() {}
 }

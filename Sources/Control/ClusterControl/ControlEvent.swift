@@ -32,7 +32,7 @@ package enum ControlEvent: Sendable {
     case logUnreadable(String)
     case finalized(ClusterVersion)
     /// The cluster's settings are these now.
-    case settingsChanged(replicas: Int, partition: PartitionPolicy)
+    case settingsChanged(ClusterSettings)
     /// Its own settings differ from the cluster's.
     case settingsDiffer(String)
     /// Its disk does not keep the cluster log any more.

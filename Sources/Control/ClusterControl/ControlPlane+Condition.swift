@@ -66,9 +66,8 @@ extension ControlPlane {
         condition.replicas = replicas
         condition.settingsWarnings = settingsDifferences.map {
             """
-            \($0.name) is configured with replicas \($0.replicas) and partition \($0.partition), but the cluster uses \
-            replicas \(replicas) and partition \(partition): set the same values on all nodes, then run 'henge reload' \
-            on each changed node
+            \($0.name) is configured with \($0.settings.text), but the cluster uses \(profiles.settings.text): set the \
+            same values on all nodes, then run 'henge reload' on each changed node
             """
         }
         condition.quorumTrouble = quorumTrouble(now: now.instant)

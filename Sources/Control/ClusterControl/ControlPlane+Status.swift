@@ -93,6 +93,7 @@ extension ControlPlane {
             upgrade: upgradeView(now: now.instant),
             replicas: replicas,
             partition: partition,
+            fenceDelayMilliseconds: profiles.settings.fenceDelayMilliseconds,
             settingsDifferences: settingsDifferences,
             isSafe: isSafe,
             hasLease: leaseUntil > now.instant,

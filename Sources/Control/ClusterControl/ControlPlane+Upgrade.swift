@@ -19,15 +19,17 @@ extension ControlPlane {
     var ownSettings: ClusterSettings {
         ClusterSettings(
             replicas: configuration.changeable.replicas ?? configuration.replication.replicas,
-            partition: configuration.changeable.partition ?? configuration.replication.partition
+            partition: configuration.changeable.partition ?? configuration.replication.partition,
+            fenceDelayMilliseconds: configuration.changeable.fenceDelayMilliseconds
+                ?? configuration.replication.fenceDelayMilliseconds
         )
     }
 
     /// The members whose own settings differ from the cluster's, by name.
-    package var settingsDifferences: [(name: String, replicas: Int, partition: PartitionPolicy)] {
+    package var settingsDifferences: [(name: String, settings: ClusterSettings)] {
         presentMembers.compactMap { index, record in
             guard let own = reportedSettings(index), own != profiles.settings else { return nil }
-            return (record.name, Int(own.replicas), own.partition)
+            return (record.name, own)
         }.sorted { $0.name < $1.name }
     }
 
@@ -44,7 +46,7 @@ extension ControlPlane {
             if recovery.memory.members != nil { call.effects.append(.log(.finalized(profile.version))) }
         }
         guard profiles.adopt(profile.settings) else { return }
-        call.effects.append(.log(.settingsChanged(replicas: replicas, partition: partition)))
+        call.effects.append(.log(.settingsChanged(profile.settings)))
         localLog.log.mayBranch = !isSafe
         publisher.invalidate()
         hasten(call.now.instant)

@@ -91,6 +91,7 @@ package struct ControlPlane: ~Copyable {
         configuration.log.newestVersion = configuration.newestVersion
         configuration.log.clusterRules = configuration.rules
         configuration.log.leases.leaseMilliseconds = configuration.replication.leaseMilliseconds
+        configuration.log.leases.fenceDelayMilliseconds = configuration.replication.fenceDelayMilliseconds
         if !configuration.rules.allowsForSlewing { configuration.log.leases.driftPermille = 2 }
         self.configuration = configuration
         self.shards = shards
@@ -109,8 +110,12 @@ package struct ControlPlane: ~Copyable {
         let (profile, voters) = (local.log.newestProfile, local.log.raft.newestVoters.all)
         localLog = consume local
         let replication = configuration.replication
-        let settings =
-            profile?.settings ?? ClusterSettings(replicas: replication.replicas, partition: replication.partition)
+        let configured = ClusterSettings(
+            replicas: replication.replicas,
+            partition: replication.partition,
+            fenceDelayMilliseconds: replication.fenceDelayMilliseconds
+        )
+        let settings = profile?.settings ?? configured
         profiles = ProfileTracker(
             version: version,
             settings: settings,

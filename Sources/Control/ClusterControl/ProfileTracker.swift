@@ -37,8 +37,7 @@ struct ProfileTracker: Sendable {
         guard differing != nil else { return nil }
         let condition = version == .first ? "after 'henge upgrade finalize', " : ""
         return
-            "this node has replicas=\(own.replicas) partition=\(own.partition.rawValue), but follows the cluster's "
-            + "replicas=\(settings.replicas) partition=\(settings.partition.rawValue); the cluster adopts new values "
+            "this node has \(own.text), but follows the cluster's \(settings.text); the cluster adopts new values "
             + "\(condition)when all members have them"
     }
 

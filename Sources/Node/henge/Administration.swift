@@ -87,6 +87,7 @@ final class Administration: NodeAdministration {
             tasks: (snapshot?.drains ?? []).map(TaskReport.init).filter { $0.endedUnixMilliseconds ?? .max > newsSince }
         )
         status.clusterId = snapshot?.clusterID.map { HexHash($0) }
+        status.fenceDelayMilliseconds = Int(snapshot?.fenceDelayMilliseconds ?? nodeSettings.fenceDelayMilliseconds)
         // A node that has never had a log does not know the cluster's version.
         if let snapshot, snapshot.logIndex > 0 || snapshot.upgrade.version > .first {
             status.clusterVersion = Int(snapshot.upgrade.version.number)

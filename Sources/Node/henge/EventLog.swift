@@ -103,10 +103,13 @@ final class EventLog: Sendable {
                 "upgrade finalized; older programs can no longer join the cluster",
                 metadata: ["cluster-version": "\(version)"]
             )
-        case .settingsChanged(let replicas, let partition):
+        case .settingsChanged(let settings):
             logger.notice(
                 "cluster settings changed",
-                metadata: ["replicas": "\(replicas)", "partition": "\(partition.rawValue)"]
+                metadata: [
+                    "replicas": "\(settings.replicas)", "partition": "\(settings.partition.rawValue)",
+                    "fence-delay": "\(settings.fenceDelayMilliseconds)ms",
+                ]
             )
         case .settingsDiffer(let difference):
             logger.warning(

@@ -114,6 +114,7 @@ final class RunningSettings: Sendable {
         live.control.finalizeDelayMilliseconds = UInt64(settings.finalizeDelaySeconds) * 1000
         live.control.replicas = settings.replicas
         live.control.partition = settings.partition
+        live.control.fenceDelayMilliseconds = settings.fenceDelayMilliseconds
         // Earlier releases compare this text as a whole, so its words cannot change.
         var compared = [
             "version=\(Main.version)", "replicas=\(settings.replicas)", "partition=\(settings.partition.rawValue)",
@@ -121,6 +122,10 @@ final class RunningSettings: Sendable {
             // As it was given: a witness needs less.
             "max-item-size=\(resolved.settings.itemBytesMax)",
         ]
+        // Earlier releases always use the default, so the text still equals theirs when the values do.
+        if settings.fenceDelayMilliseconds != ClusterSettings.defaultFenceDelayMilliseconds {
+            compared.append("fence-delay=\(settings.fenceDelayMilliseconds)ms")
+        }
         if let users = access.users { compared.append("users-file=\(String(users.digest, radix: 16))") }
         if let tokens = access.tokens { compared.append("tokens-file=\(String(tokens.fileDigest, radix: 16))") }
         live.control.compared = compared.joined(separator: " ")

@@ -31,6 +31,7 @@ extension RuntimeConfiguration {
         var control = ControlConfiguration()
         control.replication.replicas = settings.replicas
         control.replication.partition = settings.partition
+        control.replication.fenceDelayMilliseconds = settings.fenceDelayMilliseconds
         control.replication.reads = settings.reads
         control.workers = settings.workers
         control.usesDatagrams = settings.gossip != .tcp

@@ -225,6 +225,7 @@ final class SimulatedNode {
     var program: ClusterVersion
     var replicas: Int
     var partition: PartitionPolicy
+    var fenceDelayMilliseconds = ClusterSettings.defaultFenceDelayMilliseconds
 
     init(index: Int, options: WorldOptions, random: inout Xoshiro256) {
         self.index = index

@@ -214,6 +214,10 @@ extension Scenario {
         return steps + [served, .run(1000), .expectFenced([])]
     }
 
+    private static func pausedAlone(_ index: Int, for milliseconds: UInt64, fenced: [Int]) -> [Step] {
+        [.pause(index), .run(milliseconds), .resume(index), .run(500), served, settled, .expectFenced(fenced)]
+    }
+
     private static let pauses: [Scenario] = [
         Scenario(
             "all nodes pause",
@@ -234,6 +238,13 @@ extension Scenario {
             nodes: 3,
             steps: [.pause(0), .pause(1), .pause(2), .run(1000), .resume(1), .resume(2), .run(1000)],
             [.resume(0), .run(500), served, .expectFenced([0])]
+        ),
+        Scenario(
+            "the fence delay changes when all members agree",
+            nodes: 3,
+            steps: [.setFenceDelay(3000, [0, 1]), .run(1000)] + pausedAlone(2, for: 1500, fenced: [2]),
+            [.setFenceDelay(3000, [2]), .run(1000)] + pausedAlone(0, for: 1500, fenced: [2]),
+            pausedAlone(1, for: 4000, fenced: [1, 2])
         ),
     ]
 

@@ -84,6 +84,7 @@ package struct Scenario: Sendable {
         /// These machines reload the setting.
         case setReplicas(Int, [Int])
         case setPartition(PartitionPolicy, [Int])
+        case setFenceDelay(UInt64, [Int])
         /// Clients reconnect, to these machines only; to any if there are none.
         case moveClients([Int])
         /// Until the cluster has settled, a second cluster is no failure; then the older must have continued.
@@ -306,6 +307,8 @@ extension Scenario {
         case .resumeUpgrade(let index): world.upgrade(.resume, at: index)
         case .setReplicas(let replicas, let indices): for index in indices { world.setReplicas(replicas, on: index) }
         case .setPartition(let policy, let indices): for index in indices { world.setPartition(policy, on: index) }
+        case .setFenceDelay(let milliseconds, let indices):
+            for index in indices { world.setFenceDelay(milliseconds: milliseconds, on: index) }
         case .moveClients(let indices): world.moveClients(to: indices)
         case .allowSecondCluster: world.allowSecondCluster()
         case .awaitService(let limit): world.awaitService(within: limit)

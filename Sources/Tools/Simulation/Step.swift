@@ -64,6 +64,7 @@ extension Scenario.Step {
         case .install(let node, let program): "install \(name(node)) \(program)"
         case .setReplicas(let replicas, let nodes): "setReplicas \(replicas) \(names(nodes))"
         case .setPartition(let policy, let nodes): "setPartition \(policy.rawValue) \(names(nodes))"
+        case .setFenceDelay(let milliseconds, let nodes): "setFenceDelay \(milliseconds) \(names(nodes))"
         case .awaitVersion(let version, let limit): "awaitVersion \(version) \(limit)"
         case .awaitReplicas(let replicas, let limit): "awaitReplicas \(replicas) \(limit)"
         }
@@ -132,6 +133,10 @@ extension Scenario.Step {
         case "install": self = .install(try words.node(), try words.version())
         case "setReplicas": self = .setReplicas(try words.replicas(), try words.nodes())
         case "setPartition": self = .setPartition(try words.policy(), try words.nodes())
+        case "setFenceDelay":
+            let range = ClusterSettings.fenceDelayMillisecondsRange
+            let milliseconds = try words.number("a time", in: Int64(range.lowerBound)...Int64(range.upperBound))
+            self = .setFenceDelay(UInt64(milliseconds), try words.nodes())
         case "awaitVersion": self = .awaitVersion(try words.version(), try words.number("a time"))
         case "awaitReplicas": self = .awaitReplicas(try words.replicas(), try words.number("a time"))
         default: throw ScheduleError("there is no step '\(verb)'")
@@ -150,7 +155,8 @@ extension Scenario.Step {
             [node]
         case .partition(let left, let right): left + right
         case .cloneApart(let nodes), .setSeeds(let nodes), .moveClients(let nodes), .slowDisk(_, let nodes),
-            .setReplicas(_, let nodes), .setPartition(_, let nodes), .expectFenced(let nodes):
+            .setReplicas(_, let nodes), .setPartition(_, let nodes), .setFenceDelay(_, let nodes),
+            .expectFenced(let nodes):
             nodes
         case .cut(let left, let right), .reset(let left, let right), .forget(let left, let right): [left, right]
         case .run, .settle, .addNode, .heal, .flushAll, .flushOther, .flushLater, .loss, .lossOfAll, .slow, .late,

@@ -35,6 +35,7 @@ extension World {
         var replication = ReplicationConfiguration()
         replication.replicas = node.replicas
         replication.partition = node.partition
+        replication.fenceDelayMilliseconds = node.fenceDelayMilliseconds
         replication.reads = options.reads
         replication.rules = options.rules.replication
         replication.clusterRules = options.rules.cluster

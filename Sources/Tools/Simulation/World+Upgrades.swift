@@ -48,6 +48,13 @@ extension World {
         reload(index)
     }
 
+    /// Changes a machine's `fence-delay` setting and reloads it.
+    func setFenceDelay(milliseconds: UInt64, on index: Int) {
+        log("\(nodes[index].name) is configured with a fence delay of \(milliseconds) ms")
+        nodes[index].fenceDelayMilliseconds = milliseconds
+        reload(index)
+    }
+
     private func reload(_ index: Int) {
         guard let process = nodes[index].process else { return }
         process.control.adopt(changeableSettings(of: nodes[index]))
@@ -60,6 +67,7 @@ extension World {
         if let delay = options.finalizeDelayMilliseconds { settings.finalizeDelayMilliseconds = delay }
         settings.replicas = node.replicas
         settings.partition = node.partition
+        settings.fenceDelayMilliseconds = node.fenceDelayMilliseconds
         return settings
     }
 

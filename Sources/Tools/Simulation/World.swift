@@ -118,6 +118,7 @@ package final class World {
             node.program = members.map(\.program).min() ?? first.program
             node.replicas = first.replicas
             node.partition = first.partition
+            node.fenceDelayMilliseconds = first.fenceDelayMilliseconds
         }
         nodes.append(node)
         return nodes.count - 1
