@@ -117,7 +117,7 @@ import Testing
         let cluster = try TestCluster.inSync(3)
         cluster.request(0, .set, keys[0], "a")
         try cluster.run()
-        cluster.nodes[0].turn.congested = [cluster.nodes[1].number]
+        cluster.nodes[0].turn.backlog.add(AccessReports.backlogBytesMax + 1, for: cluster.nodes[1].number)
         cluster.request(0, .get, keys[0])
         cluster.advance(0)
         #expect(cluster.take(to: 1).isEmpty)
@@ -125,7 +125,7 @@ import Testing
         #expect(counters(cluster, 0).accessesDropped == 1)
         #expect(counters(cluster, 0).accessesSent == 1)
 
-        cluster.nodes[0].turn.congested = []
+        cluster.nodes[0].turn.backlog = LinkBacklog()
         cluster.setPeer(cluster.nodes[0], cluster.nodes[2], isReachable: false)
         cluster.request(0, .get, keys[0])
         cluster.pass(50)

@@ -330,8 +330,10 @@ import Testing
         let worker = worker()
         let client = TestClient(worker)
         client.send("get far near\r\nset far 0 0 1\r\nx\r\n")
-        let asked = try worker.takeForwarded()
-        for request in asked { worker.respond(request, .busy) }
+        for _ in 0..<2 {
+            for request in try worker.takeForwarded() { worker.respond(request, .busy) }
+            client.pump()
+        }
         #expect(client.take() == "END\r\nSERVER_ERROR busy; try again\r\n")
     }
 

@@ -120,10 +120,11 @@ import Testing
         let worker = worker(nil)
         let client = TestClient(worker)
         client.send("mg far v k\r\nmg far v q\r\nmg far v N30\r\nms far 1 q\r\nx\r\nmn\r\n")
-        worker.pass(5000)
-        client.pump()
-        worker.pass(5000)
-        client.pump()
+        // The reads time out together, then each write by itself.
+        for _ in 0..<3 {
+            worker.pass(5000)
+            client.pump()
+        }
         let error = "SERVER_ERROR no node holds this key now; try again\r\n"
         #expect(client.take() == "EN kfar\r\nEN\r\n" + error + "MN\r\n")
     }

@@ -9,7 +9,7 @@ import Testing
     }
 
     @Test func `entries leave in order once the gap is filled`() {
-        var buffer = ReorderBuffer(countMax: 8)
+        var buffer = ReorderBuffer(countMax: 8, bytesMax: 8)
         var source: InStream? = InStream(peer: PeerNumber(1), id: 7)
         for sequence: UInt8 in [3, 2] { #expect(hold(sequence, &buffer, &source) == true) }
         #expect(buffer.takeNext(of: 7, from: &source) == nil)
@@ -21,8 +21,9 @@ import Testing
         #expect(buffer.count == 0)
     }
 
-    @Test func `all streams share the limit, and duplicates do not count`() {
-        var buffer = ReorderBuffer(countMax: 1)
+    @Test(arguments: [(1, 100), (100, 1)])
+    func `all streams share the limits, and duplicates do not count`(countMax: Int, bytesMax: Int) {
+        var buffer = ReorderBuffer(countMax: countMax, bytesMax: bytesMax)
         var first: InStream? = InStream(peer: PeerNumber(1), id: 1)
         var second: InStream? = InStream(peer: PeerNumber(2), id: 1)
         #expect(hold(2, &buffer, &first) == true)

@@ -45,6 +45,12 @@ import Testing
             results.append("\(tag) \(isComplete)")
         }
 
+        func admits(valueBytes: Int, for tag: Int) -> Bool { true }
+
+        mutating func deferValue(of request: UnsafeMutablePointer<PendingRequest<Int>>, id: UInt64, valueBytes: Int) {
+            results.append("\(request.pointee.tag) deferred")
+        }
+
         static func prefetch(_ tag: Int) {}
         static func discard(_ tag: Int) {}
     }

@@ -136,6 +136,7 @@ final class TestWorker {
         var key: String
         var ticket: UInt64 = 0
         var ageMilliseconds: UInt32 = 0
+        var allowanceBytes: UInt64 = 0
     }
 
     /// Takes the requests that were sent to other nodes, in that epoch.
@@ -155,7 +156,8 @@ final class TestWorker {
                     verb: frame.verb,
                     key: String(decoding: frame.key, as: UTF8.self),
                     ticket: frame.ticket,
-                    ageMilliseconds: frame.ageMilliseconds
+                    ageMilliseconds: frame.ageMilliseconds,
+                    allowanceBytes: frame.allowanceBytes
                 )
             )
         }
@@ -240,6 +242,7 @@ final class TestClient {
     func take() -> String {
         let text = String(decoding: session.output.array(), as: UTF8.self)
         session.output.removeAll()
+        worker.plane.reclaim(session, sentBytes: text.utf8.count)
         return text
     }
 

@@ -181,7 +181,7 @@ enum FrameSamples {
             var response = ByteBuffer()
             let id = random.next()
             let head = ReplyHead(
-                ReplyStatus(rawValue: UInt8.random(in: 1...17, using: &random)) ?? .hit,
+                ReplyStatus(rawValue: UInt8.random(in: 1...18, using: &random)) ?? .hit,
                 number: random.next(),
                 flags: UInt32(truncatingIfNeeded: random.next())
             )

@@ -45,6 +45,7 @@ struct SettingsFlags: ParsableArguments {
     @Option(name: .customLong("finalize-delay"), help: help("cluster.finalize-delay", "TIME")) var finalizeDelay:
         String?
     @Option(name: .long, help: help("store.memory", "SIZE")) var memory: String?
+    @Option(name: .long, help: help("store.buffer-memory", "SIZE")) var bufferMemory: String?
     @Option(name: .customLong("max-item-size"), help: help("store.max-item-size", "SIZE")) var maxItemSize: String?
     @Option(name: .customLong("on-stop"), help: help("stop.on-stop", "POLICY")) var onStop: String?
     @Option(name: .long, help: help("admin.listen", "ADDR")) var admin: String?
@@ -157,6 +158,7 @@ struct SettingsFlags: ParsableArguments {
         add("store.memory", "--memory", memory)
         // memcached takes a plain number of MiB; a unit says the same more clearly and is not refused.
         add("store.memory", "-m", megabytes.map { Int($0) == nil ? $0 : $0 + "MiB" })
+        add("store.buffer-memory", "--buffer-memory", bufferMemory)
         add("store.max-item-size", "--max-item-size", maxItemSize)
         add("store.max-item-size", "-I", itemSize)
         add("stop.on-stop", "--on-stop", onStop)

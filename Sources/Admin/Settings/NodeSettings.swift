@@ -110,6 +110,9 @@ package struct NodeSettings: Hashable, Sendable {
     /// The largest item, key and value together, in bytes. 1 KiB to 128 MiB. Growing it leaves fewer, larger shards.
     package var itemBytesMax = 1 << 20
 
+    /// Memory for requests and replies in transit, in bytes, beyond `memoryBytes`.
+    package var bufferBytes = BufferLimits.nodeBytesDefault
+
     /// Client connections at a time; further ones are refused. 1 to 1,000,000.
     package var maxConnections = 1024
 
@@ -220,6 +223,10 @@ package struct NodeSettings: Hashable, Sendable {
             ("admin.tls-certificate", adminCertificate), ("admin.tls-key", adminKey),
         ].compactMap { key, path in path.map { (key, $0) } }
     }
+
+    /// Each worker's share of `bufferBytes`.
+    package var workerBufferBytes: Int { max(bufferBytes / workers, Self.workerBufferBytesMin) }
+    package static let workerBufferBytesMin = 4 << 20
 
     /// Into how many shards the store is cut: four for each worker, as long as each has 16 MiB and room for two of the
     /// largest items.

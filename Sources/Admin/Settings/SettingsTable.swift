@@ -370,6 +370,20 @@ package enum SettingsTable {
             }
         ),
         Setting(
+            "store.buffer-memory",
+            "--buffer-memory",
+            .bytes,
+            unit: "bytes",
+            help: """
+                memory for requests and replies in transit, in addition to --memory; when it is used up, clients with \
+                large values slow down; each worker gets at least 4 MiB
+                """,
+            show: { quoted(Units.text(bytes: $0.bufferBytes)) },
+            apply: { value, settings throws(SettingsError) in
+                settings.bufferBytes = try value.asBytes(in: NodeSettings.workerBufferBytesMin...(1 << 40))
+            }
+        ),
+        Setting(
             "store.max-item-size",
             "--max-item-size",
             .bytes,

@@ -60,6 +60,11 @@ public struct ByteBuffer: ~Copyable {
         if capacity > limit { reallocate(limit) }
     }
 
+    /// Keeps the bytes and gives back room beyond them and beyond `limit` bytes.
+    public mutating func shrink(to limit: Int) {
+        if capacity > max(limit, count) { reallocate(max(limit, count)) }
+    }
+
     /// Forgets all but the first `newCount` bytes.
     @inlinable
     public mutating func truncate(to newCount: Int) {

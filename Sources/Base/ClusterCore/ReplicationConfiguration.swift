@@ -9,6 +9,9 @@ package struct ReplicationConfiguration: Hashable, Sendable {
     package var leaseMilliseconds: UInt64 = 700
     /// How long an answer, or the beginning of a holder, waits for a copy before it is to go on without.
     package var writeDeadlineMilliseconds: UInt64 = 100
+    /// How long a write waits for a replica that keeps sending other data. It must leave time for the removal before
+    /// the request times out.
+    package var progressDeadlineMilliseconds: UInt64 = 2000
     package var reads = ReadPlace.primary
     /// How long a copy may answer reads after it asked its holder for that. Longer: who goes on without a lost copy waits
     /// longer.
@@ -31,6 +34,9 @@ package struct ReplicationConfiguration: Hashable, Sendable {
     package var snapshotBytesMax = 256 * 1024
     /// Entries that a copy holds back, in one shard, because an earlier one is still under way.
     package var earlyEntriesMax = 16_384
+    /// The bytes of those entries. The windows of the writers normally keep them far below this.
+    package var earlyBytesMax = 16 << 20
+    package var buffers = BufferLimits()
     /// Writes of one shard that wait for copies; beyond it requests are answered `busy`.
     package var pendingWritesMax = 65_536
     /// Writes of one shard that are known again where other nodes ask for them twice. With more in ten seconds, the fate of

@@ -28,6 +28,12 @@ package struct ReplicationRules: RuleSet {
     package var replicasReadSettled = true
     /// A replica answers reads only if it has applied the log as far as its primary.
     package var readPermitsNeedLog = true
+    /// A replica that keeps sending data is waited for, not removed.
+    package var awaitsProgressingReplicas = true
+    /// A client's write waits for its earlier reads of the slice, which may be repeated.
+    package var writesAwaitReads = true
+    /// A primary adds no large values to a link that has a backlog.
+    package var boundsLinkBacklog = true
     /// A drain ends only when other nodes have all of the node's slices.
     package var drainsCompletely = true
     /// The ring orders its members by id, not by when this node met them.

@@ -67,7 +67,7 @@ public struct BufferPool: ~Copyable {
     public static let bufferBytes = 16 * 1024
     /// The largest buffer that is kept, in bytes.
     public static let bufferBytesMax = 1024 * 1024
-    /// Bytes of buffers that nobody uses, at most; more go back to the allocator.
+    /// The most bytes of unused buffers that any pool keeps; more go back to the allocator.
     public static let idleBytesMax = 8 * 1024 * 1024
     /// Buffers that nobody uses, at most.
     static let idleCountMax = idleBytesMax / bufferBytes
@@ -75,8 +75,11 @@ public struct BufferPool: ~Copyable {
     private let idle: UnsafeMutablePointer<ByteBuffer>
     private var count = 0
     private var idleBytes = 0
+    private let keptBytesMax: Int
 
-    public init() {
+    /// - Parameter keptBytesMax: how many bytes of unused buffers it keeps, up to `idleBytesMax`.
+    public init(keptBytesMax: Int = Self.idleBytesMax) {
+        self.keptBytesMax = min(keptBytesMax, Self.idleBytesMax)
         idle = .allocate(capacity: Self.idleCountMax)
     }
 
@@ -102,7 +105,7 @@ public struct BufferPool: ~Copyable {
         precondition(buffer.isEmpty, "\(buffer.count) bytes would be lost")
         let room = buffer.capacityBytes
         guard room >= Self.bufferBytes, room <= Self.bufferBytesMax, count < Self.idleCountMax,
-            idleBytes + room <= Self.idleBytesMax
+            idleBytes + room <= keptBytesMax
         else {
             buffer.removeAll(shrinkingTo: 0)
             return

@@ -108,6 +108,8 @@ package struct SliceKeeper: Sendable {
         /// They stay copies of what nobody writes to. Were they dropped from all at once, a node that stood still for a tenth
         /// of a second would leave the holder alone with everything, and a crash right then would lose it.
         package var late: SlotList
+        /// Replicas that are busy, not silent. Replies go on waiting for them as long as their streams work.
+        package var progressing: SlotList
         /// Whether an answer has waited for that moment.
         package var hasWaited: Bool
         /// Up to here the node has applied the log.
@@ -123,6 +125,7 @@ package struct SliceKeeper: Sendable {
             hasUnanswered: Bool,
             isLate: Bool,
             late: SlotList = SlotList(),
+            progressing: SlotList = SlotList(),
             hasWaited: Bool = false,
             appliedIndex: UInt64,
             reachable: SlotList,
@@ -133,6 +136,7 @@ package struct SliceKeeper: Sendable {
             self.hasUnanswered = hasUnanswered
             self.isLate = isLate
             self.late = late
+            self.progressing = progressing
             self.hasWaited = hasWaited
             self.appliedIndex = appliedIndex
             self.reachable = reachable
@@ -252,7 +256,7 @@ package struct SliceKeeper: Sendable {
             // Where its stream broke, what it knows counts on the whole time (`isDoubtful`).
             guard let acknowledged = follower(copy)?.acknowledged else { return situation.isLate }
             let isOverdue = situation.isLate || (situation.hasWaited && situation.late.contains(copy))
-            return isOverdue && acknowledged < mark.position
+            return isOverdue && acknowledged < mark.position && !situation.progressing.contains(copy)
         }
         for index in followers.indices where followers[index].awaitedFrom != nil {
             guard !view.isHolder || isLate(followers[index].copy) else { continue }

@@ -260,7 +260,11 @@ package struct ControlPlane: ~Copyable {
 
     private mutating func tick(_ call: inout ControlCall) {
         var late: Set<PeerNumber> = []
-        withShards(&call) { $0.advance(late: &late, &$1) }
+        let progress = shards.replicaProgress
+        withShards(&call) {
+            $0.adopt(progress)
+            $0.advance(late: &late, &$1)
+        }
         for peer in late {
             let now = call.now.instant
             shards.withEach { $0.noteLate(peer, now: now) }

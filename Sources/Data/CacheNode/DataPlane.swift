@@ -77,8 +77,30 @@ package struct DataPlane: ~Copyable {
     /// Takes the first of the sessions that the shell must look at; nil where there is none.
     package mutating func takeNextTouched() -> ClientSession? { sessions.responder.scheduler.takeNextTouched() }
 
-    /// Takes back the room of a session that has said all. The shell calls it after it has sent.
-    package mutating func reclaim(_ session: ClientSession) { sessions.responder.scheduler.reclaim(session) }
+    /// Frees the memory of output that has left. The shell calls it after each attempt to send.
+    package mutating func reclaim(_ session: ClientSession, sentBytes: Int = 0) {
+        sessions.responder.scheduler.reclaim(session)
+        sessions.responder.budget.noteSent(sentBytes, to: session)
+    }
+
+    /// The connection is closed. Its writes still take effect; replies are dropped.
+    package mutating func close(_ session: ClientSession) {
+        session.isGone = true
+        sessions.responder.budget.close(session)
+    }
+
+    /// Whether the shell should read little at a time from clients, since it has to keep what is not consumed.
+    package var isShortOfMemory: Bool { sessions.responder.budget.isShort }
+
+    /// When `findStalled` has something to do.
+    package var nextStallCheck: Instant { sessions.responder.budget.nextCheck }
+
+    /// Returns the sessions that the shell must close because they block memory that others wait for.
+    ///
+    /// - Parameter open: all of the worker's sessions.
+    package mutating func findStalled(among open: [ClientSession], now: Instant) -> [ClientSession] {
+        sessions.responder.budget.findStalled(among: open, now: now)
+    }
 
     /// Lends a connection a buffer for requests that have come in part, if it has none.
     package mutating func equip(_ input: inout ByteBuffer) { sessions.responder.scheduler.buffers.equip(&input) }
@@ -168,6 +190,9 @@ package struct DataPlane: ~Copyable {
 
     package func isConnected(to peer: PeerNumber) -> Bool { router.isConnected(to: peer) }
 
+    /// Bytes have come from a member, even if they are only part of a frame. Writes do not give up on a replica that sends.
+    package mutating func noteProgress(of peer: PeerNumber, now: Instant) { router.noteProgress(of: peer, now: now) }
+
     /// Prefetches what the next frames of another node will need.
     ///
     /// - Returns: how many bytes were looked at; once they are taken, the rest is worth another call.
@@ -197,9 +222,14 @@ package struct DataPlane: ~Copyable {
     // MARK: - Time
 
     /// When `advance` has something to do.
-    package var nextDeadline: Instant { router.nextDeadline }
+    package var nextDeadline: Instant {
+        sessions.responder.budget.isDue ? Instant(nanoseconds: 0) : router.nextDeadline
+    }
 
-    package mutating func advance(_ turn: inout Turn) { router.advance(&sessions.responder, &turn) }
+    package mutating func advance(_ turn: inout Turn) {
+        if sessions.responder.budget.isDue { sessions.grantMemory(&router, &turn) }
+        router.advance(&sessions.responder, &turn)
+    }
 
     // MARK: - Metrics
 
@@ -230,6 +260,15 @@ package struct DataPlane: ~Copyable {
     package mutating func resetCounters(tenant: UInt32 = 0) {
         sessions.responder.metrics.resetCounters(tenant: tenant)
         if tenant == 0 { router.resetCounters() }
+    }
+
+    package func bufferStatistics(_ turn: borrowing Turn) -> BufferStatistics {
+        var statistics = router.buffers
+        statistics.clientBytes = sessions.responder.budget.totalBytes
+        statistics.linkBacklogBytes = turn.backlog.totalBytes
+        statistics.memoryWaits = sessions.responder.budget.waitCount
+        statistics.stalledClients = sessions.responder.budget.stalledCount
+        return statistics
     }
 
     /// How long requests took so far.

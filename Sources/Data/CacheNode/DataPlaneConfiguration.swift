@@ -13,6 +13,7 @@ package struct DataPlaneConfiguration: Sendable {
     package var retryMilliseconds: UInt64 = 2
     /// Requests of one worker that wait for other nodes; beyond it sessions stop reading.
     package var requestsMax = 65_536
+    package var buffers = BufferLimits()
     /// Whether clients may connect by TLS.
     package var hasCertificates = false
     /// Who may use the cache; nil: everybody.

@@ -68,11 +68,8 @@ package struct Turn: ~Copyable {
     package var sends: [Send] = []
     package var completions: [Completion] = []
     package var signals: [Signal] = []
-    /// Members for which more than `backlogBytesMax` wait on this thread's connection. The shell keeps it; what may be
-    /// lost is not sent to them.
-    package var congested: Set<PeerNumber> = []
-    /// Bytes that a connection has not taken: beyond it the member counts as congested.
-    package static let backlogBytesMax = 1 << 20
+    /// What earlier turns have left unsent.
+    package var backlog = LinkBacklog()
 
     package init(_ context: Context) {
         self.context = context
@@ -82,6 +79,17 @@ package struct Turn: ~Copyable {
     var mayServe: Bool { context.mayServe }
 
     package var isEmpty: Bool { sends.isEmpty && completions.isEmpty && signals.isEmpty }
+
+    /// Unsent bytes for all nodes, those of this turn included.
+    @inline(__always)
+    var unsentBytes: Int { backlog.totalBytes &+ bytes.count }
+
+    /// Whether the link to a node has reached a limit. Frames of this turn count for every node. With many links, each one
+    /// that has a backlog counts as congested once all together have twice the limit.
+    func isCongested(_ peer: PeerNumber, limit: Int) -> Bool {
+        let waiting = backlog.bytes(for: peer)
+        return waiting + bytes.count >= limit || (waiting > 0 && unsentBytes >= 2 * limit)
+    }
 
     /// Appends a frame that `write` appends whole.
     package mutating func send(to target: Target, isUrgent: Bool = true, _ write: (inout ByteBuffer) -> Void) {

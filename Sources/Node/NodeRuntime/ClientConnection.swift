@@ -16,6 +16,10 @@ import TLS
 final class ClientConnection: EventHandler {
     /// Bytes taken from the kernel at once. Larger pipelines are taken in parts, so that connections stay fair.
     static let readBytesMax = 64 * 1024
+    /// The same while the worker is short of memory, unless some is reserved for the request.
+    static let shortReadBytesMax = 8 * 1024
+    /// Room that the input of a busy connection keeps beyond what it needs.
+    static let spareInputBytesMax = 256 * 1024
 
     let descriptor: Int32
     /// The worker outlives its connections: it closes them before it ends.
@@ -117,15 +121,19 @@ final class ClientConnection: EventHandler {
         } else {
             worker.equip(&input.pointee)
         }
+        let missing = session.reservedInputBytes - input.pointee.count
+        // One allocation for a large request, instead of a series of copies.
+        if missing > 0 { _ = input.pointee.reserve(missing + Self.readBytesMax) }
+        let bytesMax = missing <= 0 && worker.isShortOfMemory ? Self.shortReadBytesMax : Self.readBytesMax
         let start = isFresh ? buffer.pointee.count : 0
         if let tls, !mayShakeHands(tls, worker) { return }
         let received =
             tls.map { receive($0, into: buffer, worker) }
-            ?? Socket.receive(descriptor, into: &buffer.pointee, max: Self.readBytesMax)
+            ?? Socket.receive(descriptor, into: &buffer.pointee, max: bytesMax)
         switch received {
         case .bytes(let count):
             // Less than there was room for: that was all, unless the end is behind it.
-            isReadable = (tls?.hasFilledRoom ?? (count == Self.readBytesMax)) || isClosing
+            isReadable = (tls?.hasFilledRoom ?? (count == bytesMax)) || isClosing
             activity.at.store(worker.loop.now.instant.nanoseconds, ordering: .relaxed)
             worker.countRead(count)
             if isFresh, worker.gather(UnsafeRawBufferPointer(rebasing: buffer.pointee.bytes[start...]), session) {
@@ -188,6 +196,11 @@ final class ClientConnection: EventHandler {
         } else if consumed > 0 {
             input.pointee.removeFirst(consumed)
         }
+        // A pooled buffer, or that of a large request, may be far larger than what the session is charged for.
+        let neededBytes = max(input.pointee.count, session.reservedInputBytes)
+        let isShort = session.reservedInputBytes == 0 && worker.isShortOfMemory
+        let spareBytes = isShort ? BufferPool.bufferBytes : Self.spareInputBytesMax
+        if input.pointee.capacityBytes > 2 * neededBytes + spareBytes { input.pointee.shrink(to: neededBytes) }
         worker.touch(self)
     }
 
@@ -231,15 +244,17 @@ final class ClientConnection: EventHandler {
             return
         }
         if session.output.isEmpty, !(tls?.hasOutput ?? false) {
-            worker.reclaim(session)
+            worker.reclaim(session, sentBytes: 0)
         } else {
             let before = session.output.unsentBytes
             let sent =
                 tls.map { $0.send(descriptor, from: &session.output) }
                 ?? Socket.send(descriptor, from: &session.output)
-            worker.countWritten(before - session.output.unsentBytes)
+            let sentBytes = before - session.output.unsentBytes
+            worker.countWritten(sentBytes)
+            worker.reclaim(session, sentBytes: sentBytes)
             switch sent {
-            case .all: worker.reclaim(session)
+            case .all: break
             case .wouldBlock: isBlocked = true
             case .failed:
                 worker.close(self)
@@ -261,6 +276,11 @@ final class ClientConnection: EventHandler {
         if session.wantsResume ? session.hasRoom : isReadable && mayRead { worker.goOnLater(self) }
     }
 
+    /// Frees the unused room for input if the client has been silent since before `limit`.
+    func trimInput(silentSince limit: UInt64) {
+        if activity.at.load(ordering: .relaxed) < limit { input.pointee.shrink(to: session.reservedInputBytes) }
+    }
+
     /// Takes back what only a busy connection needs, if it has been silent since before `limit`.
     func trim(silentSince limit: UInt64) {
         if activity.at.load(ordering: .relaxed) < limit { session.trim() }
@@ -276,7 +296,6 @@ final class ClientConnection: EventHandler {
     func close() {
         guard !isClosed else { return }
         isClosed = true
-        session.isGone = true
         if let tls {
             if !tls.isEstablished { worker._withUnsafeGuaranteedRef { $0.noteFailedHandshake() } }
             tls.close(descriptor)
@@ -284,6 +303,5 @@ final class ClientConnection: EventHandler {
         if let registration { worker._withUnsafeGuaranteedRef { $0.loop.remove(registration) } }
         Socket.close(descriptor)
         input.pointee.removeAll(shrinkingTo: 0)
-        session.output.removeAll()
     }
 }

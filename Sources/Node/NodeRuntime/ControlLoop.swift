@@ -131,10 +131,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
             let addresses = (try? resolution.result.get()) ?? []
             tell { $0.resolved(resolution.name, to: addresses, &$1) }
         }
-        if plane.mayAdvance(to: loop.now.instant) {
-            call.turn.congested = linkTable.congested
-            tell { $0.advance(&$1) }
-        }
+        if plane.mayAdvance(to: loop.now.instant) { tell { $0.advance(&$1) } }
         linkTable.connect(loop.now.instant)
         deliver()
         refreshClients()
@@ -387,6 +384,11 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
     func linkChanged(to peer: PeerNumber, isUp: Bool) {
         tell { $0.connection(to: peer, lane: .control, worker: 0, isUp: isUp, &$1) }
     }
+
+    /// A member's control thread says nothing about its workers, which apply the writes.
+    func noteProgress(of peer: PeerNumber) {}
+
+    func backlogChanged(by bytes: Int, for peer: PeerNumber) { call.turn.backlog.add(bytes, for: peer) }
 
     func linkInterrupted(from peer: PeerNumber) {
         tell { $0.interruption(from: peer, &$1) }

@@ -20,6 +20,10 @@ protocol LinkOwner: AnyObject {
     func linkChanged(to peer: PeerNumber, isUp: Bool)
     /// A connection on which the peer asks has ended, or begins: what the peer had to say in between is lost.
     func linkInterrupted(from peer: PeerNumber)
+    /// Bytes have come from a member.
+    func noteProgress(of peer: PeerNumber)
+    /// The unsent bytes for a member have grown, or shrunk if `bytes` is negative.
+    func backlogChanged(by bytes: Int, for peer: PeerNumber)
     /// Who this thread is.
     var hello: Hello { get }
     var shared: SharedState { get }
@@ -27,8 +31,6 @@ protocol LinkOwner: AnyObject {
 
 /// One TCP connection between two nodes; `LinkRules` says what it is for.
 final class Link: EventHandler {
-    /// Bytes that a peer has not taken, at most; beyond it the connection is given up.
-    static let outputBytesMax = 256 * 1024 * 1024
     /// Bytes taken from the kernel at once.
     static let readBytesMax = 256 * 1024
 
@@ -46,6 +48,8 @@ final class Link: EventHandler {
     /// Whether it has frames that wait for others.
     fileprivate var isPatient = false
     fileprivate(set) var isClosed = false
+    /// The unsent bytes that the owner knows of.
+    private var backlogBytes = 0
     private var isConnecting: Bool
     private let endpoint: Endpoint
     /// Nil where the cluster has no key.
@@ -118,14 +122,23 @@ final class Link: EventHandler {
             received = Socket.receive(descriptor, into: &input.pointee, max: Self.readBytesMax)
         }
         switch received {
-        case .bytes: take()
+        case .bytes:
+            table.owner.noteProgress(of: peer)
+            take()
         case .wouldBlock: break
         case .closed, .failed: table.close(self)
         }
     }
 
     /// Bytes that the kernel has not taken.
-    fileprivate var unsentBytes: Int { output.pointee.unsentBytes + (seal?.unsentBytes ?? 0) }
+    private var unsentBytes: Int { output.pointee.unsentBytes + (seal?.unsentBytes ?? 0) }
+
+    fileprivate func reportBacklog() {
+        let bytes = isClosed ? 0 : unsentBytes
+        guard bytes != backlogBytes else { return }
+        table.owner.backlogChanged(by: bytes - backlogBytes, for: peer)
+        backlogBytes = bytes
+    }
 
     private func take() {
         var consumed = 0
@@ -171,13 +184,13 @@ final class Link: EventHandler {
         }
         switch sent {
         case .all:
-            table.noteBacklog(of: self)
+            reportBacklog()
             table.owner.loop.change(registration, interest: .readable)
         case .wouldBlock:
-            if unsentBytes > Self.outputBytesMax {
+            if table.rules.mustClose(number, unsentBytes: unsentBytes) {
                 table.close(self)
             } else {
-                table.noteBacklog(of: self)
+                reportBacklog()
                 table.owner.loop.change(registration, interest: [.readable, .writable])
             }
         case .failed: table.close(self)
@@ -191,8 +204,6 @@ final class LinkTable {
     unowned(unsafe) let owner: any LinkOwner
     fileprivate var rules: LinkRules
     private var links: [UInt32: Link] = [:]
-    /// Members for which too much waits on the connection on which this thread asks.
-    private(set) var congested: Set<PeerNumber> = []
     /// Links that have something for `flush`, and how much of it is urgent frames.
     private let dirty = ConnectionList<Link>()
     private(set) var urgentBytes = 0
@@ -302,6 +313,7 @@ final class LinkTable {
     func close(_ link: Link) {
         guard !link.isClosed else { return }
         link.isClosed = true
+        link.reportBacklog()
         if let registration = link.registration { owner.loop.remove(registration) }
         Socket.close(link.descriptor)
         if link.isDirty { departed.append(link) }
@@ -313,9 +325,7 @@ final class LinkTable {
     private func tell(_ changes: [LinkRules.Change]) {
         for change in changes {
             switch change {
-            case .connection(let peer, let isUp):
-                congested.remove(peer)
-                owner.linkChanged(to: peer, isUp: isUp)
+            case .connection(let peer, let isUp): owner.linkChanged(to: peer, isUp: isUp)
             case .interruption(let peer): owner.linkInterrupted(from: peer)
             }
         }
@@ -356,16 +366,6 @@ final class LinkTable {
             patient.append(link)
             let until = owner.loop.now.instant.advanced(byMilliseconds: Turn.patienceMilliseconds)
             patientUntil = min(patientUntil, until)
-        }
-    }
-
-    fileprivate func noteBacklog(of link: Link) {
-        let isCongested = link.unsentBytes > Turn.backlogBytesMax
-        guard isCongested || !congested.isEmpty, rules.link(to: link.peer) == link.number else { return }
-        if isCongested {
-            congested.insert(link.peer)
-        } else {
-            congested.remove(link.peer)
         }
     }
 

@@ -12,6 +12,9 @@ package struct NodeFigures: Sendable {
     /// How long this node's clients waited.
     package var latencies: Latencies
     package var store: StoreStatistics
+    package var buffers: BufferStatistics
+    /// The budget of all workers for client connections.
+    package var clientBufferBytesMax: Int
     /// What each tenant's clients asked for, and what its items take, by name.
     package var tenants: [(name: String, commands: CommandCounters, share: TenantShare)]
     /// Handshakes of TLS clients that were done, and connections that ended before.
@@ -48,7 +51,9 @@ extension SharedState {
         }
         var commands = CommandCounters()
         var latencies = Latencies()
+        var buffers = BufferStatistics()
         for worker in workers {
+            buffers.add(worker.counters.loadBuffers())
             commands.add(worker.counters.load())
             latencies.add(worker.counters.loadLatencies())
         }
@@ -57,6 +62,8 @@ extension SharedState {
             commands: commands,
             latencies: latencies,
             store: store,
+            buffers: buffers,
+            clientBufferBytesMax: configuration.dataPlane.buffers.clientBytes * workers.count,
             tenants: tenants(),
             handshakes: counters.handshakes.load(ordering: .relaxed),
             handshakesFailed: counters.handshakesFailed.load(ordering: .relaxed),

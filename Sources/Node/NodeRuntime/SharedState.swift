@@ -255,6 +255,7 @@ final class CounterSlot: Sendable {
     private let tenants = Mutex<[UInt32: CommandCounters]>([:])
     private let latencies = Mutex(Latencies())
     private let samples = Mutex<[RequestSamples]>([])
+    private let buffers = Mutex(BufferStatistics())
     /// Seconds of samples that wait to be taken; the oldest goes.
     private static let samplesMax = 16
 
@@ -268,6 +269,12 @@ final class CounterSlot: Sendable {
         tenants.withLock { for counters in $0.values { sum.add(counters) } }
         return sum
     }
+
+    func store(_ statistics: BufferStatistics) {
+        buffers.withLock { $0 = statistics }
+    }
+
+    func loadBuffers() -> BufferStatistics { buffers.withLock { $0 } }
 
     /// How long requests took.
     func store(_ figures: Latencies) {

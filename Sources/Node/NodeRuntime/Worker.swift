@@ -63,6 +63,8 @@ final class Worker: LinkOwner, ValueSender {
     private var mustConfirm = false
     private var readBytes: UInt64 = 0
     private var writtenBytes: UInt64 = 0
+    /// What other threads can read of the buffers.
+    private var publishedBuffers = BufferStatistics()
 
     init(index: UInt16, loop: EventLoop, shared: SharedState, topology: Topology) {
         self.index = index
@@ -159,6 +161,7 @@ final class Worker: LinkOwner, ValueSender {
         }
         // What they have read is answered in this turn: nobody looks at them again before they say more.
         executeGathered()
+        if plane.pointee.nextStallCheck <= began { closeStalled(began) }
         if plane.pointee.nextDeadline <= began { plane.pointee.advance(&turn.pointee) }
         if plane.pointee.hasErrands { run(plane.pointee.takeErrands()) }
         if links.nextDeadline <= began { links.connect(began) }
@@ -198,6 +201,11 @@ final class Worker: LinkOwner, ValueSender {
                 port.counters.store(plane.pointee.latencyFigures)
             }
         }
+        let buffers = plane.pointee.bufferStatistics(room.pointee)
+        if buffers != publishedBuffers {
+            publishedBuffers = buffers
+            port.counters.store(buffers)
+        }
         if !departed.isEmpty { departed.removeAll { !$0.goesOn && !$0.isCorked } }
         if handshakesLeft != Self.handshakesPerTurnMax { handshakesLeft = Self.handshakesPerTurnMax }
         if mustConfirm {
@@ -206,7 +214,8 @@ final class Worker: LinkOwner, ValueSender {
         }
         port.turnedAt.store(began.nanoseconds, ordering: .relaxed)
         guard unfinished.isEmpty, !areFramesWaiting else { return Instant(nanoseconds: 0) }
-        return min(min(plane.pointee.nextDeadline, links.nextDeadline), min(sweepAt, uncorkAt))
+        let planeDeadline = min(plane.pointee.nextDeadline, plane.pointee.nextStallCheck)
+        return min(min(planeDeadline, links.nextDeadline), min(sweepAt, uncorkAt))
     }
 
     /// Sends what there is for other nodes, unless it is to wait for the next turn; returns whether it does.
@@ -325,6 +334,10 @@ final class Worker: LinkOwner, ValueSender {
         )
     }
 
+    func noteProgress(of peer: PeerNumber) { plane.pointee.noteProgress(of: peer, now: loop.now.instant) }
+
+    func backlogChanged(by bytes: Int, for peer: PeerNumber) { room.pointee.backlog.add(bytes, for: peer) }
+
     func linkInterrupted(from peer: PeerNumber) {
         shared.control.post(.interruption(from: peer))
     }
@@ -440,7 +453,8 @@ final class Worker: LinkOwner, ValueSender {
 
     func equip(_ buffer: inout ByteBuffer) { plane.pointee.equip(&buffer) }
     func reclaim(_ buffer: inout ByteBuffer) { plane.pointee.reclaim(&buffer) }
-    func reclaim(_ session: ClientSession) { plane.pointee.reclaim(session) }
+    func reclaim(_ session: ClientSession, sentBytes: Int) { plane.pointee.reclaim(session, sentBytes: sentBytes) }
+    var isShortOfMemory: Bool { plane.pointee.isShortOfMemory }
 
     func touch(_ connection: ClientConnection) {
         guard !connection.isTouched else { return }
@@ -464,6 +478,7 @@ final class Worker: LinkOwner, ValueSender {
     func close(_ connection: ClientConnection) {
         guard !connection.isClosed else { return }
         port.open.remove(connection.descriptor)
+        plane.pointee.close(connection.session)
         connection.close()
         departed.append(connection)
         let last = connections.removeLast()
@@ -472,6 +487,12 @@ final class Worker: LinkOwner, ValueSender {
             last.position = connection.position
         }
         left()
+    }
+
+    private func closeStalled(_ now: Instant) {
+        for session in plane.pointee.findStalled(among: connections.map(\.session), now: now) {
+            if let connection = ClientConnection.of(session) { close(connection) }
+        }
     }
 
     /// Looks at all connections: who has been silent for too long, and who has been idle for a while.
@@ -485,6 +506,7 @@ final class Worker: LinkOwner, ValueSender {
         // Backwards, since whoever is closed makes place for the last one.
         for index in connections.indices.reversed() {
             let connection = connections[index]
+            connection.trimInput(silentSince: before(1))
             connection.trim(silentSince: before(Self.trimSeconds))
             if isTimed { connection.close(silentSince: before(idleSeconds), self) }
             if connection.isStranger, connection.openedAt.nanoseconds < before(Self.loginSeconds) {

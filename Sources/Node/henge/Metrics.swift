@@ -180,6 +180,7 @@ enum Metrics {
             "Times a busy worker flushed its corked frames to other nodes because they reached 0.5 ms or 64 KiB.",
             facts.linkCorkLimits
         )
+        page.add(facts.buffers, clientBytesMax: facts.clientBufferBytesMax)
         page.gauge(
             "henge_tombstones",
             "Tombstones (records of deleted keys) stored on this node.",
@@ -604,6 +605,16 @@ enum Metrics {
             counters.sumMismatches
         )
         page.counter(
+            "henge_throttled_requests_total",
+            "Times this node, as primary, made a request wait because too many bytes were queued for its replicas.",
+            counters.throttledRequests
+        )
+        page.counter(
+            "henge_reorder_overflows_total",
+            "Replication streams that this node restarted because too many of their entries arrived out of order.",
+            counters.earlyOverflows
+        )
+        page.counter(
             "henge_copy_reads_total",
             "Reads that this node served from its own replicas (--reads nearest).",
             counters.copyReads
@@ -767,7 +778,7 @@ enum Metrics {
     }
 
     /// The text as it grows.
-    private struct Page {
+    struct Page {
         var text = ""
 
         mutating func family(_ name: String, _ kind: String, _ help: String) {

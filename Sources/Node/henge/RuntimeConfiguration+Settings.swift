@@ -33,10 +33,12 @@ extension RuntimeConfiguration {
         control.replication.partition = settings.partition
         control.replication.fenceDelayMilliseconds = settings.fenceDelayMilliseconds
         control.replication.reads = settings.reads
+        control.replication.buffers = BufferLimits(workerBytes: settings.workerBufferBytes)
         control.workers = settings.workers
         control.usesDatagrams = settings.gossip != .tcp
         var dataPlane = DataPlaneConfiguration()
         dataPlane.itemBytesMax = settings.itemBytesMax
+        dataPlane.buffers = control.replication.buffers
         dataPlane.hasCertificates = !secured.isEmpty
         var membership = MembershipConfiguration()
         membership.clusterName = settings.clusterName

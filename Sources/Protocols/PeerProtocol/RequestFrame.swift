@@ -100,6 +100,19 @@ public struct RequestFrame {
         }
     }
 
+    /// Whether a hit is answered with the item's value.
+    @inlinable
+    public var returnsValue: Bool { !isCarriedOutOnce && verb != .flush && !terms.options.contains(.omitsValue) }
+
+    /// Of a request that returns a value: the primary may answer `deferred` if the value is longer than this. 0: it may not.
+    ///
+    /// It travels as `delta`, which reads do not use. Nodes of peer protocol 14 send 0 and ignore it.
+    @inlinable
+    public var allowanceBytes: UInt64 {
+        get { delta }
+        set { delta = newValue }
+    }
+
     /// The longest key, in bytes.
     @inlinable public static var keyBytesMax: Int { StoredKey.bytesMax }
 
@@ -179,6 +192,7 @@ public struct RequestFrame {
     @inlinable public static var epochOffset: Int { Frame.fieldsOffset + 9 }
     @inlinable public static var ticketOffset: Int { Frame.fieldsOffset + 13 }
     @inlinable public static var ageOffset: Int { Frame.fieldsOffset + 21 }
+    @inlinable public static var allowanceOffset: Int { Frame.fieldsOffset + 46 }
 }
 
 /// What a holder answers.
@@ -206,6 +220,8 @@ public enum ReplyStatus: UInt8, Sendable {
     case busy = 16
     /// The request may have been carried out, so long ago that no holder knows.
     case forgotten = 17
+    /// The value exceeds the request's allowance while the link has a backlog; `number` is its length. Nothing took effect.
+    case deferred = 18
 }
 
 /// What a holder answers, but for the value: the same between nodes, while copies are waited for, and for the client.

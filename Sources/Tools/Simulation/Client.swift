@@ -35,8 +35,12 @@ final class Client {
 
     var isIdle: Bool { inFlight.isEmpty }
 
+    private func closeSession() {
+        if let session { process?.workers[thread - 1].plane.close(session) }
+    }
+
     func disconnect() {
-        session?.isGone = true
+        closeSession()
         if let process { process.clients.removeAll { $0 === self } }
         process = nil
         session = nil
@@ -50,7 +54,7 @@ final class Client {
         for command in inFlight { history.lost(command, at: time) }
         lostRaces += inFlight.compactMap { if case .race(let race) = $0.kind { race } else { nil } }
         inFlight = []
-        session?.isGone = true
+        closeSession()
         process = nil
         session = nil
         input = []
@@ -85,6 +89,15 @@ struct Command {
     var invoked: UInt64
     /// The key whose item it lets live for good.
     var prolonged: Int?
+
+    /// Whether it stores the value with that number.
+    func stores(_ number: Int) -> Bool {
+        switch kind {
+        case .set(_, let write), .compareAndSet(_, let write, _, _), .add(_, let write), .replace(_, let write):
+            write == number
+        default: false
+        }
+    }
 
     var isWrite: Bool {
         switch kind {
@@ -291,6 +304,7 @@ extension World {
         client.input.removeFirst(consumed)
         finishTurn(process, thread)
         collect(client)
+        if process.isAlive { schedule(process, thread) }
     }
 
     /// Takes what the session has written.
@@ -302,10 +316,12 @@ extension World {
                 process.clients.removeAll { $0 === client }
                 return
             }
-            client.output += session.output.array()
+            let sent = session.output.array()
+            client.output += sent
             session.output.removeAll()
+            process.workers[client.thread - 1].plane.reclaim(session, sentBytes: sent.count)
         }
-        if session.wantsResume, !client.input.isEmpty {
+        if session.wantsResume, session.hasRoom, !client.input.isEmpty {
             queue.schedule(.clientInput(client, life: client.life), at: time + 500_000)
         }
         while !client.inFlight.isEmpty, let (answer, count) = Answer.parse(client.output, client.inFlight[0].kind) {
@@ -335,6 +351,7 @@ extension World {
         if let key = command.prolonged { history.prolong(key, at: time) }
         if case .error(let text) = answer {
             monitor.errors += 1
+            monitor.errorReplies += 1
             log("client \(client.index) at \(client.process?.node.name ?? "") \(command.kind): \(text)")
             history.lost(command, at: time)
             if text.hasPrefix("SERVER_ERROR out of memory") { history.refused(command) }
@@ -405,6 +422,11 @@ extension World {
 
     private func read(_ key: Int, _ values: [Answer.Value], _ command: Command, _ client: Client) {
         let value = values.first { $0.key == "r\(key)" }
+        if let write = value.flatMap({ History.writeNumber($0.text) }),
+            client.inFlight.contains(where: { $0.stores(write) })
+        {
+            fail("REORDERED: a read of r\(key) returned a write that client \(client.index) sent after it")
+        }
         let isExcused = history.read(
             key,
             value?.text,

@@ -174,7 +174,7 @@ package final class ClientFuzzer {
             }
         }
         if session.isClosing { counts.closed += 1 }
-        session.isGone = true
+        plane.close(session)
         plane.advance(&turn)
         _ = plane.takeTouched()
         if plane.hasErrands { failure = "an errand is left of a client that is gone" }

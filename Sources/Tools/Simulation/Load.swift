@@ -16,6 +16,10 @@ package struct Load: Hashable, Sendable {
     package var tombstoneBytesMax: Int?
     /// The most bytes of content that a learner is sent at once; with few, writes come in between.
     package var snapshotBytesMax: Int?
+    /// Each worker's memory for buffers in bytes; with little of it, reads are deferred and writes wait. Nil: the default.
+    package var bufferBytes: Int?
+    /// The speed of each connection between nodes; nil: bytes never queue.
+    package var linkBytesPerSecond: Int?
     /// One turn in eight of a node's workers takes up to so long, in milliseconds: its clock was read at its begin. 0: none does.
     package var turnMillisecondsMax: UInt64 = 0
     /// The longest that a client waits before its next request, in milliseconds.

@@ -8,6 +8,8 @@ import PeerProtocol
 struct Monitor {
     var answers: UInt64 = 0
     var errors: UInt64 = 0
+    /// Of the errors, those that a node sent. The others are slow misses.
+    var errorReplies: UInt64 = 0
     var misses: UInt64 = 0
     var unanswered: UInt64 = 0
     var refusals: [String] = []

@@ -22,6 +22,8 @@ final class Connection {
         var isOpen = false
         /// When the last bytes towards this end arrive: a connection does not reorder.
         var lastArrival: UInt64 = 0
+        /// When the last bytes towards this end have left the other, if links have a limited speed.
+        var busyUntil: UInt64 = 0
         /// Bytes towards this end that a fault holds back.
         var held: [[UInt8]] = []
         /// The other end's close is behind what is held.

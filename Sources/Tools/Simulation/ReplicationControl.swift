@@ -9,6 +9,11 @@ package enum Invariant: String, Sendable {
     case nothingLost = "LOST"
     case nothingStale = "STALE"
     case nothingTwice = "TWICE"
+    /// A client's requests about one key take effect in its order.
+    case clientOrder = "REORDERED"
+    /// Overload removes no replica.
+    case busyReplicasStay = "LATE REPLICA"
+    case boundedBacklog = "BACKLOG"
     case oneHolder = "TWO HOLDERS"
     /// A planned change costs no request.
     case silentChanges = "errors during a planned change"
@@ -154,6 +159,24 @@ package struct ReplicationControl: Sendable {
             NodeRules(.without(\.replicasReadSettled)),
             breaks: .nothingStale,
             in: "nodes=3 replicas=2 reads=nearest clients=40; cut n1 n2; run 100; crash n1; run 1500"
+        ),
+        ReplicationControl(
+            "writesAwaitReads",
+            NodeRules(.without(\.writesAwaitReads)),
+            breaks: .clientOrder,
+            in: "nodes=3 replicas=1 clients=40 keys=4 values=2000 buffers=16384; run 1000"
+        ),
+        ReplicationControl(
+            "busyReplicasAreAwaited",
+            NodeRules(.without(\.awaitsProgressingReplicas)),
+            breaks: .busyReplicasStay,
+            in: "nodes=3 replicas=1 clients=100 values=20000 buffers=4000000 bandwidth=1000000; bearLoad 2000"
+        ),
+        ReplicationControl(
+            "linkBacklogIsBounded",
+            NodeRules(.without(\.boundsLinkBacklog)),
+            breaks: .boundedBacklog,
+            in: "nodes=3 replicas=1 clients=400 values=20000 buffers=131072 bandwidth=2000000; bearLoad 1000"
         ),
         ReplicationControl(
             "drainHandsOver",

@@ -94,6 +94,8 @@ package struct Scenario: Sendable {
         /// For so many milliseconds no member loses its lease.
         case keepLeases(UInt64)
         case expectNoLease(Int)
+        /// For so many milliseconds no replica is late, no request fails, and every link's backlog stays within the buffers.
+        case bearLoad(UInt64)
         /// Of the running members, exactly these have been fenced since their process started.
         case expectFenced([Int])
         /// The node has not discarded its side of a split.
@@ -314,6 +316,7 @@ extension Scenario {
         case .awaitService(let limit): world.awaitService(within: limit)
         case .keepLeases(let milliseconds): world.keepLeases(milliseconds: milliseconds)
         case .expectNoLease(let index): world.expectNoLease(index)
+        case .bearLoad(let milliseconds): world.bearLoad(milliseconds: milliseconds)
         case .expectFenced(let indices): world.expectFenced(indices)
         case .expectContinued(let index): world.expectContinued(index)
         case .awaitVersion(let version, let limit): world.awaitVersion(version, within: limit)

@@ -51,6 +51,8 @@ package struct Schedule: Sendable {
         if load.memoryBytes != usual.memoryBytes { options.append("memory=\(load.memoryBytes)") }
         if let bytes = load.tombstoneBytesMax { options.append("tombstones=\(bytes)") }
         if let bytes = load.snapshotBytesMax { options.append("snapshots=\(bytes)") }
+        if let bytes = load.bufferBytes { options.append("buffers=\(bytes)") }
+        if let rate = load.linkBytesPerSecond { options.append("bandwidth=\(rate)") }
         if load.turnMillisecondsMax != 0 { options.append("turns=\(load.turnMillisecondsMax)") }
         if load.pauseMillisecondsMax != usual.pauseMillisecondsMax {
             options.append("pauses=\(load.pauseMillisecondsMax)")
@@ -102,6 +104,8 @@ package struct Schedule: Sendable {
         case "memory": scenario.load.memoryBytes = try count(1_000_000...1_000_000_000)
         case "tombstones": scenario.load.tombstoneBytesMax = try count(0...1_000_000)
         case "snapshots": scenario.load.snapshotBytesMax = try count(1...1_000_000)
+        case "buffers": scenario.load.bufferBytes = try count(4096...1_000_000_000)
+        case "bandwidth": scenario.load.linkBytesPerSecond = try count(100_000...10_000_000_000)
         case "turns": scenario.load.turnMillisecondsMax = UInt64(try count(0...1000))
         case "pauses": scenario.load.pauseMillisecondsMax = UInt64(try count(1...10_000))
         case "tenants": scenario.load.hasTenants = try flag()

@@ -9,7 +9,7 @@ struct Shape {
         case grown(from: Int, [Scenario.Step])
     }
 
-    private let load: Load
+    private var load: Load
     private let partition: PartitionPolicy
     private let origin: Origin
 
@@ -29,6 +29,8 @@ struct Shape {
             origin = .grown(from: first, Self.joins(nodes - first, splitFrom: first, using: &random))
         default: origin = .formed
         }
+        load.bufferBytes = [nil, nil, nil, nil, 16 << 10, 256 << 10].randomElement(using: &random) ?? nil
+        if Int.random(in: 0..<6, using: &random) == 0 { load.linkBytesPerSecond = 125_000_000 }
     }
 
     /// Joins at moments that the seed draws; with `splitFrom`, the last joiner is cut off from so many first members.

@@ -58,6 +58,7 @@ extension Scenario.Step {
         case .moveClients(let nodes): (["moveClients"] + nodes.map(name)).joined(separator: " ")
         case .awaitService(let milliseconds): "awaitService \(milliseconds)"
         case .keepLeases(let milliseconds): "keepLeases \(milliseconds)"
+        case .bearLoad(let milliseconds): "bearLoad \(milliseconds)"
         case .slowDisk(let milliseconds, let nodes): "slowDisk \(milliseconds) \(names(nodes))"
         case .setClock(let node, let error): "setClock \(name(node)) \(error)"
         case .slewClock(let node, let thousandths): "slewClock \(name(node)) \(thousandths)"
@@ -123,6 +124,7 @@ extension Scenario.Step {
         case "moveClients": self = .moveClients(try words.nodes())
         case "awaitService": self = .awaitService(try words.number("a time"))
         case "keepLeases": self = .keepLeases(try words.number("a time"))
+        case "bearLoad": self = .bearLoad(try words.number("a time"))
         case "slowDisk": self = .slowDisk(try words.number("a time"), try words.nodes())
         case "setClock":
             let limit = MachineClock.errorMillisecondsMax
@@ -162,7 +164,7 @@ extension Scenario.Step {
         case .run, .settle, .addNode, .heal, .flushAll, .flushOther, .flushLater, .loss, .lossOfAll, .slow, .late,
             .beginStrict,
             .endStrict, .beginTimes, .endTimes, .startAll, .removeClones, .allowSecondCluster, .awaitService,
-            .keepLeases, .awaitVersion, .awaitReplicas:
+            .keepLeases, .awaitVersion, .awaitReplicas, .bearLoad:
             []
         }
     }

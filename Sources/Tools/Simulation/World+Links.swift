@@ -91,14 +91,20 @@ extension World {
         thread.dirty.append(connection)
     }
 
-    /// The members for which a fault holds back more than a connection should have waiting.
-    func congested(_ thread: SimulatedThread) -> Set<PeerNumber> {
-        var congested: Set<PeerNumber> = []
-        for (number, connection) in thread.links where thread.rules.link(to: connection.peer) == number {
-            let bytes = connection.atAcceptor.held.reduce(into: 0) { $0 += $1.count }
-            if bytes > Turn.backlogBytesMax { congested.insert(connection.peer) }
+    /// What a thread has for other nodes and the network has not taken, because of a fault or the links' speed.
+    func backlog(_ process: Process, _ thread: SimulatedThread) -> LinkBacklog {
+        var backlog = LinkBacklog()
+        for connection in thread.links.values {
+            let isOpener = isOpener(connection, process, thread)
+            let peer = isOpener ? connection.peer : connection.acceptorPeer
+            backlog.add(unsentBytes(toward: isOpener ? connection.atAcceptor : connection.atOpener), for: peer)
         }
-        return congested
+        return backlog
+    }
+
+    func unsentBytes(toward end: Connection.End) -> Int {
+        let queued = (max(end.busyUntil, time) - time) * UInt64(options.load.linkBytesPerSecond ?? 0) / 1_000_000_000
+        return end.held.reduce(Int(queued)) { $0 + $1.count }
     }
 
     func isOpener(_ connection: Connection, _ process: Process, _ thread: SimulatedThread) -> Bool {
@@ -151,8 +157,23 @@ extension World {
             return
         }
         if network.isBlocked(target, source) { startPatience(connection, atOpener: !toOpener) }
+        guard let rate = options.load.linkBytesPerSecond else {
+            return deliver(bytes, connection, toOpener: toOpener, after: extraDelay + UInt64(bytes.count) * 2)
+        }
+        // Each frame arrives as soon as it is through, not with the last one of its turn.
+        var rest = bytes[...]
+        while let count = rest.withUnsafeBytes({ try? Frame.next(in: $0)?.consumed }) {
+            let busyUntil = toOpener ? connection.atOpener.busyUntil : connection.atAcceptor.busyUntil
+            let until = max(busyUntil, time) + UInt64(count) * 1_000_000_000 / UInt64(rate)
+            if toOpener { connection.atOpener.busyUntil = until } else { connection.atAcceptor.busyUntil = until }
+            deliver(Array(rest.prefix(count)), connection, toOpener: toOpener, after: extraDelay + until - time)
+            rest = rest.dropFirst(count)
+        }
+    }
+
+    private func deliver(_ bytes: [UInt8], _ connection: Connection, toOpener: Bool, after extraDelay: UInt64) {
         let lost = network.retransmissionDelay(using: &random)
-        let delay = network.delay(using: &random) + extraDelay + UInt64(bytes.count) * 2 + lost
+        let delay = network.delay(using: &random) + extraDelay + lost
         if toOpener {
             let at = max(connection.atOpener.lastArrival + 1, time + delay)
             connection.atOpener.lastArrival = at
@@ -219,7 +240,11 @@ extension World {
         var thread = process.threads[toOpener ? connection.openerThread : connection.acceptorThread]
         var isAdmitting = false
         bytes.withUnsafeBytes { raw in
-            if thread.index > 0 { process.workers[thread.index - 1].plane.expect(raw) }
+            if thread.index > 0 {
+                let (worker, now) = (process.workers[thread.index - 1], process.node.instant(at: time))
+                worker.plane.noteProgress(of: toOpener ? connection.peer : connection.acceptorPeer, now: now)
+                worker.plane.expect(raw)
+            }
             var offset = 0
             do throws(MalformedBytes) {
                 while process.isAlive, toOpener ? connection.atOpener.isOpen : connection.atAcceptor.isOpen,

@@ -40,6 +40,7 @@ extension World {
         replication.rules = options.rules.replication
         replication.clusterRules = options.rules.cluster
         if let bytes = options.load.snapshotBytesMax { replication.snapshotBytesMax = bytes }
+        if let bytes = options.load.bufferBytes { replication.buffers = BufferLimits(workerBytes: bytes) }
         var configuration = ControlConfiguration()
         configuration.replication = replication
         configuration.workers = options.workers
@@ -52,6 +53,7 @@ extension World {
         membership.clusterName = Self.clusterName
         var dataPlane = DataPlaneConfiguration()
         if options.load.hasTenants { dataPlane.users = Self.users }
+        dataPlane.buffers = replication.buffers
         dataPlane.rules = options.rules.replication
         let shards = ShardTable(
             count: Self.shardsPerNode,

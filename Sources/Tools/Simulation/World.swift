@@ -267,6 +267,8 @@ package final class World {
         _ body: (inout DataPlane, inout Turn) throws(Failure) -> Result
     ) throws(Failure) -> Result {
         thread.turn.context = context(process)
+        // It takes time, and the default limits are out of reach.
+        if options.load.bufferBytes != nil { thread.turn.backlog = backlog(process, thread) }
         return try body(&process.workers[thread.index - 1].plane, &thread.turn)
     }
 
@@ -343,7 +345,7 @@ package final class World {
         if thread.index == 0 {
             tell(process) { _, _ in }
             if process.control.mayAdvance(to: now(process).instant) {
-                thread.turn.congested = congested(thread)
+                thread.turn.backlog = backlog(process, thread)
                 tell(process) { $0.advance(&$1) }
             }
             deliverControl(process, thread)
@@ -360,7 +362,7 @@ package final class World {
         schedule(process, thread)
     }
 
-    private func schedule(_ process: Process, _ thread: SimulatedThread) {
+    func schedule(_ process: Process, _ thread: SimulatedThread) {
         var next: UInt64
         if thread.index == 0 {
             next = process.node.time(of: process.control.nextDeadline)

@@ -29,6 +29,8 @@ package struct LinkRules: Sendable {
     package static let farewellMilliseconds: UInt64 = 300
     /// Who stands still for so long may have missed that its lease was given back.
     package static let pauseMilliseconds: UInt64 = 50
+    /// See `mustClose`.
+    static let oldBacklogBytesMax = 256 << 20
 
     /// What the beginning or the end of a connection means.
     package enum Change: Hashable, Sendable {
@@ -267,6 +269,12 @@ package struct LinkRules: Sendable {
     package func link(to peer: PeerNumber) -> UInt32? {
         guard let link = outgoing[peer], case .works = links[link]?.stage else { return nil }
         return link
+    }
+
+    /// Whether a connection is to be closed for its unsent bytes. That applies only to a node of cluster version 1, which
+    /// neither limits its requests nor accepts the size of a value in place of the value.
+    package func mustClose(_ link: UInt32, unsentBytes: Int) -> Bool {
+        unsentBytes > Self.oldBacklogBytesMax && links[link]?.supported == .first
     }
 
     /// Whether answers to a member leave on the connection.

@@ -22,6 +22,8 @@ struct AccessReports: ~Copyable {
     static let accessesMilliseconds: UInt64 = 50
     /// Hashes that a copy notes under one hold of its lock, at most.
     static let accessesRunMax = 64
+    /// A node for which more bytes than this are unsent gets no hints.
+    static let backlogBytesMax = 1 << 20
 
     private static let severalPeers = PeerNumber(.max)
 
@@ -111,7 +113,7 @@ struct AccessReports: ~Copyable {
         _ counters: inout ShardPlane.Counters,
         _ turn: inout Turn
     ) {
-        guard peers[peer]?.isReachable == true, !turn.congested.contains(peer) else {
+        guard peers[peer]?.isReachable == true, turn.backlog.bytes(for: peer) <= backlogBytesMax else {
             counters.accessesDropped += UInt64(hashes.count)
             return
         }

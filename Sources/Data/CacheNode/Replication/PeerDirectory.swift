@@ -47,12 +47,16 @@ struct PeerDirectory: Sendable {
     private var figures: [PeerFigures] = []
     /// Something is to go on without a copy, as soon as the voters have answered this node once more.
     private var wantsLease = false
+    private(set) var progress = ReplicaProgress()
     private let writeDeadlineMilliseconds: UInt64
+    private let progressDeadlineMilliseconds: UInt64
     private let leaseMilliseconds: UInt64
     private let lateMilliseconds: UInt64
 
     init(_ configuration: ReplicationConfiguration) {
         writeDeadlineMilliseconds = configuration.writeDeadlineMilliseconds
+        progressDeadlineMilliseconds =
+            configuration.rules.awaitsProgressingReplicas ? configuration.progressDeadlineMilliseconds : 0
         leaseMilliseconds = configuration.leaseMilliseconds
         lateMilliseconds = configuration.lateMilliseconds
     }
@@ -130,6 +134,20 @@ struct PeerDirectory: Sendable {
 
     /// Records that a reply has waited too long for a member.
     mutating func noteLate(_ peer: PeerNumber, now: Instant) { members[peer]?.lateAt = now }
+
+    /// Records that data has come from a member's worker.
+    mutating func recordProgress(of peer: PeerNumber, _ now: Instant) {
+        if let slot = slot(of: peer) { progress.record(slot, at: now) }
+    }
+
+    mutating func adopt(_ other: ReplicaProgress) { progress.merge(other) }
+
+    /// Whether a reply that has waited for so many milliseconds goes on waiting for a replica, because that is working
+    /// through a queue. Removing it would not shorten the queue, and would leave the slice with a replica less.
+    mutating func isProgressing(_ slot: NodeSlot, waited: UInt64, _ context: Context) -> Bool {
+        guard waited < progressDeadlineMilliseconds, let last = progress[slot] else { return false }
+        return !isOverdue(last, context)
+    }
 
     /// Decides which members are late. Returns whether that has changed for any of them.
     mutating func refreshLateness(_ context: Context) -> Bool {

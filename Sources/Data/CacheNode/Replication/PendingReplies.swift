@@ -40,6 +40,8 @@ struct PendingReplies: ~Copyable {
     /// Offsets of the slices whose replies wait. A slice stays listed for a while after its last reply has left.
     private(set) var waiting: [Int] = []
     private(set) var count = 0
+    /// The bytes of the values in those replies.
+    private(set) var valueBytes = 0
     /// For each slice the version of the oldest write that some copy may lack; `max` where there is none.
     private var underWay: SliceColumn<UInt64>
     private let countMax: Int
@@ -90,6 +92,7 @@ struct PendingReplies: ~Copyable {
             underWay[local] = readsAwaitReplicas ? version : .max
         }
         let position = state.keeper.mark.position
+        valueBytes += reply.valueBytes
         state.answers.answers.append(
             PendingAnswer(
                 position: position,
@@ -118,6 +121,7 @@ struct PendingReplies: ~Copyable {
         while let position = state.answers.answers.first?.position, position <= acknowledged {
             let first = state.answers.answers.removeFirst()
             completed += 1
+            if valueBytes > 0 { valueBytes -= first.reply.valueBytes }
             let waited = turn.now.instant.nanoseconds(since: first.since)
             longestWaitNanoseconds = max(longestWaitNanoseconds, waited)
             if let copy { peers.recordWait(nanoseconds: waited, for: copy) }
@@ -135,6 +139,7 @@ struct PendingReplies: ~Copyable {
     mutating func abandon(_ local: Int, _ queue: inout Queue, _ turn: inout Turn) -> Int {
         let abandoned = queue.count
         while let answer = queue.answers.popFirst() {
+            valueBytes -= answer.reply.valueBytes
             turn.completions.append(Turn.Completion(origin: answer.origin, reply: Reply(ReplyHead(.unknown))))
         }
         count -= abandoned

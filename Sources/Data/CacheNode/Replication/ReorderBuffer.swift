@@ -9,17 +9,21 @@ struct ReorderBuffer {
 
     /// The number of entries in all streams.
     private(set) var count = 0
+    private var bytes = 0
     private let countMax: Int
+    private let bytesMax: Int
 
-    init(countMax: Int) {
+    init(countMax: Int, bytesMax: Int) {
         self.countMax = countMax
+        self.bytesMax = bytesMax
     }
 
     /// Keeps an entry of `source`, unless it is a duplicate. Returns false if there is no room for it.
     mutating func hold(_ sequence: UInt64, body: UnsafeRawBufferPointer, in source: inout InStream?) -> Bool {
         if source?.early.entries.contains(where: { $0.sequence == sequence }) != false { return true }
-        guard count < countMax else { return false }
+        guard count < countMax, bytes < bytesMax else { return false }
         count += 1
+        bytes += body.count
         source?.early.entries.append((sequence, Array(body)))
         return true
     }
@@ -30,12 +34,15 @@ struct ReorderBuffer {
             let index = source?.early.entries.firstIndex(where: { $0.sequence == applied + 1 })
         else { return nil }
         count -= 1
-        return source?.early.entries.remove(at: index).body
+        let body = source?.early.entries.remove(at: index).body
+        bytes -= body?.count ?? 0
+        return body
     }
 
     /// Replaces the stream that a slice follows, and discards the entries of the old one.
     mutating func replace(_ source: inout InStream?, with new: InStream?) {
         count -= source?.early.entries.count ?? 0
+        for entry in source?.early.entries ?? [] { bytes -= entry.body.count }
         source = new
     }
 }

@@ -7,6 +7,8 @@ package struct Reply: Sendable {
     /// Nil where it is empty, as it is for most writes: references to an empty array are counted as well.
     private let bytes: [UInt8]?
 
+    var valueBytes: Int { bytes?.count ?? 0 }
+
     func withValue<Result>(_ body: (UnsafeRawBufferPointer) -> Result) -> Result {
         bytes?.withUnsafeBytes(body) ?? body(UnsafeRawBufferPointer(start: nil, count: 0))
     }

@@ -78,6 +78,9 @@ extension ShardPlane {
 
     // MARK: - Late replicas
 
+    /// Takes `ShardTable.replicaProgress`.
+    package mutating func adopt(_ progress: ReplicaProgress) { peers.adopt(progress) }
+
     /// A member was late for some slice of this node: for a while answers wait for it a moment only.
     package mutating func noteLate(_ peer: PeerNumber, now: Instant) { peers.noteLate(peer, now: now) }
 

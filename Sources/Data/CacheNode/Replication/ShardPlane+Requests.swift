@@ -12,7 +12,7 @@ package enum Execution {
     case done(Outcome)
     /// Taken effect here; the answer follows as a completion when the copies have it.
     case pending
-    /// This node does not serve the slice now; it may know who does.
+    /// This node does not serve the slice now, or has no room for the request; it may know who serves it. Nothing took effect.
     case elsewhere(PeerNumber)
     /// Too many writes wait for copies.
     case busy
@@ -79,6 +79,10 @@ extension ShardPlane {
         }
         guard level != .reads else { return .elsewhere(.none) }
         guard replies.hasRoom else { return .busy }
+        if level == .replicated, isShortOfBuffers(turn), mustThrottle(frame, local, hash: hash, turn) {
+            counters.throttledRequests += 1
+            return .elsewhere(.none)
+        }
         if frame.ageMilliseconds > 0, let reply = recall(frame, slice, hash: hash, now) {
             reanswer(slice, reply, origin, &turn)
             return .pending
@@ -132,6 +136,31 @@ extension ShardPlane {
             answerer: asker == nil ? nil : services.answerer(local) - 1
         )
         return .pending
+    }
+
+    /// A quick test that is true whenever `mustThrottle` may be.
+    @inline(__always)
+    private func isShortOfBuffers(_ turn: borrowing Turn) -> Bool {
+        turn.unsentBytes >= configuration.buffers.entryBacklogBytes
+            || replies.valueBytes >= configuration.buffers.pendingValueBytes
+    }
+
+    /// Whether a request that may write has to be retried later, because its entry or its reply would exceed a limit.
+    @inline(never)
+    private func mustThrottle(_ frame: RequestFrame, _ local: Int, hash: UInt64, _ turn: borrowing Turn) -> Bool {
+        let itemBytes = store.peek(hash: hash, key: frame.key, now: turn.now)?.value.count ?? 0
+        if frame.returnsValue, !mayHoldReply(valueBytes: itemBytes) { return true }
+        guard configuration.rules.boundsLinkBacklog else { return false }
+        // The entry of an append carries the whole item.
+        let entryBytes = frame.value.count + (frame.verb == .append || frame.verb == .prepend ? itemBytes : 0)
+        // Small writes have headroom, so that large ones do not stop them.
+        let limit = configuration.buffers.entryBacklogBytes * (entryBytes > configuration.buffers.smallBytes ? 1 : 2)
+        return states[local].streams.all.contains { $0.isFlowing && turn.isCongested($0.peer, limit: limit) }
+    }
+
+    /// Whether a copy of a value may wait for the replicas.
+    private func mayHoldReply(valueBytes: Int) -> Bool {
+        valueBytes <= configuration.buffers.tinyBytes || replies.valueBytes < configuration.buffers.pendingValueBytes
     }
 
     /// Whom the only copy is to answer in this node's place, as soon as it has the write: that saves a message, and this node
@@ -200,7 +229,12 @@ extension ShardPlane {
         guard showsWriteUnderWay(slice, hash: hash, key: frame.key, now: turn.now) else { return .done(outcome) }
         guard replies.hasRoom else { return .busy }
         inquire(slice, &turn)
-        let reply = Reply(outcome.head, value: outcome.value(for: frame))
+        let value = outcome.value(for: frame)
+        guard mayHoldReply(valueBytes: value.count) else {
+            counters.throttledRequests += 1
+            return .elsewhere(.none)
+        }
+        let reply = Reply(outcome.head, value: value)
         let local = slice - slices.lowerBound
         replies.suspend(local, &states[local], replies.oldestVersion(local), reply, origin, turn.now.instant)
         return .pending

@@ -134,12 +134,20 @@ extension ShardPlane {
             state.pointee.awaitsReaders
             ? 0 : state.pointee.answers.first.map { now.milliseconds(since: $0.since) } ?? 0
         if !context.mayServe { schedule.noteMissingLease() }
+        var progressing = SlotList()
+        if !state.pointee.answers.isEmpty, isLate || !late.isEmpty {
+            for slot in state.pointee.keeper.awaitedCopies(state.pointee.view)
+            where peers.isProgressing(slot, waited: waited, context) {
+                progressing.append(slot)
+            }
+        }
         return SliceKeeper.Situation(
             owners: owners,
             hasLease: context.mayServe,
             hasUnanswered: !state.pointee.answers.isEmpty,
             isLate: isLate,
             late: late,
+            progressing: progressing,
             hasWaited: waited >= configuration.lateDeadlineMilliseconds,
             appliedIndex: appliedIndex,
             reachable: reachable,

@@ -68,6 +68,8 @@ package struct ShardPlane: ~Copyable {
         package var sumMismatches: UInt64 = 0
         package var earlyOverflows: UInt64 = 0
         package var lostWrites: UInt64 = 0
+        /// Attempts that were refused because too many bytes waited for replicas.
+        package var throttledRequests: UInt64 = 0
         /// Reads that this node answered as a copy of the slice.
         package var copyReads: UInt64 = 0
         /// Reads that a copy was told of; one for each copy.
@@ -102,7 +104,7 @@ package struct ShardPlane: ~Copyable {
         placement = DesiredPlacement(configuration)
         requests = RequestMemory(slices: slices, entriesMax: configuration.requestsKnownMax)
         replies = PendingReplies(slices: slices.count, configuration)
-        reordering = ReorderBuffer(countMax: configuration.earlyEntriesMax)
+        reordering = ReorderBuffer(countMax: configuration.earlyEntriesMax, bytesMax: configuration.earlyBytesMax)
         states = .allocate(capacity: slices.count)
         states.initialize(repeating: SliceState(), count: slices.count)
     }
@@ -197,20 +199,20 @@ package struct ShardPlane: ~Copyable {
                 replies.unlist(at: index)
                 continue
             }
-            if findLate(states[local], first, turn.now.instant, &late) { settle(slices.lowerBound + local, &turn) }
+            if findLate(states[local], first, turn.context, &late) { settle(slices.lowerBound + local, &turn) }
             index += 1
         }
     }
 
     /// Notes for whom an answer has waited too long; whether one of them was known to be late, so that the slice goes on
     /// without it now.
-    private func findLate(
+    private mutating func findLate(
         _ state: borrowing SliceState,
         _ answer: PendingAnswer,
-        _ now: Instant,
+        _ context: Context,
         _ late: inout Set<PeerNumber>
     ) -> Bool {
-        let waited = now.milliseconds(since: answer.since)
+        let waited = context.now.instant.milliseconds(since: answer.since)
         guard waited >= configuration.lateDeadlineMilliseconds, !state.awaitsReaders else { return false }
         var isKnown = false
         for follower in state.keeper.followers
@@ -219,6 +221,7 @@ package struct ShardPlane: ~Copyable {
         {
             let peer = peers[slot: follower.copy]
             guard peer.isLate || waited >= configuration.writeDeadlineMilliseconds else { continue }
+            if follower.acknowledged != nil, peers.isProgressing(follower.copy, waited: waited, context) { continue }
             late.insert(peer.number)
             isKnown = isKnown || peer.isLate
         }

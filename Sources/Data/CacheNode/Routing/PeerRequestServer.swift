@@ -6,8 +6,10 @@ import PeerProtocol
 struct PeerRequestServer {
     private let worker: UInt16
     private let shards: LocalShards?
+    private let backlogBytesMax: Int
 
-    init(worker: UInt16, shards: LocalShards?) {
+    init(worker: UInt16, shards: LocalShards?, configuration: DataPlaneConfiguration) {
+        backlogBytesMax = configuration.rules.boundsLinkBacklog ? configuration.buffers.responseBacklogBytes : .max
         self.worker = worker
         self.shards = shards
     }
@@ -31,6 +33,7 @@ struct PeerRequestServer {
         let index = shards.index(of: slice)
         let shard = shards.lock(index)
         defer { shards.unlock(index) }
+        if turn.unsentBytes >= backlogBytesMax, deferValue(frame, hash: hash, shard, peer, link, &turn) { return }
         if frame.verb == .get, shard.pointee.mayRead(slice, turn.context) {
             // Most of what nodes ask each other.
             let found = shard.pointee.store.find(hash: hash, key: frame.key, now: turn.now)
@@ -43,7 +46,7 @@ struct PeerRequestServer {
                 if let value = item.value.whole {
                     ResponseFrame(id: frame.id, head, value: value).append(to: &buffer)
                 } else {
-                    item.value.withBytes { ResponseFrame(id: frame.id, head, value: $0).append(to: &buffer) }
+                    Self.appendResponse(frame.id, head, item.value, to: &buffer)
                 }
             }
             return
@@ -63,16 +66,42 @@ struct PeerRequestServer {
         )
         switch execution {
         case .done(let outcome):
-            turn.send(to: .link(link)) { buffer in
-                outcome.value(for: frame).withBytes {
-                    ResponseFrame(id: frame.id, outcome.head, value: $0).append(to: &buffer)
-                }
+            turn.send(to: .link(link)) {
+                Self.appendResponse(frame.id, outcome.head, outcome.value(for: frame), to: &$0)
             }
         case .busy:
             turn.send(to: .link(link)) { ResponseFrame(id: frame.id, ReplyHead(.busy)).append(to: &$0) }
         case .pending: break
         case .elsewhere(let hint): redirect(frame.id, slice: slice, hint: hint, link, routes, &turn)
         }
+    }
+
+    /// Copies a value that may be stored in several parts directly into the frame.
+    private static func appendResponse(_ id: UInt64, _ head: ReplyHead, _ value: ItemValue, to buffer: inout ByteBuffer)
+    {
+        let start = buffer.count
+        ResponseFrame(id: id, head).append(to: &buffer)
+        value.append(to: &buffer)
+        Frame.end(start, in: &buffer)
+    }
+
+    /// Responds with the size of a value that the link has no room for. Returns false if the request is to be executed.
+    @inline(never)
+    private func deferValue(
+        _ frame: RequestFrame,
+        hash: UInt64,
+        _ shard: UnsafeMutablePointer<ShardPlane>,
+        _ peer: PeerNumber,
+        _ link: UInt32,
+        _ turn: inout Turn
+    ) -> Bool {
+        guard frame.returnsValue, frame.allowanceBytes > 0, turn.isCongested(peer, limit: backlogBytesMax),
+            let bytes = shard.pointee.store.peek(hash: hash, key: frame.key, now: turn.now)?.value.count,
+            bytes > frame.allowanceBytes
+        else { return false }
+        let response = ResponseFrame(id: frame.id, ReplyHead(.deferred, number: UInt64(bytes)))
+        turn.send(to: .link(link)) { response.append(to: &$0) }
+        return true
     }
 
     /// Sends the response to another node's write that waited for replicas.

@@ -9,6 +9,10 @@ enum RequestState {
     case forwarded(to: PeerNumber)
     /// Nobody serves the slice, as far as is known; it is tried again.
     case parked
+    /// It waits for the window to its primary.
+    case queued
+    /// A read that waits until its caller has room for the value. It does not time out.
+    case deferred
 }
 
 /// A client's request that left the call stack.
@@ -20,6 +24,13 @@ struct PendingRequest<Tag> {
     let isCarriedOutOnce: Bool
     let isRemembered: Bool
     let isRead: Bool
+    let returnsValue: Bool
+    /// Whether its value can be fetched again. A read that expires its item cannot be repeated.
+    let isRepeatable: Bool
+    /// The length of the value that it carries, or that it is known to return; 0 for a read that was never deferred.
+    private(set) var transferBytes: Int
+    /// The primary whose window it occupies or waits for.
+    private(set) var window: PeerNumber?
     /// Some holder may have carried it out, whose answer is lost.
     private(set) var mayBeDone = false
     /// Whether a copy may answer it in the holder's place.
@@ -29,7 +40,7 @@ struct PendingRequest<Tag> {
     private(set) var state: RequestState
     private var bytes = UnsafeMutableRawBufferPointer(start: nil, count: 0)
     let since: Instant
-    let deadline: Instant
+    private(set) var deadline: Instant
     private var sentAt = Instant(nanoseconds: 0)
     /// How often a node said that it does not hold the slice, since the request was parked last.
     private var attempts = 0
@@ -41,6 +52,9 @@ struct PendingRequest<Tag> {
         isCarriedOutOnce = frame.isCarriedOutOnce
         isRemembered = frame.isRemembered
         isRead = frame.isRead
+        returnsValue = frame.returnsValue
+        isRepeatable = returnsValue && frame.exptime >= 0
+        transferBytes = frame.value.count
         self.state = state
         self.since = since
         self.deadline = deadline
@@ -66,6 +80,19 @@ struct PendingRequest<Tag> {
     /// Whether the copy that may have been to answer has been silent for so long that the holder is asked.
     func isUnanswered(_ now: Instant) -> Bool {
         isAnswerable && now.milliseconds(since: sentAt) >= 250
+    }
+
+    /// Whether it is too early to send it again. A large frame waits a millisecond for each 32 KiB, up to 50.
+    func isBackingOff(_ now: Instant) -> Bool {
+        now.milliseconds(since: sentAt) < UInt64(min(50, bytes.count >> 15))
+    }
+
+    /// Whether it has been sent nowhere since its last attempt ended.
+    var isUnsent: Bool {
+        switch state {
+        case .parked, .queued, .deferred: true
+        case .executing, .forwarded: false
+        }
     }
 
     /// Sets where the table keeps the frame. The attachment follows it.
@@ -102,7 +129,30 @@ struct PendingRequest<Tag> {
         attempts = 0
     }
 
-    mutating func awaitReplicas() { state = .executing }
+    mutating func executeHere() { state = .executing }
+
+    mutating func occupyWindow(of primary: PeerNumber) { window = primary }
+
+    mutating func enqueue(for primary: PeerNumber) {
+        state = .queued
+        window = primary
+    }
+
+    /// Makes a read wait, and entitles its next attempt to a value of this length.
+    mutating func deferValue(of valueBytes: Int) {
+        state = .deferred
+        window = nil
+        deadline = .distantFuture
+        transferBytes = valueBytes
+        bytes.storeBytes(
+            of: UInt64(valueBytes).littleEndian,
+            toByteOffset: RequestFrame.allowanceOffset,
+            as: UInt64.self
+        )
+    }
+
+    /// Starts the time limit anew, after a wait that was no fault of the primary.
+    mutating func restart(until deadline: Instant) { self.deadline = deadline }
 
     /// The result of the last attempt will never be known.
     mutating func loseAnswer() { mayBeDone = true }

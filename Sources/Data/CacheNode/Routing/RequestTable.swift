@@ -104,6 +104,12 @@ struct RequestTable<Tag>: ~Copyable {
         return rows[row].request
     }
 
+    /// Frees the memory of a removed request's large frame.
+    mutating func releaseFrame(of id: UInt64) {
+        let row = rows + Int(id & 0xffff_ffff)
+        if !row.pointee.isUsed { row.pointee.frame.removeAll(shrinkingTo: Self.frameBytesKept) }
+    }
+
     /// Gives a request another number; the old one names nothing any more.
     mutating func renumber(_ id: UInt64) -> UInt64 {
         guard let row = row(of: id) else { preconditionFailure("request \(id) is not in the table") }

@@ -11,6 +11,9 @@ import PeerProtocol
 // A request that leaves the call stack lives in one table until it is answered. Being wrong about who holds a slice
 // costs a hop: the asked node says who does. While nobody serves a slice (a cut over, a crash that is not yet certain)
 // requests wait here.
+//
+// Large values first wait for the window to their primary (`TransferWindows`). A read whose value fits neither the link nor
+// its caller is deferred: only the value's size is kept, and the read is repeated when the caller has reserved room for it.
 
 /// A worker's routing. It works without a local store, too: then every request is forwarded.
 struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
@@ -34,6 +37,11 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     private var expected = ExpectedRequests()
     private var flushes: Flushes
     private var parked: [UInt64] = []
+    private var windows: TransferWindows
+    private var deferredCount = 0
+    private var progress = ProgressReporter()
+    /// Only its counts of deferred reads and of waits for a window.
+    private(set) var buffers = BufferStatistics()
     /// The last ticket of a request; other workers and nodes begin elsewhere.
     private var lastTicket: UInt64 = 0
     /// No copy answers in a holder's place before this moment, since one was silent.
@@ -58,7 +66,8 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         self.table = table
         self.shards = shards
         prefetcher = BatchPrefetcher(shards)
-        server = PeerRequestServer(worker: worker, shards: shards)
+        server = PeerRequestServer(worker: worker, shards: shards, configuration: configuration)
+        windows = TransferWindows(bytesMax: configuration.buffers.windowBytes)
         routes = RouteTable(topology, reads: table?.reads)
         requests = RequestTable(firstUse: firstUse)
         flushes = Flushes(worker: worker, shards: shards, timeoutMilliseconds: configuration.requestMilliseconds)
@@ -76,9 +85,10 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     @inline(__always)
     var pendingCount: Int { requests.count }
 
-    /// How many more requests may be submitted while all of them wait.
+    /// How many more requests may be submitted while all of them wait. Deferred reads do not count, or a client that does not
+    /// read could stop the others.
     @inline(__always)
-    var freeCount: Int { configuration.requestsMax &- requests.count }
+    var freeCount: Int { configuration.requestsMax &- requests.count &+ deferredCount }
 
     @inline(__always)
     var hasRoom: Bool { freeCount > 0 }
@@ -158,6 +168,11 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ delegate: inout Delegate,
         _ turn: inout Turn
     ) {
+        if entry.pointee.frame.value.count > configuration.buffers.smallBytes,
+            enqueue(entry, caller, &delegate, turn.now.instant)
+        {
+            return
+        }
         guard entry.pointee.shard >= 0, let shards else {
             sendAway(entry, to: routes.primary(of: Int(entry.pointee.slice)), caller, &delegate, &turn)
             return
@@ -290,15 +305,17 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ entry: Submitted,
         _ caller: Delegate.Caller,
         isForwarded: Bool,
+        isQueued: Bool = false,
         _ delegate: inout Delegate,
         _ now: Instant
     ) -> UInt64 {
         let suspension = delegate.suspend(entry, of: caller, isForwarded: isForwarded)
-        let frame = entry.pointee.frame
+        var frame = entry.pointee.frame
+        if frame.returnsValue { frame.allowanceBytes = UInt64(truncatingIfNeeded: configuration.buffers.tinyBytes) }
         if timeoutCheckAt == .distantFuture { timeoutCheckAt = now.advanced(byMilliseconds: 100) }
         let isBehind = now.milliseconds(since: suspension.lastTimeout) < configuration.requestBehindMilliseconds
         let patience = isBehind ? configuration.requestBehindMilliseconds : configuration.requestMilliseconds
-        let request = PendingRequest(
+        var request = PendingRequest(
             suspension.tag,
             slice: Int(entry.pointee.slice),
             frame: frame,
@@ -306,12 +323,129 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             since: now,
             deadline: now.advanced(byMilliseconds: patience)
         )
+        if frame.value.count > configuration.buffers.smallBytes, !isQueued {
+            let primary = routes.primary(of: request.slice)
+            request.occupyWindow(of: primary)
+            windows.occupy(request.transferBytes, of: primary)
+        }
         if !isForwarded, frame.isCarriedOutOnce {
             // The answer needs the key at most; only a read is asked for again where this node loses the slice meanwhile.
             let bare = RequestFrame(id: 0, epoch: 0, verb: frame.verb, key: frame.key)
             return requests.insert(request, frame: bare, attachment: suspension.attachment)
         }
         return requests.insert(request, frame: frame, attachment: suspension.attachment)
+    }
+
+    // MARK: - Large values
+
+    /// Queues a large write if the window to its primary is full. Returns whether it did.
+    @inline(never)
+    private mutating func enqueue(
+        _ entry: Submitted,
+        _ caller: Delegate.Caller,
+        _ delegate: inout Delegate,
+        _ now: Instant
+    ) -> Bool {
+        let primary = routes.primary(of: Int(entry.pointee.slice))
+        if windows.hasRoom(for: primary) { return false }
+        enqueue(add(entry, caller, isForwarded: true, isQueued: true, &delegate, now), for: primary)
+        return true
+    }
+
+    private mutating func enqueue(_ id: UInt64, for primary: PeerNumber) {
+        requests[id]?.pointee.enqueue(for: primary)
+        windows.enqueue(id, for: primary)
+        buffers.windowWaits += 1
+    }
+
+    /// Sends the queued requests for which there is room.
+    private mutating func sendQueued(_ delegate: inout Delegate, _ turn: inout Turn) {
+        while let id = windows.takeReady() {
+            guard let request = requests[id], let primary = request.pointee.window else { continue }
+            extendQueued(request)
+            windows.occupy(request.pointee.transferBytes, of: primary)
+            request.pointee.park()
+            dispatch(id, request, to: routes.primary(of: request.pointee.slice), &delegate, &turn)
+        }
+    }
+
+    /// A queued request does not time out as long as its primary answers those before it.
+    private func extendQueued(_ request: Pending) {
+        guard let answeredAt = request.pointee.window.flatMap(windows.lastAnswer) else { return }
+        let deadline = answeredAt.advanced(byMilliseconds: configuration.requestMilliseconds)
+        request.pointee.restart(until: max(request.pointee.deadline, deadline))
+    }
+
+    private mutating func leaveWindow(_ request: Pending, answeredAt: Instant?) {
+        guard let primary = request.pointee.window else { return }
+        if case .queued = request.pointee.state { return }
+        windows.release(request.pointee.transferBytes, of: primary, answeredAt: answeredAt)
+    }
+
+    /// Defers a prepared read instead of submitting it, because its caller has no room for the value.
+    mutating func deferValue(
+        of entry: Submitted,
+        valueBytes: Int,
+        of caller: Delegate.Caller,
+        _ delegate: inout Delegate,
+        _ now: Instant
+    ) {
+        let id = add(entry, caller, isForwarded: true, &delegate, now)
+        if let request = requests[id] { deferValue(id, request, valueBytes: valueBytes, &delegate, now) }
+    }
+
+    private mutating func deferValue(
+        _ id: UInt64,
+        _ request: Pending,
+        valueBytes: Int,
+        _ delegate: inout Delegate,
+        _ now: Instant
+    ) {
+        leaveWindow(request, answeredAt: now)
+        delegate.deferValue(of: request, id: id, valueBytes: valueBytes)
+        request.pointee.deferValue(of: valueBytes)
+        deferredCount += 1
+        buffers.deferredReads += 1
+    }
+
+    /// Drops a value that its caller has no room for, and defers the read. Returns whether it did.
+    @inline(never)
+    private mutating func dropValue(
+        _ id: UInt64,
+        _ reply: ReplyView,
+        _ delegate: inout Delegate,
+        _ now: Instant
+    ) -> Bool {
+        guard let request = requests[id], request.pointee.isRepeatable,
+            reply.value.count > request.pointee.transferBytes,
+            !delegate.admits(valueBytes: reply.value.count, for: request.pointee.tag)
+        else { return false }
+        // The primary remembers the win, and reports it again.
+        if reply.head.facts?.isWinner == true { request.pointee.loseAnswer() }
+        deferValue(id, request, valueBytes: reply.value.count, &delegate, now)
+        return true
+    }
+
+    /// Repeats a deferred read, for whose value the caller has reserved room.
+    mutating func fetch(_ id: UInt64, _ delegate: inout Delegate, _ turn: inout Turn) {
+        guard let request = requests[id] else { preconditionFailure("request \(id) is not deferred") }
+        deferredCount -= 1
+        request.pointee.restart(until: turn.now.instant.advanced(byMilliseconds: configuration.requestMilliseconds))
+        request.pointee.park()
+        let primary = routes.primary(of: request.pointee.slice)
+        if request.pointee.transferBytes > configuration.buffers.smallBytes {
+            guard windows.hasRoom(for: primary) else { return enqueue(id, for: primary) }
+            request.pointee.occupyWindow(of: primary)
+            windows.occupy(request.pointee.transferBytes, of: primary)
+        }
+        dispatch(id, request, to: primary, &delegate, &turn)
+    }
+
+    /// Forgets a deferred read.
+    mutating func cancel(_ id: UInt64) {
+        guard let request = requests.remove(id) else { preconditionFailure("request \(id) is not deferred") }
+        deferredCount -= 1
+        Delegate.discard(request.pointee.tag)
     }
 
     // MARK: - Pending requests
@@ -365,7 +499,12 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         for id in waiting {
             guard let request = requests[id], case .parked = request.pointee.state else { continue }
             if request.pointee.deadline <= turn.now.instant {
-                giveUp(id, request, isParked: true, &delegate, turn.now.instant)
+                giveUp(id, request, &delegate, turn.now.instant)
+                continue
+            }
+            if request.pointee.isBackingOff(turn.now.instant) {
+                parked.append(id)
+                retryAt = min(retryAt, turn.now.instant.advanced(byMilliseconds: configuration.retryMilliseconds))
                 continue
             }
             dispatch(id, request, to: routes.primary(of: request.pointee.slice), &delegate, &turn)
@@ -375,14 +514,19 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     private mutating func giveUp(
         _ id: UInt64,
         _ request: Pending,
-        isParked: Bool,
         _ delegate: inout Delegate,
         _ now: Instant
     ) {
         counters.timedOut += 1
         let isUnclear = request.pointee.mayBeDone && request.pointee.isCarriedOutOnce
         if isUnclear { counters.ambiguous += 1 }
-        finish(id, ReplyView(ReplyHead(.unknown)), isParked && !isUnclear ? .unserved : .timedOut, &delegate, now)
+        finish(
+            id,
+            ReplyView(ReplyHead(.unknown)),
+            request.pointee.isUnsent && !isUnclear ? .unserved : .timedOut,
+            &delegate,
+            now
+        )
     }
 
     /// One try of a request that is in the table, at this node or another.
@@ -410,6 +554,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         let execution = shard.pointee.execute(frame, hash: hash, origin: Origin(worker: worker, link: 0, id: id), &turn)
         switch execution {
         case .done(let outcome):
+            request.pointee.executeHere()
             finish(id, ReplyView(outcome), .answered, &delegate, turn.now.instant)
             shards.unlock(index)
         case .busy:
@@ -417,7 +562,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             finish(id, ReplyView(ReplyHead(.busy)), .answered, &delegate, turn.now.instant)
         case .pending:
             shards.unlock(index)
-            request.pointee.awaitReplicas()
+            request.pointee.executeHere()
         case .elsewhere(let hint):
             shards.unlock(index)
             forward(id, to: hint, &turn)
@@ -477,6 +622,9 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             }
         case .unknown:
             lost(response.id, &turn)
+        case .deferred
+        where request.pointee.returnsValue && (1...UInt64(Frame.bodyBytesMax)).contains(response.head.number):
+            deferValue(response.id, request, valueBytes: Int(response.head.number), &delegate, turn.now.instant)
         case .forgotten:
             counters.ambiguous += 1
             finish(response.id, ReplyView(ReplyHead(.unknown)), .answered, &delegate, turn.now.instant)
@@ -499,8 +647,11 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ delegate: inout Delegate,
         _ now: Instant
     ) {
+        if reply.value.count > configuration.buffers.tinyBytes, dropValue(id, reply, &delegate, now) { return }
         guard let request = requests.remove(id) else { return }
+        if request.pointee.window != nil { leaveWindow(request, answeredAt: ending == .answered ? now : nil) }
         delegate.finish(request, reply, ending, hasRoom: hasRoom, now)
+        if request.pointee.transferBytes > RequestTable<Delegate.Tag>.frameBytesKept { requests.releaseFrame(of: id) }
     }
 
     // MARK: - Flushes
@@ -527,6 +678,11 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     }
 
     // MARK: - Requests from other nodes
+
+    /// Bytes have come from a member's worker.
+    mutating func noteProgress(of peer: PeerNumber, now: Instant) {
+        if let table { progress.note(peer, to: table, now: now) }
+    }
 
     /// What a response or an acknowledgement is about. Hundreds of other requests have passed the processor's caches since.
     private enum Answered {
@@ -662,19 +818,22 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     // MARK: - Time
 
     /// When `advance` has something to do.
-    var nextDeadline: Instant { min(retryAt, timeoutCheckAt, flushes.nextDeadline) }
+    var nextDeadline: Instant {
+        windows.isDue ? Instant(nanoseconds: 0) : min(retryAt, timeoutCheckAt, flushes.nextDeadline)
+    }
 
     mutating func advance(_ delegate: inout Delegate, _ turn: inout Turn) {
         let now = turn.now.instant
+        if windows.isDue { sendQueued(&delegate, &turn) }
         if retryAt <= now { retry(&delegate, &turn) }
         if flushes.nextDeadline <= now { withFlushes(&delegate) { $0.advance($1, &turn, finish: $2) } }
         guard timeoutCheckAt <= now else { return }
         for id in requests.identifiers {
             guard let request = requests[id] else { continue }
+            if case .queued = request.pointee.state { extendQueued(request) }
             if request.pointee.deadline <= now {
                 // What was executed here, or asked elsewhere, may have taken effect: a late answer finds nothing.
-                let isParked = if case .parked = request.pointee.state { true } else { false }
-                giveUp(id, request, isParked: isParked, &delegate, now)
+                giveUp(id, request, &delegate, now)
             } else if case .forwarded(let peer) = request.pointee.state, request.pointee.isOverdue(now),
                 routes.primary(of: request.pointee.slice) != peer
             {

@@ -43,12 +43,16 @@ protocol RouterDelegate: ~Copyable {
         hasRoom: Bool,
         _ now: Instant
     )
+    /// Whether the caller has room for a value that has arrived. If not, the value is dropped and `deferValue` follows.
+    func admits(valueBytes: Int, for tag: Tag) -> Bool
+    /// A read waits until the delegate's owner passes `id` to `Router.fetch` or `Router.cancel`.
+    mutating func deferValue(of request: UnsafeMutablePointer<PendingRequest<Tag>>, id: UInt64, valueBytes: Int)
     /// - Parameter isComplete: false if some slices were not flushed in time.
     mutating func finishFlush(_ tag: FlushTag, isComplete: Bool, hasRoom: Bool)
 
     /// `finish` is about to be called with this tag.
     static func prefetch(_ tag: Tag)
-    /// The router is destroyed while a request is pending.
+    /// A pending request is cancelled, or the router is destroyed.
     static func discard(_ tag: Tag)
 }
 

@@ -78,7 +78,8 @@ enum BinaryReplies {
         case .exists: .exists
         case .notFound: .notFound
         case .stored, .deleted, .touched, .number: nil
-        case .hit, .miss, .done, .nonNumeric, .tooLarge, .outOfMemory, .notHolder, .unknown, .busy, .forgotten:
+        case .hit, .miss, .done, .nonNumeric, .tooLarge, .outOfMemory, .notHolder, .unknown, .busy, .forgotten,
+            .deferred:
             preconditionFailure("\(command) ended in \(status)")
         }
     }

@@ -9,6 +9,8 @@ package final class ClientSession {
     struct Storage: ~Copyable {
         var replies = ReplyQueue()
         var order = WriteOrder()
+        var load = SessionLoad()
+        var memory = ClientBudget.Account()
         /// Where its requests are counted; nil: among those of clients without a tenant.
         var account: UnsafeMutablePointer<CommandCounters>?
         /// Until when the output waits for the answers behind it; nil where it does not.
@@ -88,7 +90,7 @@ package final class ClientSession {
         set { storage.pointee.state.wantsResume = newValue }
     }
 
-    /// Input is there that can be taken once a request that is under way has ended; then `wantsResume` turns true.
+    /// Input is there that can be taken once a pending request has ended or memory is free; then `wantsResume` turns true.
     package internal(set) var waitsForRequest: Bool {
         get { storage.pointee.waitsForRequest }
         set { storage.pointee.waitsForRequest = newValue }
@@ -101,7 +103,7 @@ package final class ClientSession {
     }
 
     /// The connection is gone; what arrives for it is dropped.
-    package var isGone: Bool {
+    package internal(set) var isGone: Bool {
         get { storage.pointee.isGone }
         set { storage.pointee.isGone = newValue }
     }
@@ -118,9 +120,17 @@ package final class ClientSession {
     /// Whether more input can be taken now.
     @inline(__always)
     package var hasRoom: Bool {
-        storage.pointee.replies.placeCount < Self.placesMax
-            && storage.pointee.replies.output.unsentBytes < Self.outputBytesMax
+        let storage = storage
+        guard storage.pointee.replies.output.unsentBytes < storage.pointee.memory.outputBytesMax else { return false }
+        if storage.pointee.replies.placeCount | storage.pointee.load.pendingBytes == 0 { return true }
+        let aheadBytes =
+            storage.pointee.replies.heldBytes &+ storage.pointee.load.pendingBytes &+ storage.pointee.load.expectedBytes
+        return storage.pointee.replies.placeCount < Self.placesMax && storage.pointee.load.deferredCount == 0
+            && aheadBytes < storage.pointee.memory.aheadBytesMax
     }
+
+    /// The memory that is reserved for the large request that is being received; 0 if there is none.
+    package var reservedInputBytes: Int { storage.pointee.memory.grantedInputBytes }
 
     /// Whether the client must say who it is before it gets anything.
     package var mustLogIn: Bool { storage.pointee.state.login == .needed }

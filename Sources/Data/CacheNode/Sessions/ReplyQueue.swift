@@ -32,7 +32,14 @@ struct ReplyQueue: ~Copyable {
     /// Answers that came before their turn, in the order in which they came.
     private(set) var held = ByteBuffer(capacity: 0)
     /// How many bytes of `held` have not had their turn.
-    private var heldBytes = 0
+    private(set) var heldBytes = 0
+
+    /// The memory that the replies take.
+    @inline(__always)
+    var bufferedBytes: Int { output.buffer.count &+ held.count }
+
+    /// Whether a reply would become output at once. Nil stands for a reply behind all others.
+    func isNext(_ place: UInt64?) -> Bool { place.map { $0 == firstPlace } ?? (placeCount == 0) }
 
     /// Appends an answer behind all others.
     mutating func write(_ body: (inout ByteBuffer) -> Void) {
@@ -81,6 +88,13 @@ struct ReplyQueue: ~Copyable {
         places = []
         held.removeAll(shrinkingTo: 0)
         if output.isEmpty { output.buffer.removeAll(shrinkingTo: 0) }
+    }
+
+    /// Frees the replies of a connection that is closed. No place may be filled afterwards.
+    mutating func discard() {
+        output.removeAll()
+        held.removeAll(shrinkingTo: 0)
+        heldBytes = 0
     }
 
     /// Keeps an answer until its turn comes.

@@ -32,12 +32,15 @@ struct Responder: ~Copyable, RouterDelegate {
     static let sentBytesMin = 16 * 1024
 
     private let inPlace = InPlace()
-    var scheduler = SessionScheduler()
+    var scheduler: SessionScheduler
+    var budget: ClientBudget
     var metrics: ClientMetrics
     /// Nil where there are no sockets. It outlives the data plane.
     unowned(unsafe) var valueSender: (any ValueSender)?
 
-    init(worker: UInt16) {
+    init(worker: UInt16, _ limits: BufferLimits) {
+        scheduler = SessionScheduler(limits)
+        budget = ClientBudget(limits)
         metrics = ClientMetrics(worker: worker)
     }
 
@@ -168,6 +171,9 @@ struct Responder: ~Copyable, RouterDelegate {
         let place = storage.pointee.reserve(for: format)
         let isOrdered = isForwarded && !entry.pointee.frame.isRead
         if isOrdered { storage.pointee.order.began(Int(entry.pointee.slice)) }
+        let returnsValue = entry.pointee.frame.returnsValue
+        if returnsValue { storage.pointee.order.beganRead(Int(entry.pointee.slice)) }
+        storage.pointee.load.begin(returnsValue: returnsValue, valueBytes: entry.pointee.frame.value.count)
         return Suspension(
             tag: OwedReply(session: caller.retain(), place: place, format: format, isOrdered: isOrdered),
             attachment: format.opaque,
@@ -192,14 +198,35 @@ struct Responder: ~Copyable, RouterDelegate {
             measure(request, reply, of: session, now)
             counts(of: session).pointee.count(reply, request.pointee.tag.format)
             if request.pointee.tag.isOrdered { session.storage.pointee.order.ended(request.pointee.slice) }
+            if request.pointee.returnsValue { session.storage.pointee.order.endedRead() }
+            session.storage.pointee.load.end(
+                returnsValue: request.pointee.returnsValue,
+                transferBytes: request.pointee.transferBytes,
+                valueBytes: reply.value.count
+            )
             if request.pointee.tag.place != nil, !session.isGone { scheduler.equip(session) }
             session.fill(request.pointee.tag.place) {
                 request.pointee.tag.format.write(request.pointee.key, reply, timedOut: ending == .unserved, to: &$0)
             }
+            budget.settle(session)
             scheduler.resume(session)
         }
         request.pointee.tag.session.release()
         if hasRoom { scheduler.resumeStarved() }
+    }
+
+    func admits(valueBytes: Int, for owed: OwedReply) -> Bool {
+        owed.session._withUnsafeGuaranteedRef { $0.isGone || budget.admits(valueBytes, at: owed.place, of: $0) }
+    }
+
+    mutating func deferValue(of request: UnsafeMutablePointer<PendingRequest<OwedReply>>, id: UInt64, valueBytes: Int) {
+        guard let place = request.pointee.tag.place else {
+            preconditionFailure("read \(id) has no place for its reply")
+        }
+        let session = request.pointee.tag.session.takeUnretainedValue()
+        let read = SessionLoad.DeferredRead(place: place, id: id, valueBytes: valueBytes)
+        session.storage.pointee.load.add(read, transferBytes: request.pointee.transferBytes)
+        budget.settle(session)
     }
 
     /// Notes how long a request of the table took, and how it ended.
@@ -240,6 +267,7 @@ struct Responder: ~Copyable, RouterDelegate {
                 owed.format.write(.flushFailed, to: &buffer)
             }
         }
+        budget.settle(owed.session)
         scheduler.resume(owed.session)
         if hasRoom { scheduler.resumeStarved() }
     }

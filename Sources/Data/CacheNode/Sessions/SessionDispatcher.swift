@@ -25,9 +25,11 @@ struct SessionDispatcher: ~Copyable {
     var responder: Responder
     var authenticator: Authenticator
     var statistics: StatisticsReporter
+    private let writesAwaitReads: Bool
 
     init(worker: UInt16, configuration: DataPlaneConfiguration) {
-        responder = Responder(worker: worker)
+        responder = Responder(worker: worker, configuration.buffers)
+        writesAwaitReads = configuration.rules.writesAwaitReads
         authenticator = Authenticator(
             worker: worker,
             users: configuration.users,
@@ -44,6 +46,22 @@ struct SessionDispatcher: ~Copyable {
         _ turn: inout Turn
     ) -> Int {
         executeGathered(&router, &turn)
+        responder.budget.limit(session)
+        var wanted = 0
+        let consumed = take(bytes, session, wanted: &wanted, &router, &turn)
+        responder.budget.noteInput(left: bytes.count &- consumed, consumed: consumed, wanted: wanted, of: session)
+        return consumed
+    }
+
+    /// - Parameter wanted: set to the memory that an incomplete request at the end needs.
+    @inline(__always)
+    private mutating func take(
+        _ bytes: UnsafeRawBufferPointer,
+        _ session: ClientSession,
+        wanted: inout Int,
+        _ router: inout ClientRouter,
+        _ turn: inout Turn
+    ) -> Int {
         let storage = session.storage
         storage.pointee.state.wantsResume = false
         storage.pointee.waitsForRequest = false
@@ -76,7 +94,10 @@ struct SessionDispatcher: ~Copyable {
             consumed = filled.consumed
             switch filled.step {
             case nil: break
-            case .needMore: return consumed
+            case .needMore(let hint):
+                // The length of a line is unknown until its end, so it gets memory in powers of two.
+                wanted = hint > 0 ? hint : 1 &<< (Int.bitWidth &- (bytes.count &- consumed).leadingZeroBitCount)
+                return consumed
             case .skip(let count):
                 consumed += count
             case .refused(let refusal, let count):
@@ -190,13 +211,17 @@ struct SessionDispatcher: ~Copyable {
             responder.scheduler.starve(session)
             return false
         }
-        if storage.pointee.order.mustWait(for: Int(entry.pointee.slice)) {
+        let slice = Int(entry.pointee.slice)
+        if storage.pointee.order.mustWait(for: slice)
+            || (storage.pointee.order.isReading(slice) && !entry.pointee.frame.isRead && writesAwaitReads)
+        {
             storage.pointee.waitsForRequest = true
             return false
         }
         if storage.pointee.state.isRestricted, refuse(entry, session) { return true }
         responder.metrics.latencies.pointee.take(isRead: entry.pointee.isPlainRead)
         if responder.metrics.sampler.pointee.isDue() { sample(entry, router, turn.now) }
+        if responder.budget.isShort, deferLocalValue(entry, session, &router, turn.now) { return true }
         router.submit(
             entry,
             of: .passUnretained(session),
@@ -206,6 +231,32 @@ struct SessionDispatcher: ~Copyable {
             &turn
         )
         return true
+    }
+
+    /// Defers a read whose value is on this node and does not fit the budget. Returns whether it did.
+    @inline(never)
+    private mutating func deferLocalValue(
+        _ entry: UnsafeMutablePointer<BatchKey>,
+        _ session: ClientSession,
+        _ router: inout ClientRouter,
+        _ now: Now
+    ) -> Bool {
+        guard entry.pointee.frame.returnsValue, let bytes = router.peek(entry, now)?.valueBytes,
+            !responder.budget.admits(bytes, at: nil, of: session)
+        else { return false }
+        router.deferValue(of: entry, valueBytes: bytes, of: .passUnretained(session), &responder, now.instant)
+        return true
+    }
+
+    /// Lets the sessions go on for which there is memory now.
+    mutating func grantMemory(_ router: inout ClientRouter, _ turn: inout Turn) {
+        for grant in responder.budget.grant() {
+            switch grant {
+            case .fetch(let id): router.fetch(id, &responder, &turn)
+            case .cancel(let id): router.cancel(id)
+            case .receive(let session): responder.scheduler.resume(session)
+            }
+        }
     }
 
     /// Answers a request about a key for which the client lacks a right: a write is not stored, a read is a miss. False where it
@@ -276,6 +327,7 @@ struct SessionDispatcher: ~Copyable {
                 responder.scheduler.equip(session)
                 let isExecuted = execute(keys + index, session, &router, &turn)
                 precondition(isExecuted, "a session at rest had to wait")
+                responder.budget.settle(session)
             }
         }
     }
@@ -287,7 +339,7 @@ struct SessionDispatcher: ~Copyable {
     private func mustWait(_ command: Request.Command, _ session: ClientSession) -> Bool {
         let storage = session.storage
         return switch command {
-        case .flushAll: storage.pointee.order.count > 0
+        case .flushAll: storage.pointee.order.count > 0 || storage.pointee.order.readCount > 0
         case .noop, .quit: storage.pointee.replies.silentCount > 0
         // Who asked is another from then on.
         case .authenticate: session.hasRequestsUnderWay

@@ -7,21 +7,29 @@ struct SessionScheduler: ~Copyable {
     /// Sessions that wait because too many requests are under way.
     private var starved: [ClientSession] = []
     /// Buffers for sessions that have something to say.
-    var buffers = BufferPool()
+    var buffers: BufferPool
+
+    init(_ limits: BufferLimits = BufferLimits()) {
+        buffers = BufferPool(keptBytesMax: limits.idleBytes)
+    }
 
     /// Lends a session room for its answers.
     mutating func equip(_ session: ClientSession) {
         buffers.equip(&session.storage.pointee.replies.output.buffer)
     }
 
-    /// Takes back the room of a session that has said all.
+    /// Takes back the room that a session's output no longer needs.
     @inline(__always)
     mutating func reclaim(_ session: ClientSession) {
         let storage = session.storage
-        guard storage.pointee.replies.output.isEmpty, storage.pointee.replies.output.buffer.capacityBytes > 0 else {
-            return
+        let (count, room) = (
+            storage.pointee.replies.output.buffer.count, storage.pointee.replies.output.buffer.capacityBytes
+        )
+        if storage.pointee.replies.output.isEmpty {
+            if room > 0 { buffers.reclaim(&storage.pointee.replies.output.buffer) }
+        } else if room > 4 * count + BufferPool.bufferBytes {
+            storage.pointee.replies.output.buffer.shrink(to: count)
         }
-        buffers.reclaim(&storage.pointee.replies.output.buffer)
     }
 
     /// The session goes on when one of the requests under way has ended, whoever's it is.

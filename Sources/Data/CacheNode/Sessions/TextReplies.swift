@@ -62,7 +62,8 @@ enum TextReplies {
         case .deleted: .deleted
         case .touched: .touched
         case .done: .ok
-        case .hit, .miss, .number, .nonNumeric, .tooLarge, .outOfMemory, .notHolder, .unknown, .busy, .forgotten:
+        case .hit, .miss, .number, .nonNumeric, .tooLarge, .outOfMemory, .notHolder, .unknown, .busy, .forgotten,
+            .deferred:
             preconditionFailure("\(status) is no line")
         }
     }

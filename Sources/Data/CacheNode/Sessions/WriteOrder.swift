@@ -1,6 +1,7 @@
 /// A session's writes that are on their way to other nodes, and its flushes.
 ///
 /// What follows on the same slice waits, so that a client sees its own writes in order even when a slice moves in between.
+/// A write also waits for earlier reads of its slice, because a read may be repeated and must not return a later write.
 struct WriteOrder: ~Copyable {
     /// How many counters the order of a session's writes is kept in.
     static let bucketCount = 1024
@@ -13,6 +14,23 @@ struct WriteOrder: ~Copyable {
     private var flushCount = 0
     /// The writes, by slice.
     private var buckets: [UInt16] = []
+    /// Pending reads, and a bit for each by its slice until all have ended.
+    private(set) var readCount = 0
+    private var readBits = SIMD4<UInt64>()
+
+    /// Whether a read of the slice may be pending.
+    @inline(__always)
+    func isReading(_ slice: Int) -> Bool { readCount > 0 && readBits[slice &>> 6 & 3] &>> UInt64(slice) & 1 != 0 }
+
+    @inline(__always)
+    mutating func beganRead(_ slice: Int) {
+        if readCount == 0 { readBits = SIMD4() }
+        readBits[slice &>> 6 & 3] |= 1 &<< UInt64(truncatingIfNeeded: slice)
+        readCount &+= 1
+    }
+
+    @inline(__always)
+    mutating func endedRead() { readCount &-= 1 }
 
     /// Whether a write to the slice is still on its way to another node, or a flush is.
     @inline(__always)

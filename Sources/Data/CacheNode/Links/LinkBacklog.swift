@@ -1,0 +1,22 @@
+package import ClusterCore
+
+/// The bytes that a thread has for other nodes and that the kernel has not taken. The shell keeps it current.
+package struct LinkBacklog: Sendable {
+    /// For all nodes together.
+    package private(set) var totalBytes = 0
+    /// Only nodes with a backlog; usually none.
+    private var bytesByPeer: [PeerNumber: Int] = [:]
+
+    package init() {}
+
+    /// - Parameter bytes: negative if the backlog has shrunk.
+    package mutating func add(_ bytes: Int, for peer: PeerNumber) {
+        guard bytes != 0 else { return }
+        let sum = self.bytes(for: peer) + bytes
+        precondition(sum >= 0, "a backlog of \(sum) bytes")
+        bytesByPeer[peer] = sum == 0 ? nil : sum
+        totalBytes += bytes
+    }
+
+    func bytes(for peer: PeerNumber) -> Int { totalBytes == 0 ? 0 : bytesByPeer[peer] ?? 0 }
+}

@@ -1,0 +1,18 @@
+import ClusterCore
+
+/// How much of its buffer memory a worker uses, and how often it has reached each of the `BufferLimits`.
+package struct BufferStatistics: Counts, Hashable {
+    /// Used or reserved by the client connections that need more than `smallBytes`.
+    package var clientBytes = 0
+    package var linkBacklogBytes = 0
+    /// Reads whose value was fetched later, because the connection, the node or a link had no room for it.
+    package var deferredReads: UInt64 = 0
+    /// Large values that waited for the window to their primary.
+    package var windowWaits: UInt64 = 0
+    /// Times that a connection waited for `clientBytes`.
+    package var memoryWaits: UInt64 = 0
+    /// Connections that were closed because they held memory without progress while others waited for it.
+    package var stalledClients: UInt64 = 0
+
+    package init() {}
+}

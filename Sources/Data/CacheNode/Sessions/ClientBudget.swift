@@ -1,0 +1,331 @@
+import ClusterCore
+
+// Bounds the memory that a worker's client connections take, whatever the clients do.
+//
+// A session's memory is *active* if it is freed without any further memory: output that waits for the client, a request that
+// is being received, pending writes, and values that are being fetched. The rest is *passive*: replies that wait for an
+// earlier one, and whatever is stuck behind a deferred read. The reply that is due next only has to fit into the half of the
+// budget that limits active memory, so passive memory cannot cause a deadlock.
+//
+// A value that does not fit is not kept. Its read is deferred and repeated when there is room, so overload never causes a miss.
+// A client that holds memory and makes no progress is closed, but only while others wait for that memory.
+
+/// Decides which sessions may take more memory.
+struct ClientBudget {
+    /// The budget's record in each session.
+    struct Account {
+        /// Limits for `ClientSession.hasRoom`. They shrink while memory is short.
+        fileprivate(set) var outputBytesMax = ClientSession.outputBytesMax
+        fileprivate(set) var aheadBytesMax = Int.max
+        fileprivate var activeBytes = 0
+        fileprivate var passiveBytes = 0
+        /// Received and not consumed.
+        fileprivate var inputBytes = 0
+        /// What the incomplete request at the front of the input needs, if it is large, and how much of that is granted.
+        fileprivate var wantedInputBytes = 0
+        fileprivate(set) var grantedInputBytes = 0
+        /// Sent or received since `idleChecks` was reset.
+        fileprivate var movedBytes = 0
+        fileprivate var idleChecks: UInt8 = 0
+        fileprivate var isWaiting = false
+        fileprivate var isDue = false
+    }
+
+    /// What has become possible.
+    enum Grant {
+        /// Repeat a deferred read.
+        case fetch(UInt64)
+        /// Forget a deferred read, whose client is gone.
+        case cancel(UInt64)
+        /// Go on receiving a large request.
+        case receive(ClientSession)
+    }
+
+    /// While sessions wait for memory, the others are checked this often. One is stalled if it has moved less than
+    /// `progressBytesMin` during `idleChecksMax` checks. Counting checks keeps a pause of this node from counting.
+    static let checkMilliseconds: UInt64 = 100
+    static let idleChecksMax: UInt8 = 10
+    static let progressBytesMin = 64 * 1024
+
+    private typealias Storage = UnsafeMutablePointer<ClientSession.Storage>
+
+    private let limits: BufferLimits
+    private var activeBytes = 0
+    /// Active and passive.
+    private(set) var totalBytes = 0
+    /// Sessions that wait for memory, oldest first.
+    private var waiting: [ClientSession] = []
+    /// Sessions with deferred reads whose own state has changed.
+    private var due: [ClientSession] = []
+    /// Whether `grant` may have something.
+    private(set) var isDue = false
+    /// Whether `findStalled` has to be called.
+    private(set) var hasWaiting = false
+    private var checkAt = Instant(nanoseconds: 0)
+    private(set) var waitCount: UInt64 = 0
+    private(set) var stalledCount: UInt64 = 0
+
+    init(_ limits: BufferLimits) {
+        self.limits = limits
+    }
+
+    /// Whether sessions are limited to one large value at a time.
+    @inline(__always)
+    var isShort: Bool { totalBytes >= limits.clientBytes / 2 }
+
+    private var hasActiveRoom: Bool { activeBytes < limits.clientBytes / 2 }
+    /// Input can turn passive, so the total counts too, unless nothing is left that would free any.
+    private var hasInputRoom: Bool { hasActiveRoom && (totalBytes < limits.clientBytes || activeBytes == 0) }
+
+    /// When `findStalled` has something to do.
+    @inline(__always)
+    var nextCheck: Instant { hasWaiting ? checkAt : .distantFuture }
+
+    // MARK: - Accounting
+
+    /// Sets the limits with which a session takes requests now.
+    @inline(__always)
+    func limit(_ session: ClientSession) {
+        let (storage, isShort) = (session.storage, isShort)
+        storage.pointee.memory.outputBytesMax = isShort ? limits.smallBytes : ClientSession.outputBytesMax
+        storage.pointee.memory.aheadBytesMax = isShort ? limits.smallBytes : limits.sessionBytes
+    }
+
+    /// Charges a session for what it uses now. Call it after every change that may be large.
+    @inline(__always)
+    mutating func settle(_ session: ClientSession) {
+        let storage = session.storage
+        let charged = storage.pointee.memory.activeBytes &+ storage.pointee.memory.passiveBytes
+        if charged > 0 || usage(storage) > limits.smallBytes { recharge(storage) }
+        if storage.pointee.load.deferredCount > 0 { markDue(session) }
+    }
+
+    @inline(__always)
+    private func usage(_ storage: Storage) -> Int {
+        // The estimate may have risen since the reads were sent, but what exceeds the session's limit will be dropped.
+        storage.pointee.replies.bufferedBytes &+ storage.pointee.load.pendingBytes
+            &+ min(storage.pointee.load.expectedBytes, limits.sessionBytes)
+            &+ max(storage.pointee.memory.inputBytes, storage.pointee.memory.grantedInputBytes)
+    }
+
+    @inline(never)
+    private mutating func recharge(_ storage: Storage) {
+        let account = storage.pointee.memory
+        var (total, active) = (usage(storage), 0)
+        if total > limits.smallBytes {
+            let deferredCount = storage.pointee.load.deferredCount
+            active = storage.pointee.replies.output.buffer.count
+            active += storage.pointee.load.pendingBytes - deferredCount * SessionLoad.requestBytes
+            if deferredCount == 0 {
+                active += account.wantedInputBytes > 0 ? account.grantedInputBytes : account.inputBytes
+            }
+        } else {
+            total = 0
+        }
+        let before = account.activeBytes + account.passiveBytes
+        activeBytes += active - account.activeBytes
+        totalBytes += total - before
+        storage.pointee.memory.activeBytes = active
+        storage.pointee.memory.passiveBytes = total - active
+        if hasWaiting, hasActiveRoom, active < account.activeBytes || total < before { isDue = true }
+    }
+
+    /// Records that the client has taken output.
+    @inline(__always)
+    mutating func noteSent(_ bytes: Int, to session: ClientSession) {
+        if session.storage.pointee.memory.idleChecks > 0 { noteProgress(bytes, session.storage) }
+        settle(session)
+    }
+
+    private func noteProgress(_ bytes: Int, _ storage: Storage) {
+        storage.pointee.memory.movedBytes += bytes
+        guard storage.pointee.memory.movedBytes >= Self.progressBytesMin || !Self.awaitsClient(storage) else { return }
+        storage.pointee.memory.movedBytes = 0
+        storage.pointee.memory.idleChecks = 0
+    }
+
+    /// Records what is left of a session's input. If a large request has no memory yet, the session stops reading.
+    ///
+    /// - Parameters:
+    ///   - consumed: bytes that were taken from the front.
+    ///   - wanted: what the incomplete request at the front needs; 0 if the session stopped for another reason.
+    @inline(__always)
+    mutating func noteInput(left: Int, consumed: Int, wanted: Int, of session: ClientSession) {
+        let storage = session.storage
+        if wanted > limits.smallBytes || storage.pointee.memory.wantedInputBytes > 0 {
+            noteLargeInput(left: left, consumed: consumed, wanted: wanted, of: session)
+        }
+        storage.pointee.memory.inputBytes = left
+        settle(session)
+    }
+
+    @inline(never)
+    private mutating func noteLargeInput(left: Int, consumed: Int, wanted: Int, of session: ClientSession) {
+        let storage = session.storage
+        noteProgress(max(0, left + consumed - storage.pointee.memory.inputBytes), storage)
+        // The request at the front is still the same, and keeps its memory.
+        if consumed == 0, wanted == 0 { return }
+        if consumed > 0 { storage.pointee.memory.grantedInputBytes = 0 }
+        storage.pointee.memory.wantedInputBytes = wanted > limits.smallBytes ? wanted : 0
+        guard storage.pointee.memory.wantedInputBytes > storage.pointee.memory.grantedInputBytes else { return }
+        if !hasWaiting, hasInputRoom {
+            storage.pointee.memory.grantedInputBytes = wanted
+        } else {
+            session.waitsForRequest = true
+            wait(session)
+        }
+    }
+
+    /// Frees what a closed connection had. Its pending requests stay charged until they end.
+    mutating func close(_ session: ClientSession) {
+        let storage = session.storage
+        storage.pointee.replies.discard()
+        storage.pointee.memory.inputBytes = 0
+        storage.pointee.memory.wantedInputBytes = 0
+        storage.pointee.memory.grantedInputBytes = 0
+        if storage.pointee.memory.isWaiting {
+            storage.pointee.memory.isWaiting = false
+            waiting.removeAll { $0 === session }
+            hasWaiting = !waiting.isEmpty
+        }
+        settle(session)
+    }
+
+    // MARK: - Values
+
+    /// Whether a session may keep a value for which nothing was reserved.
+    ///
+    /// - Parameter place: of the reply; nil for one behind all others.
+    func admits(_ bytes: Int, at place: UInt64?, of session: ClientSession) -> Bool {
+        switch fit(bytes, at: place, session.storage) {
+        case .now: true
+        case .next: hasActiveRoom && !hasWaiting
+        case .later: false
+        }
+    }
+
+    private enum Fit {
+        case now
+        /// The reply is due next, and needs active memory.
+        case next
+        /// The session's earlier replies have to leave first.
+        case later
+    }
+
+    private func fit(_ bytes: Int, at place: UInt64?, _ storage: Storage) -> Fit {
+        let buffered = storage.pointee.replies.bufferedBytes
+        let unsent = storage.pointee.replies.output.unsentBytes
+        let isNext = storage.pointee.replies.isNext(place) && unsent < storage.pointee.memory.outputBytesMax
+        if bytes <= limits.tinyBytes || (isNext && bytes <= limits.smallBytes) { return .now }
+        let used = buffered + storage.pointee.load.pendingBytes
+        if used + bytes <= limits.smallBytes { return .now }
+        // Requests are sent up to `sessionBytes` and half the budget, by an estimate. The margin spares most of them a repeat.
+        if used < 2 * limits.sessionBytes, totalBytes + bytes <= limits.clientBytes / 4 * 3, hasActiveRoom, !hasWaiting
+        {
+            return .now
+        }
+        return isNext ? .next : .later
+    }
+
+    /// Gives out the memory that has become free, first to the sessions that have waited longest.
+    mutating func grant() -> [Grant] {
+        var grants: [Grant] = []
+        var index = 0
+        while index < waiting.count, hasActiveRoom {
+            if serve(waiting[index], mayTakeMemory: true, &grants) {
+                waiting.remove(at: index).storage.pointee.memory.isWaiting = false
+            } else {
+                index += 1
+            }
+        }
+        hasWaiting = !waiting.isEmpty
+        for session in exchange(&due, with: []) {
+            session.storage.pointee.memory.isDue = false
+            if !serve(session, mayTakeMemory: hasActiveRoom, &grants) { wait(session) }
+        }
+        isDue = hasWaiting && hasInputRoom
+        return grants
+    }
+
+    /// Returns false if the session needs more memory than there is.
+    private mutating func serve(_ session: ClientSession, mayTakeMemory: Bool, _ grants: inout [Grant]) -> Bool {
+        let storage = session.storage
+        defer { recharge(storage) }
+        if session.isGone {
+            grants += storage.pointee.load.cancelDeferred().map(Grant.cancel)
+            return true
+        }
+        while let read = storage.pointee.load.firstDeferred {
+            let fit = fit(read.valueBytes, at: read.place, storage)
+            if fit == .later { break }
+            if fit == .next, !mayTakeMemory { return false }
+            storage.pointee.load.fetchFirst()
+            grants.append(.fetch(read.id))
+            recharge(storage)
+        }
+        guard storage.pointee.memory.wantedInputBytes > storage.pointee.memory.grantedInputBytes else { return true }
+        guard mayTakeMemory, hasInputRoom else { return false }
+        storage.pointee.memory.grantedInputBytes = storage.pointee.memory.wantedInputBytes
+        grants.append(.receive(session))
+        return true
+    }
+
+    @inline(never)
+    private mutating func markDue(_ session: ClientSession) {
+        guard !session.storage.pointee.memory.isDue else { return }
+        session.storage.pointee.memory.isDue = true
+        due.append(session)
+        isDue = true
+    }
+
+    private mutating func wait(_ session: ClientSession) {
+        guard !session.storage.pointee.memory.isWaiting else { return }
+        session.storage.pointee.memory.isWaiting = true
+        waiting.append(session)
+        hasWaiting = true
+        waitCount += 1
+        if hasInputRoom { isDue = true }
+    }
+
+    // MARK: - Stalled clients
+
+    /// Whether only the client can free a session's memory.
+    private static func awaitsClient(_ storage: Storage) -> Bool {
+        if !storage.pointee.replies.output.isEmpty { return true }
+        let account = storage.pointee.memory
+        guard account.grantedInputBytes > 0 else { return false }
+        // A line that has outgrown its memory counts too. Several of them could otherwise wait for each other.
+        if account.wantedInputBytes > account.grantedInputBytes { return true }
+        return !storage.pointee.state.wantsResume && !storage.pointee.waitsForRequest
+    }
+
+    /// Returns the sessions that must be closed so that the waiting ones can go on, the largest first.
+    ///
+    /// - Parameter sessions: all open sessions.
+    mutating func findStalled(among sessions: [ClientSession], now: Instant) -> [ClientSession] {
+        guard nextCheck <= now else { return [] }
+        checkAt = now.advanced(byMilliseconds: Self.checkMilliseconds)
+        var stalled: [(session: ClientSession, active: Int, total: Int)] = []
+        for session in sessions {
+            let storage = session.storage
+            let account = storage.pointee.memory
+            let total = account.activeBytes + account.passiveBytes
+            let isIdle = total > 0 && Self.awaitsClient(storage)
+            storage.pointee.memory.idleChecks = isIdle ? min(account.idleChecks + 1, Self.idleChecksMax) : 0
+            if storage.pointee.memory.idleChecks == Self.idleChecksMax {
+                stalled.append((session, account.activeBytes, total))
+            }
+        }
+        var (active, total) = (activeBytes, totalBytes)
+        var closed: [ClientSession] = []
+        // Going well below the limits lets several waiting sessions through for each check.
+        for candidate in stalled.sorted(by: { $0.total > $1.total })
+        where active >= limits.clientBytes / 4 || total >= limits.clientBytes / 4 * 3 {
+            active -= candidate.active
+            total -= candidate.total
+            closed.append(candidate.session)
+        }
+        stalledCount += UInt64(closed.count)
+        return closed
+    }
+}
