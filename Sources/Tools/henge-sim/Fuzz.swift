@@ -18,8 +18,10 @@ struct Fuzz: ParsableCommand {
     @Option(help: "Random seed.")
     var seed: UInt64 = 1
 
-    /// By how much resident memory may rise after a tenth of the time, in KiB: what the allocator keeps back.
+    /// By how much resident memory may rise after the warm-up, in KiB: what the allocator keeps back.
     private static let growthMax = 32 * 1024
+    /// The warm-up takes a tenth of the time and at least so many datagrams, in which the store and the tables fill.
+    private static let warmUpDatagramsMin: UInt64 = 150_000
 
     func validate() throws {
         guard (1...1_000_000).contains(seconds) else { throw ValidationError("--seconds must be from 1 to 1000000") }
@@ -46,13 +48,15 @@ struct Fuzz: ParsableCommand {
         let end = began.advanced(by: .seconds(seconds))
         let warm = began.advanced(by: .milliseconds(seconds * 100))
         var residentWhenWarm: Int?
-        while clock.now < end, gossip.failure == nil, clients.failure == nil {
+        while clock.now < end || residentWhenWarm == nil, gossip.failure == nil, clients.failure == nil {
             for _ in 0..<200 {
                 guarded.with(gossip.draw()) { gossip.take($0) }
                 guarded.with(frames.draw(using: &random)) { frames.take($0) }
                 clients.take(conversations.next(using: &random)) { guarded.with($0, $1) }
             }
-            if residentWhenWarm == nil, clock.now >= warm { residentWhenWarm = try residentKibibytes() }
+            if residentWhenWarm == nil, clock.now >= warm, gossip.counts.datagrams >= Self.warmUpDatagramsMin {
+                residentWhenWarm = try residentKibibytes()
+            }
         }
         let resident = try residentKibibytes()
         let growth = resident - (residentWhenWarm ?? resident)
@@ -67,7 +71,7 @@ struct Fuzz: ParsableCommand {
             "clients: \(said.conversations) conversations of \(said.bytes) bytes, \(said.answeredBytes) bytes of answers,"
                 + " \(said.closed) closed"
         )
-        print("resident memory: \(resident) KiB, \(growth) KiB more than after a tenth of the time")
+        print("resident memory: \(resident) KiB, \(growth) KiB more than after the warm-up")
         var failures: [String] = []
         if let failure = gossip.failure { failures.append(failure) }
         if let failure = clients.failure { failures.append(failure) }
