@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import dataclasses
-import json
 import pathlib
 import statistics
-import subprocess
 from contextlib import AbstractContextManager
 from typing import Any
 
 from .bench_cases import Side, Skipped
 from .bench_servers import SERVERS, Henge, Memcached, Pinning, Ports, Server, pinned
+from .generator import Generator, GeneratorError
 from .nodes import ClusterError
 
 CONNECTIONS = 50
@@ -62,27 +61,18 @@ class Bench:
         self, server: Server, mode: str, *arguments: object, wire: str = "text", watch: bool = True
     ) -> dict[str, Any]:
         """Runs the generator against a server; what it says. Raises where a reply was wrong."""
-        command = [str(self.programs / "henge-load"), mode, "--json", "--wire", wire]
-        for address in server.addresses:
-            command += ["--server", address]
+        options: list[object] = ["--wire", wire]
         if server.login:
-            command += ["--login", server.login]
+            options += ["--login", server.login]
         for pid in server.pids if watch else []:
-            command += ["--pid", str(pid)]
-        command += [str(argument) for argument in arguments]
-        done = subprocess.run(
-            ["setpriv", "--pdeathsig", "KILL", *pinned(Pinning.choose().generator, command)],
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            text=True,
-            timeout=1800,
-        )
-        if done.returncode == UNSPOKEN:
-            raise Skipped(f"{server.name} does not speak {wire}")
-        if done.returncode != 0:
-            raise ClusterError(f"against {server.name}: {' '.join(command)}\n{done.stderr.strip()[-500:]}")
-        result: dict[str, Any] = json.loads(done.stdout)
-        return result
+            options += ["--pid", pid]
+        generator = Generator(self.programs, launcher=pinned(Pinning.choose().generator, []))
+        try:
+            return generator.start(mode, server.addresses, *options, *arguments).result()
+        except GeneratorError as problem:
+            if problem.code == UNSPOKEN:
+                raise Skipped(f"{server.name} does not speak {wire}") from None
+            raise ClusterError(f"against {server.name}: {problem}") from None
 
     def scaled(self, count: int, least: int = 500) -> int:
         """A count of keys or requests, tiny in a smoke run."""

@@ -11,6 +11,7 @@ import dataclasses
 import json
 import os
 import pathlib
+import re
 import shutil
 import signal
 import subprocess
@@ -76,6 +77,14 @@ def http_get(address: tuple[str, int], path: str, timeout: float = 2.0) -> tuple
             return refused.code, refused.read().decode()
 
 
+def size_bytes(text: str) -> int:
+    """The bytes of a size such as 200M or 2G, as `--memory` reads it."""
+    match = re.fullmatch(r"([1-9]\d*)([MG])", text)
+    if not match:
+        raise ValueError(f"{text!r} is not a size such as 200M or 2G")
+    return int(match[1]) << (20 if match[2] == "M" else 30)
+
+
 def generate_key(henge: str | os.PathLike[str], path: pathlib.Path) -> pathlib.Path:
     """A new cluster key in a file for `--cluster-key-file`."""
     made = subprocess.run([henge, "keyring", "generate"], capture_output=True, text=True, check=True)
@@ -120,6 +129,7 @@ class Cluster:
         self._own_directory = directory is None
         self.directory = directory or pathlib.Path(tempfile.mkdtemp(prefix="henge-cluster-"))
         self.detached = detached
+        self.memory, self.replicas = memory, replicas
         self.nodes: list[Node] = []
         for index, (client, cluster, admin) in enumerate(self.places(count, base_port)):
             name = f"n{index + 1}"
@@ -149,6 +159,14 @@ class Cluster:
 
     def node(self, name: str) -> Node:
         return next(node for node in self.nodes if node.name == name)
+
+    def clients(self, *names: str) -> dict[str, tuple[str, int]]:
+        """The client addresses of the named nodes, or of all that run."""
+        return {node.name: node.client for node in self.nodes if (node.name in names if names else node.running)}
+
+    def process_ids(self) -> dict[str, int]:
+        """By node name. Any thread may call it."""
+        return {node.name: process.pid for node in self.nodes if (process := node.process)}
 
     # MARK: processes
 
@@ -255,6 +273,14 @@ class Cluster:
         if code != 200:
             raise ValueError(f"/v1/events of {name} answered {code}: {body[:200]}")
         return json.loads(body)["events"]
+
+    def metrics(self, name: str, timeout: float = 2.0) -> dict[str, float]:
+        """The samples of `/metrics`, each under its name and labels as they are written there."""
+        code, body = http_get(self.node(name).admin, "/metrics", timeout)
+        if code != 200:
+            raise ValueError(f"/metrics of {name} answered {code}: {body[:200]}")
+        samples = (line.rpartition(" ") for line in body.splitlines() if line and not line.startswith("#"))
+        return {sample: float(value) for sample, _, value in samples}
 
     def socket(self, name: str) -> str:
         """For `-n` of commands: there they may do everything."""

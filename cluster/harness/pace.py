@@ -41,7 +41,11 @@ class Pace:
     def __exit__(self, kind: type[BaseException] | None, problem: object, trace: TracebackType | None) -> None:
         output, _ = self._process.communicate(timeout=30)
         if kind is None:
-            self.figures = json.loads(output)
+            self.figures = json.loads(output.splitlines()[-1])
+
+    def wait_started(self) -> None:
+        """Returns when the process is about to send its first write."""
+        self._process.stdout.readline()
 
     def line(self) -> str:
         return "{writes:,} writes one by one: p99.9 {p999:.1f} ms, longest {longest:.1f} ms".format(**self.figures)
@@ -76,7 +80,8 @@ def main() -> None:
     connections: dict[str, socket.socket] = {}
     times: list[float] = []
     turn = 0
-    while not select.select([sys.stdin], [], [], 0)[0]:
+    print("started", flush=True)
+    while not times or not select.select([sys.stdin], [], [], 0)[0]:
         began = time.monotonic()
         while not write(connections, places[turn % len(places)], keys[len(times) % len(keys)]):
             turn += 1
@@ -84,7 +89,8 @@ def main() -> None:
         times.append(time.monotonic() - began)
         time.sleep(PAUSE_SECONDS)
     times.sort()
-    print(json.dumps({"writes": len(times), "p999": times[len(times) * 999 // 1000] * 1e3, "longest": times[-1] * 1e3}))
+    ranks = {"p99": len(times) * 99 // 100, "p999": len(times) * 999 // 1000, "longest": -1}
+    print(json.dumps({"writes": len(times), **{name: times[rank] * 1e3 for name, rank in ranks.items()}}))
 
 
 if __name__ == "__main__":

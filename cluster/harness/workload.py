@@ -69,7 +69,8 @@ _FILLING = random.Random(20).randbytes(VALUE_BYTES_MAX) + b"\r\nEND\r\nget a\r\n
 def value(key: str, counter: int, size: int) -> bytes:
     """A value that tells its key and its number, `size` bytes long (or as long as its head, if that is longer)."""
     head = f"{key} {counter} {size} ".encode()
-    return head + _FILLING[: size - len(head)] if size > len(head) else head
+    whole, rest = divmod(max(0, size - len(head)), len(_FILLING))
+    return head + _FILLING * whole + _FILLING[:rest]
 
 
 def read_value(key: str, data: bytes) -> int | None:
@@ -77,5 +78,5 @@ def read_value(key: str, data: bytes) -> int | None:
     parts = data[:80].split(b" ", 3)
     if len(parts) != 4 or parts[0] != key.encode() or not parts[1].isdigit() or not parts[2].isdigit():
         return None
-    counter = int(parts[1])
-    return counter if data == value(key, counter, int(parts[2])) else None
+    counter, size = int(parts[1]), int(parts[2])
+    return counter if size <= len(data) and data == value(key, counter, size) else None

@@ -1,0 +1,97 @@
+"""What the metrics of a cluster show while something happens to it: fenced nodes and under-replicated slices."""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import functools
+import http.client
+import threading
+import time
+from collections.abc import Iterable, Iterator
+
+from .nodes import Cluster, poll
+from .periodic import periodically
+
+FENCED = "henge_lives_ended_total"
+EMPTIED = "henge_slices_emptied_total"
+TRANSFERRED = "henge_transfer_bytes_total"
+_SHORT = ('henge_slices{state="short"}', 'henge_slices{state="unavailable"}')
+# A sample describes the time until the node's next one, but no more than this: the node may be paused.
+VALID_SECONDS = 1.0
+
+
+def covered_seconds(intervals: Iterable[tuple[float, float]]) -> float:
+    """The length of the union of intervals."""
+    total, reached = 0.0, float("-inf")
+    for start, end in sorted(intervals):
+        total += max(0.0, end - max(start, reached))
+        reached = max(reached, end)
+    return total
+
+
+class ClusterWatch:
+    """Polls each node in a thread of its own, so that a paused node delays no other. Any thread may read it."""
+
+    def __init__(self, cluster: Cluster, interval: float = 0.1):
+        self._cluster, self._interval = cluster, interval
+        self._lock = threading.Lock()
+        # The latest value of each counter, by node, process and counter. A new process starts at 0.
+        self._latest: dict[tuple[str, int, str], float] = {}
+        self._increase: collections.Counter[tuple[str, str]] = collections.Counter()
+        self._short_since: dict[str, float] = {}
+        self._short: list[tuple[float, float]] = []
+
+    @contextlib.contextmanager
+    def running(self) -> Iterator[ClusterWatch]:
+        """No node may be paused at the start or at the end of the block."""
+        self._sample_all()
+        self._increase.clear()
+        with contextlib.ExitStack() as threads:
+            for node in self._cluster.nodes:
+                threads.enter_context(periodically(self._interval, functools.partial(self._try_sample, node.name)))
+            yield self
+        self._sample_all()
+
+    def increase(self, counter: str, but: str | None = None) -> int:
+        """By how much `FENCED`, `EMPTIED` or `TRANSFERRED` has grown, over all nodes but the named one."""
+        with self._lock:
+            return sum(count for (node, name), count in self._increase.items() if name == counter and node != but)
+
+    def short_seconds(self) -> float:
+        """For how long any node reported a slice without all its replicas."""
+        with self._lock:
+            return covered_seconds(self._short)
+
+    def last_short(self) -> float | None:
+        """The monotonic time until which that was last so, if ever."""
+        with self._lock:
+            return max((end for _, end in self._short), default=None)
+
+    def _sample_all(self) -> None:
+        deadline = time.monotonic() + 60
+        for name in self._cluster.clients():
+            poll(f"metrics of {name}", deadline, functools.partial(self._sample, name))
+
+    def _try_sample(self, name: str) -> None:
+        with contextlib.suppress(OSError, ValueError, http.client.HTTPException):
+            self._sample(name)
+
+    def _sample(self, name: str) -> bool:
+        pid = self._cluster.process_ids().get(name)
+        if pid is None:
+            return False
+        metrics = self._cluster.metrics(name)
+        if self._cluster.process_ids().get(name) != pid:
+            return False
+        now = time.monotonic()
+        with self._lock:
+            for counter in (FENCED, EMPTIED, TRANSFERRED):
+                self._increase[name, counter] += int(metrics[counter] - self._latest.get((name, pid, counter), 0))
+                self._latest[name, pid, counter] = metrics[counter]
+            if (since := self._short_since.pop(name, None)) is not None:
+                self._short.append((since, min(now, since + VALID_SECONDS)))
+            # A node without a lease, such as one that is joining, may not know the state of the slices.
+            if metrics["henge_serving_lease"] and any(metrics[state] for state in _SHORT):
+                self._short_since[name] = now
+        return True
