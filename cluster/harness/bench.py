@@ -23,19 +23,22 @@ import subprocess
 import sys
 from typing import Any, Iterator
 
-from . import bench_special, memcached
-from .bench_cases import CASES, NAMES, SPECIAL, Case, Side, Skipped, describe
+from . import bench_overload, bench_special, memcached
+from .bench_cases import CASES, NAMES, OVERLOAD, SPECIAL, Case, Side, Skipped, describe
 from .bench_context import CONNECTIONS, Bench, spread
 from .bench_servers import Pinning, Ports, Server, has_memcached
-from .nodes import ClusterError
+from .nodes import ClusterError, size_bytes
 
 SECONDS, ROUNDS = 2.0, 5
 # How long a side has its turn within a round, about. Longer ones let the machine change between the two; shorter ones
 # spend the time on connecting.
 TURN_SECONDS = 0.25
 QUICK_SECONDS, QUICK_ROUNDS = 0.7, 3
+MEMORY, SMOKE_MEMORY = "200M", "32M"
 # What a smoke run tries with `--before`, too.
 SMOKE_BEFORE = ("get-1", "binary-get-1", "memory", "hit-ratio")
+# Each overload case takes seconds at any size, so a smoke run has only these unless --case names others.
+SMOKE_OVERLOAD = ("loki", "flood-crash", "full-restart", "full-pause")
 
 
 # MARK: processor time
@@ -212,7 +215,19 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--traces", type=pathlib.Path, metavar="DIR", help="recorded sequences, for hit-ratio, promoted")
     parser.add_argument("--programs", type=pathlib.Path, metavar="DIR", help="take the programs from there; build none")
     parser.add_argument("--base-port", type=int, metavar="PORT", help="take ports from here on, instead of any")
+    nodes = parser.add_argument_group(f"the nodes of the cases {', '.join(OVERLOAD)}")
+    nodes.add_argument("--memory", metavar="SIZE", help=f"memory of each node, such as 2G ({MEMORY})")
+    nodes.add_argument("--workers", type=int, default=1, metavar="N", help="worker threads of each node (1)")
+    nodes.add_argument("--encrypted", action="store_true", help="encrypt the traffic between nodes")
     options = parser.parse_args()
+    options.memory = options.memory or (SMOKE_MEMORY if options.smoke else MEMORY)
+    try:
+        if size_bytes(options.memory) < size_bytes(SMOKE_MEMORY):
+            parser.error(f"--memory is at least {SMOKE_MEMORY}")
+    except ValueError as problem:
+        parser.error(f"--memory: {problem}")
+    if options.workers < 1:
+        parser.error("--workers is at least 1")
     unknown = [name for name in options.case or [] if name not in NAMES]
     if unknown:
         parser.error(f"no case is called {unknown[0]}: see --list")
@@ -238,8 +253,12 @@ def run(options: argparse.Namespace) -> int:
         smoke=options.smoke,
         quick=options.quick,
         traces=options.traces.resolve() if options.traces else None,
+        memory=options.memory,
+        workers=options.workers,
+        encrypted=options.encrypted,
     )
-    names = options.case or NAMES
+    left_out = OVERLOAD.keys() - SMOKE_OVERLOAD if bench.smoke else set()
+    names = options.case or [name for name in NAMES if name not in left_out]
     passes = [(bench, names)]
     if bench.smoke and bench.before is None:
         # The present build stands in for an earlier one: what is tried is the way to compare them.
@@ -266,10 +285,10 @@ def run(options: argparse.Namespace) -> int:
         )
     for each, chosen in passes:
         run_costs(each, chosen, report)
-        for name in SPECIAL:
+        for name, run_case in (bench_special.RUN | bench_overload.RUN).items():
             if name in chosen:
                 try:
-                    report["cases"].append({"case": name, **bench_special.RUN[name](each)})
+                    report["cases"].append({"case": name, **run_case(each)})
                 except Skipped as why:
                     skip(each, report, name, why)
     if options.json:
@@ -291,7 +310,7 @@ def main() -> int:
     if options.list:
         for case in CASES:
             print(f"{case.name:16} {describe(case)}")
-        for name, what in SPECIAL.items():
+        for name, what in (SPECIAL | OVERLOAD).items():
             print(f"{name:16} {what}")
         return 0
     if options.programs is None:

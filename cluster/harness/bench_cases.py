@@ -133,6 +133,21 @@ SPECIAL = {
     "store": "the store in-process: henge-store-bench",
 }
 
+# Three nodes with one replica, each case by a function of `bench_overload`; --memory, --workers and --encrypted apply.
+OVERLOAD = {
+    "loki": "four clients each get 256 values of 1.5 MB; processor time beside nutcracker and three memcacheds",
+    "unread": "one get of 2,000 values of 500 KB, then 100 gets of 20, whose replies are not read for a while",
+    "flood": "48 connections with four sets of 500 KB in flight, on a full cache",
+    "flood-crash": "items lost when a node crashes during that flood",
+    "full-restart": "items of a full, aged cache that are kept across a planned restart",
+    "full-pause": "the same across a pause of 1 s, and the time until the replicas are in sync again",
+    "full-join-drain": "the same across the join and the drain of a fourth node",
+    "pause-crash": "items lost when a node pauses for 1 s and another crashes 0.5 s later",
+    "pause-all": "nodes fenced when all pause for 1 s",
+    "movement": "bytes a second that a restarted node receives over 1 Gbit/s; needs root",
+    "join": "the time that a fourth node needs to join a cache of small items",
+}
+
 DESCRIPTIONS = {
     "workers-2": "two workers each, 9 gets to 1 set, one in flight",
     "tls-get-1": "get by TLS, one in flight, 100 bytes",
@@ -165,4 +180,4 @@ def describe(case: Case) -> str:
     return f"{kind}{wire}{keys}, {case.depth} in flight, {case.value_bytes} bytes{beside}"
 
 
-NAMES = [case.name for case in CASES] + list(SPECIAL)
+NAMES = [case.name for case in CASES] + list(SPECIAL) + list(OVERLOAD)

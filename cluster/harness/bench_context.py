@@ -32,6 +32,10 @@ class Bench:
     smoke: bool
     quick: bool
     traces: pathlib.Path | None
+    # The nodes of the cases in `bench_cases.OVERLOAD`.
+    memory: str
+    workers: int
+    encrypted: bool
 
     @property
     def henge(self) -> str:

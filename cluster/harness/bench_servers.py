@@ -95,6 +95,7 @@ class Henge(Cluster):
         memory: str = "1G",
         arguments: tuple[str, ...] = (),
         sealed: bool = False,
+        pin: bool = True,
     ):
         if sealed and not takes(program, "--cluster-key-file"):
             raise Skipped(f"{program} knows no cluster keys")
@@ -102,7 +103,7 @@ class Henge(Cluster):
         super().__init__(
             program, 0, base_port=0, replicas=replicas, memory=memory, workers=workers, arguments=arguments
         )
-        self._cores = Pinning.choose(workers).server
+        self._cores = Pinning.choose(workers).server if pin else None
         for index, (client, cluster, admin) in enumerate(numbers.take(3) for _ in range(count)):
             name = f"n{index + 1}"
             place = self.directory / name
@@ -309,11 +310,12 @@ class Nutcracker:
     name = "nutcracker+3 memcached"
     login = None
 
-    def __init__(self, numbers: Ports, *, megabytes: int = 1024):
+    def __init__(self, numbers: Ports, *, megabytes: int = 1024, arguments: tuple[str, ...] = ()):
+        """`megabytes` and `arguments` are for each memcached."""
         if not has_nutcracker():
             raise Skipped("no nutcracker")
         self._stack = contextlib.ExitStack()
-        self._backends = [Memcached(numbers, megabytes=megabytes) for _ in range(3)]
+        self._backends = [Memcached(numbers, megabytes=megabytes, arguments=arguments) for _ in range(3)]
         self._port, self._statistics = numbers.take(2)
         self._cores = Pinning.choose().server
         self._process: Process | None = None

@@ -73,6 +73,8 @@ class Checker:
     def __init__(self, keys: list[str]):
         self.records = {key: Record(key) for key in keys}
         self.findings: list[Finding] = []
+        # The first stale and foreign values. Lost items cannot crowd them out here.
+        self.violations: list[Finding] = []
         self.stale = self.lost = self.foreign = 0
         self._lock = threading.Lock()
 
@@ -143,6 +145,8 @@ class Checker:
             setattr(self, name, getattr(self, name) + 1)
             if len(self.findings) < 50:
                 self.findings.append(Finding(verdict, key, text))
+            if verdict is not Verdict.LOST and len(self.violations) < 50:
+                self.violations.append(Finding(verdict, key, text))
         return verdict
 
     @property

@@ -41,6 +41,9 @@ class ClusterWatch:
         self._increase: collections.Counter[tuple[str, str]] = collections.Counter()
         self._short_since: dict[str, float] = {}
         self._short: list[tuple[float, float]] = []
+        self._sampled_at: dict[str, float] = {}
+        # The times of the samples after which a node's `TRANSFERRED` grew.
+        self._transfers: list[float] = []
 
     @contextlib.contextmanager
     def running(self) -> Iterator[ClusterWatch]:
@@ -68,6 +71,11 @@ class ClusterWatch:
         with self._lock:
             return max((end for _, end in self._short), default=None)
 
+    def first_transfer(self, since: float) -> float:
+        """The monotonic time of the last sample before slices began to move, but no earlier than `since`."""
+        with self._lock:
+            return min((at for at in self._transfers if at > since), default=since)
+
     def _sample_all(self) -> None:
         deadline = time.monotonic() + 60
         for name in self._cluster.clients():
@@ -86,6 +94,9 @@ class ClusterWatch:
             return False
         now = time.monotonic()
         with self._lock:
+            if metrics[TRANSFERRED] > self._latest.get((name, pid, TRANSFERRED), 0):
+                self._transfers.append(self._sampled_at.get(name, now))
+            self._sampled_at[name] = now
             for counter in (FENCED, EMPTIED, TRANSFERRED):
                 self._increase[name, counter] += int(metrics[counter] - self._latest.get((name, pid, counter), 0))
                 self._latest[name, pid, counter] = metrics[counter]

@@ -8,7 +8,7 @@ import socket
 import time
 from collections.abc import Sequence
 
-from .generator import Generator, GeneratorError
+from .generator import FAILED, Generator, GeneratorError
 from .nodes import ClusterError, poll
 from .ports import text_of
 
@@ -20,7 +20,8 @@ ITEM_OVERHEAD_BYTES = 40
 # After aging, every key whose number is a multiple of this is read once more.
 RECENT_EVERY = 10
 LOOKUPS_PER_BATCH = 1000
-FILL_ATTEMPTS = 3
+# A fill goes in parts. One that fails is repeated for this long.
+PART_BYTES, PART_SECONDS = 32 << 20, 120.0
 MISSING = -1
 
 
@@ -85,7 +86,11 @@ class FullCache:
 
     def fill(self, addresses: Addresses, share: float) -> None:
         """Writes new items, `share` times as many as fit."""
-        count = max(1, int(self._fitting * share))
+        end = self._written + max(1, int(self._fitting * share))
+        while self._written < end:
+            self._fill_part(addresses, min(end - self._written, PART_BYTES // self._values.mean_bytes))
+
+    def _fill_part(self, addresses: Addresses, count: int) -> None:
         arguments = [
             *("--first", self._written, "--keys", count, "--key-size", KEY_BYTES),
             *("--value-size", self._values.sizes, "--size-seed", self._seed),
@@ -93,14 +98,18 @@ class FullCache:
             *("--connections", 6, "--depth", max(1, min(64, 100_000 // self._values.mean_bytes))),
             "--tolerate-refusals",
         ]
-        for attempts_left in reversed(range(FILL_ATTEMPTS)):
+
+        def filled() -> bool:
             try:
                 self._generator.start("fill", map(text_of, addresses.values()), *arguments).result()
-                break
-            except GeneratorError:
+            except GeneratorError as problem:
                 # On a busy machine a node can lose its lease and close its connections.
-                if not attempts_left:
-                    raise
+                if problem.code == FAILED:
+                    raise ConnectionError(str(problem)) from None
+                raise
+            return True
+
+        poll("filling the cache", time.monotonic() + PART_SECONDS, filled, 0.5)
         self._written += count
 
     def fill_and_age(self, addresses: Addresses) -> None:

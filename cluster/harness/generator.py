@@ -11,6 +11,9 @@ from typing import Any
 
 from .nodes import ClusterError
 
+# The generator's exit code after a wrong reply or a failed connection.
+FAILED = 1
+
 
 class GeneratorError(ClusterError):
     """The generator did not finish: a reply was wrong, a connection closed, or the time ran out."""

@@ -14,7 +14,7 @@ from typing import Iterable
 
 from . import clocks, namespaces, proxy
 from .nodes import Cluster, Node, generate_key
-from .proxy import PROTOCOLS, Counts, Rule
+from .proxy import ETHERNET, PROTOCOLS, Counts, Link, Rule
 
 END_SECONDS = 5.0
 CLIENT_PORT, CLUSTER_PORT, ADMIN_PORT = 11_211, 11_212, 11_213
@@ -27,10 +27,10 @@ class NamespacesRefused(Exception):
 class Network:
     """Namespaces for nodes of these names, and the process that carries packets between them."""
 
-    def __init__(self, names: list[str], *, versions: tuple[int, ...] = (4,), seed: int = 0):
+    def __init__(self, names: list[str], *, versions: tuple[int, ...] = (4,), seed: int = 0, link: Link = ETHERNET):
         self.names = names
         self._lock = threading.Lock()
-        options = {"count": len(names), "versions": versions, "seed": seed}
+        options = {"count": len(names), "versions": versions, "seed": seed, "link": dataclasses.asdict(link)}
         # The kernel's death signal follows the starting thread, so that has to be one that lasts.
         assert threading.current_thread() is threading.main_thread(), "make networks from the main thread"
         self._process = subprocess.Popen(
@@ -161,8 +161,8 @@ class Network:
 class NetworkCluster(Cluster):
     """Nodes n1, n2, … that reach each other through a `Network`. The thread that made it is outside until `close`.
 
-    They seal what they say to each other; `arguments` come after the key's. Each node reads names from a file of its own instead of /etc/hosts, and has a clock of its own where `own_clocks` says
-    so.
+    Their traffic is encrypted unless `encrypted` is false; `arguments` come after the key's. Each node reads names from
+    a file of its own instead of /etc/hosts, and has a clock of its own where `own_clocks` says so.
     """
 
     def __init__(
@@ -172,6 +172,8 @@ class NetworkCluster(Cluster):
         *,
         version: int = 4,
         network_seed: int = 0,
+        link: Link = ETHERNET,
+        encrypted: bool = True,
         own_clocks: bool = False,
         memory: str = "64M",
         arguments: tuple[str, ...] = (),
@@ -180,10 +182,11 @@ class NetworkCluster(Cluster):
         self._version = version
         self._keys = tempfile.TemporaryDirectory(prefix="henge-key-")
         key = generate_key(henge, pathlib.Path(self._keys.name, "cluster.key"))
-        sealed = ("--cluster-key-file", str(key), *arguments)
-        self.network = Network([f"n{index + 1}" for index in range(count)], versions=(version,), seed=network_seed)
+        security = ("--cluster-key-file", str(key)) if encrypted else ("--insecure",)
+        names = [f"n{index + 1}" for index in range(count)]
+        self.network = Network(names, versions=(version,), seed=network_seed, link=link)
         try:
-            super().__init__(henge, count, memory=memory, arguments=sealed, **options)
+            super().__init__(henge, count, memory=memory, arguments=(*security, *arguments), **options)
             for node in self.nodes:
                 self.hosts(node.name, {})
             self.clocks: dict[str, clocks.Clock] = {}

@@ -207,6 +207,24 @@ class Cluster:
         for node in self.nodes:
             self.start(node.name)
 
+    def start_first(self, count: int, timeout: float) -> None:
+        """Forms a settled cluster of the first nodes, which are the only seeds. The others can join later."""
+        first = self.nodes[:count]
+        for node in self.nodes:
+            node.seeds = ",".join(seed.cluster_address for seed in first)
+        for node in first:
+            self.start(node.name)
+        self.wait_ready([node.name for node in first], timeout)
+        self.wait_settled(timeout=timeout)
+
+    def drain(self, name: str, timeout: float = 120.0) -> None:
+        """Drains a node, even if the others have to evict items for it, and waits until its process has ended."""
+        via = next(other for other in self.clients() if other != name)
+        done = self.run("drain", name, "--force", via=via, timeout=timeout)
+        if done.returncode != 0:
+            raise ClusterError(f"the drain of {name} failed: {done.stdout}{done.stderr}{self.log_tail(name)}")
+        self.wait_exit(name, timeout)
+
     def signal(self, name: str, number: signal.Signals) -> None:
         process = self.node(name).process
         if process is None or process.poll() is not None:

@@ -43,6 +43,8 @@ QUEUE_PACKETS = 5_000
 # Packets read from one device before the next has its turn.
 TURN_PACKETS = 64
 PACKET_BYTES_MAX = 65_536
+# On a link with a rate, a packet that would wait longer than this is dropped and counted as overflow.
+LINK_QUEUE_SECONDS = 0.01
 
 MESH, OUT = "mesh", "out"
 _TUNSETIFF, _IFF_TUN, _IFF_NO_PI = 0x400454CA, 0x0001, 0x1000
@@ -74,6 +76,17 @@ class Counts:
     overflow: int = 0
 
 
+@dataclasses.dataclass(frozen=True)
+class Link:
+    """The connection of each node to the others."""
+
+    # The MTU. Larger packets let this process carry more bytes a second.
+    packet_bytes: int = 1500
+    # What a node can send, and what it can receive; 0 for no limit.
+    bytes_per_second: float = 0.0
+
+
+ETHERNET = Link()
 Way = tuple[int, int, str]
 PLAIN = Rule()
 
@@ -95,8 +108,11 @@ _PREFIX = {4: 24, 6: 64}
 class Forwarder:
     """Which packets go where and when: no device, no clock."""
 
-    def __init__(self, count: int, seed: int):
+    def __init__(self, count: int, seed: int, link: Link = ETHERNET):
         self.count = count
+        self._link = link
+        # Until when each node's link is busy sending, and receiving.
+        self._sending, self._receiving = [0.0] * count, [0.0] * count
         self.rules: dict[Way, Rule] = {}
         self.counts: dict[Way, Counts] = {}
         self.stray = 0
@@ -124,13 +140,17 @@ class Forwarder:
         if rule.loss and self._random.random() < rule.loss:
             counts.lost += 1
             return []
+        in_transit = self._transmit(source, way[1], len(packet), now)
+        if in_transit is None:
+            counts.overflow += 1
+            return []
         copies = 1
         if rule.duplicate and self._random.random() < rule.duplicate:
             counts.duplicated += 1
             copies = 2
         at_once = []
         for _ in range(copies):
-            wait = rule.delay + (self._random.random() * rule.jitter if rule.jitter else 0.0)
+            wait = in_transit + rule.delay + (self._random.random() * rule.jitter if rule.jitter else 0.0)
             if rule.reorder and self._random.random() < rule.reorder:
                 wait += REORDER_SECONDS
             if wait == 0:
@@ -153,6 +173,18 @@ class Forwarder:
             result.append((destination, packet))
         return result
 
+    def _transmit(self, source: int, destination: int, size: int, now: float) -> float | None:
+        """The seconds that a packet needs on both nodes' links, or None if their queues are full."""
+        if not self._link.bytes_per_second:
+            return 0.0
+        start = max(now, self._sending[source])
+        arrival = max(start, self._receiving[destination])
+        if arrival - now > LINK_QUEUE_SECONDS:
+            return None
+        seconds = size / self._link.bytes_per_second
+        self._sending[source], self._receiving[destination] = start + seconds, arrival + seconds
+        return arrival + seconds - now
+
     def _read(self, packet: bytes) -> tuple[int, str] | None:
         """Receiver and protocol, or None where no node has the packet's address."""
         version = packet[0] >> 4 if packet else 0
@@ -166,8 +198,8 @@ class Forwarder:
 
 
 class Proxy:
-    def __init__(self, count: int, versions: list[int], seed: int):
-        self.forwarder = Forwarder(count, seed)
+    def __init__(self, count: int, versions: list[int], seed: int, link: Link):
+        self.forwarder = Forwarder(count, seed, link)
         self._input = b""
         self.outside = namespaces.make()
         _ip(
@@ -196,7 +228,7 @@ class Proxy:
             _ip(
                 "link set lo up",
                 *addresses,
-                f"link set {MESH} txqueuelen {QUEUE_PACKETS} up",
+                f"link set {MESH} mtu {link.packet_bytes} txqueuelen {QUEUE_PACKETS} up",
                 f"link set {OUT} up",
             )
         namespaces.enter(self.outside)
@@ -283,7 +315,7 @@ _REFUSALS = (errno.EPERM, errno.EACCES, errno.ENOSYS, errno.ENOENT, errno.ENODEV
 def main() -> None:
     options = json.loads(sys.argv[1])
     try:
-        proxy = Proxy(options["count"], options["versions"], options["seed"])
+        proxy = Proxy(options["count"], options["versions"], options["seed"], Link(**options["link"]))
     except OSError as problem:
         if problem.errno not in _REFUSALS:
             raise
