@@ -212,14 +212,16 @@ def certificate_in(place: pathlib.Path) -> pathlib.Path:
 
 
 class Process:
-    """A program on loopback ports that ends with its context."""
+    """A program that listens on a port. `launcher` precedes its command and runs with this process's rights."""
 
-    def __init__(self, command: list[str], port: int, cores: str | None):
-        self.address = (HOST, port)
+    def __init__(
+        self, command: list[str], port: int, cores: str | None, *, host: str = HOST, launcher: tuple[str, ...] = ()
+    ):
+        self.address = (host, port)
         # memcached does not run as root. Were it to change its user itself, the kernel would forget the death signal.
         user = ["--reuid", "nobody", "--regid", "nogroup", "--clear-groups"] if os.geteuid() == 0 else []
         self.process = subprocess.Popen(
-            ["setpriv", *user, "--pdeathsig", "KILL", *pinned(cores, command)],
+            [*launcher, "setpriv", *user, "--pdeathsig", "KILL", *pinned(cores, command)],
             stdin=subprocess.DEVNULL,
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,
@@ -325,14 +327,9 @@ class Nutcracker:
             for backend in self._backends:
                 stack.enter_context(backend)
             place = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="henge-bench-")))
-            servers = "".join(f"    - {backend.addresses[0]}:1\n" for backend in self._backends)
-            place.chmod(0o777)
-            (place / "nutcracker.yml").write_text(
-                f"bench:\n  listen: {HOST}:{self._port}\n  hash: fnv1a_64\n  distribution: ketama\n"
-                f"  auto_eject_hosts: false\n  timeout: 10000\n  server_connections: 1\n  servers:\n{servers}"
-            )
-            command = [NUTCRACKER, "-c", str(place / "nutcracker.yml"), "-s", str(self._statistics), "-v", "0"]
-            command += ["-a", HOST, "-o", str(place / "nutcracker.log")]
+            servers = [backend.addresses[0] for backend in self._backends]
+            settings = {"auto_eject_hosts": "false", "timeout": "10000"}
+            command = nutcracker_command(place, f"{HOST}:{self._port}", self._statistics, servers, settings)
             self._process = Process(command, self._port, self._cores)
             stack.callback(self._process.end)
             self._process.wait()
@@ -350,6 +347,19 @@ class Nutcracker:
     def pids(self) -> list[int]:
         own = [self._process.process.pid] if self._process else []
         return own + [pid for backend in self._backends for pid in backend.pids]
+
+
+def nutcracker_command(
+    place: pathlib.Path, listen: str, statistics_port: int, servers: list[str], settings: dict[str, str]
+) -> list[str]:
+    """Writes the configuration into a directory, which also gets the log."""
+    pool = {"listen": listen, "hash": "fnv1a_64", "distribution": "ketama", "server_connections": "1", **settings}
+    lines = ["pool:", *(f"  {name}: {value}" for name, value in pool.items()), "  servers:"]
+    lines += [f"    - {server}:1" for server in servers]
+    place.chmod(0o777)
+    (place / "nutcracker.yml").write_text("\n".join(lines) + "\n")
+    command = [NUTCRACKER, "-c", str(place / "nutcracker.yml"), "-s", str(statistics_port), "-v", "0"]
+    return [*command, "-a", HOST, "-o", str(place / "nutcracker.log")]
 
 
 def has_nutcracker() -> bool:

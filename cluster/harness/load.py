@@ -53,19 +53,34 @@ class Counts:
 
 
 class Session:
-    """One thread's connections, one to each node, and the rule of going on to the next."""
+    """One thread's connections, one to each node, and the rule of going on to the next.
 
-    def __init__(self, addresses: dict[str, tuple[str, int]], library: str, first: int = 0):
+    It uses the nodes in turn. If it is `sticky`, it stays with node number `first` for as long as that answers.
+    """
+
+    def __init__(self, addresses: dict[str, tuple[str, int]], library: str, first: int = 0, sticky: bool = False):
         self.connections = {name: clients.LIBRARIES[library](address) for name, address in addresses.items()}
         self._order = collections.deque(self.connections)
         self._order.rotate(-first)
+        self._sticky = sticky
         self._avoided: dict[str, float] = {}
+        self._longest_lately = 0.0
         self.counts = Counts()
         self.trouble: collections.Counter[str] = collections.Counter()
 
     def close(self) -> None:
         for connection in self.connections.values():
             connection.close()
+
+    def take_longest(self) -> float:
+        """The seconds of the slowest operation that has ended since the last call."""
+        longest, self._longest_lately = self._longest_lately, 0.0
+        return longest
+
+    def _ended(self, started: float) -> None:
+        seconds = time.monotonic() - started
+        self.counts.longest = max(self.counts.longest, seconds)
+        self._longest_lately = max(self._longest_lately, seconds)
 
     def do(
         self,
@@ -80,7 +95,8 @@ class Session:
         Starts with the next node in turn, or `node`. `on_failure` hears of each attempt that may have happened.
         A batch of several keys counts with its `weight`.
         """
-        self._order.rotate(-1)
+        if not self._sticky:
+            self._order.rotate(-1)
         started = time.monotonic()
         names = sorted(self._order, key=lambda name: (name != node, self._avoided.get(name, 0.0) > started))
         self.counts.asked += weight
@@ -92,7 +108,7 @@ class Session:
                 on_attempt()
                 result = operation(self.connections[name])
                 self.counts.answered += weight
-                self.counts.longest = max(self.counts.longest, time.monotonic() - started)
+                self._ended(started)
                 return result, name
             except clients.Gone as problem:
                 self.counts.moved += 1
@@ -106,6 +122,7 @@ class Session:
             if time.monotonic() - started > OPERATION_SECONDS:
                 self.counts.errors += 1
                 self.trouble[f"no node answered within {OPERATION_SECONDS:g} s"] += 1
+                self._ended(started)
                 return None
             if attempt % len(names) == 0:
                 time.sleep(RETRY_SECONDS)
@@ -124,7 +141,7 @@ class Worker:
 
     def __init__(self, load: Load, index: int, library: str):
         self.load, self.index = load, index
-        self.session = Session(load.addresses, library, first=index)
+        self.session = Session(load.addresses, library, first=index, sticky=load.sticky)
         self.chance = random.Random(f"{load.seed} {index}")
         self.thread = threading.Thread(target=self._run, name=f"load {index}", daemon=True)
 
@@ -154,12 +171,18 @@ class Worker:
                 write(load.checker, self.session, key, load.sizes.draw(self.chance))
             else:
                 delete(load.checker, self.session, key)
+        elif load.batch > 1:
+            numbers = dict.fromkeys([number, *(load.popularity.draw(self.chance) for _ in range(load.batch - 1))])
+            read_many(load.checker, self.session, [load.keys[number] for number in numbers])
         else:
             read(load.checker, self.session, load.keys[number])
 
 
 class Load:
-    """A running load. A context: entering starts the threads, leaving stops and joins them."""
+    """A running load. A context: entering starts the threads, leaving stops and joins them.
+
+    Each read asks for up to `batch` keys. `sticky` is as for `Session`.
+    """
 
     def __init__(
         self,
@@ -172,7 +195,10 @@ class Load:
         threads: int = 4,
         mix: Mix | None = None,
         pause: float = 0.0,
+        batch: int = 1,
+        sticky: bool = False,
     ):
+        self.batch, self.sticky = batch, sticky
         self.addresses, self.keys, self.checker, self.seed = addresses, keys, checker, seed
         self.threads, self.mix, self.pause = threads, mix or Mix(), pause
         self.popularity, self.sizes = workload.Popularity(len(keys)), workload.Sizes()
@@ -203,6 +229,9 @@ class Load:
     @property
     def trouble(self) -> collections.Counter[str]:
         return sum((worker.session.trouble for worker in self.workers), collections.Counter())
+
+    def take_longest(self) -> float:
+        return max(worker.session.take_longest() for worker in self.workers)
 
     def progress(self, more: int, seconds: float = 60.0) -> None:
         """Waits until that many more operations were answered."""
@@ -261,6 +290,21 @@ def read(checker: Checker, session: Session, key: str, node: str | None = None) 
     if data is None:
         session.counts.missed += 1
     return verdict
+
+
+def read_many(checker: Checker, session: Session, keys: list[str]) -> None:
+    """Reads distinct keys with one get."""
+    before, errors = [checker.before_read(key) for key in keys], session.counts.errors
+    done = session.do(lambda connection: connection.get_many(keys), weight=len(keys))
+    session.counts.read_errors += session.counts.errors - errors
+    if done is None:
+        return
+    found, name = done
+    where = f"{name} (multi-get)"
+    for key, known in zip(keys, before):
+        data = found.get(key)
+        checker.read(key, known, data, where)
+        session.counts.missed += data is None
 
 
 def fill(
@@ -326,18 +370,6 @@ def sweep(
     if library == "pylibmc":
         batch = 1
 
-    def some(session: Session, name: str, part: list[str]) -> None:
-        before = {key: checker.before_read(key) for key in part}
-        errors = session.counts.errors
-        done = session.do(lambda connection: connection.get_many(part), weight=len(part))
-        session.counts.read_errors += session.counts.errors - errors
-        if done is None:
-            return
-        for key in part:
-            data = done[0].get(key)
-            checker.read(key, before[key], data, f"sweep of {name}")
-            session.counts.missed += data is None
-
     def all_of(name: str) -> None:
         # Only this node: a sweep through a node must not be answered by another.
         session = Session({name: addresses[name]}, library)
@@ -346,7 +378,7 @@ def sweep(
                 if batch == 1:
                     read(checker, session, keys[start])
                 else:
-                    some(session, name, keys[start : start + batch])
+                    read_many(checker, session, keys[start : start + batch])
         except Exception as problem:
             problems.append(problem)
         finally:

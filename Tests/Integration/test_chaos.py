@@ -1,0 +1,186 @@
+"""`cluster/chaos`: its series of faults, its verdict, its timeline, and short runs."""
+
+from __future__ import annotations
+
+import html.parser
+import itertools
+import pathlib
+import re
+import subprocess
+import tempfile
+import unittest
+
+import skips
+import support
+from documents import TOP
+from harness import chaos_timeline, workload
+from harness.chaos_checker import GIVEN_UP_SECONDS, RECENT_SECONDS, EvictionChecker, Miss
+from harness.chaos_record import INCOMPLETE, PASSED, STALE, Event, Record, Sample
+from harness.chaos_series import FIRST_MEMBERS, Fault, Kind, series
+from harness.checker import Verdict
+from support import reports
+
+
+def first_faults(seed: int, count: int = 70) -> list[Fault]:
+    return list(itertools.islice(series(seed), count))
+
+
+class SeriesTest(unittest.TestCase):
+    def test_the_seed_determines_the_series(self) -> None:
+        self.assertEqual(first_faults(support.seed), first_faults(support.seed))
+        self.assertNotEqual(first_faults(support.seed), first_faults(support.seed + 1))
+
+    def test_every_round_has_every_kind_of_fault(self) -> None:
+        faults = first_faults(support.seed)
+        for start in range(0, len(faults), len(Kind)):
+            self.assertEqual({fault.kind for fault in faults[start : start + len(Kind)]}, set(Kind))
+
+    def test_faults_hit_only_members_and_three_or_four_remain(self) -> None:
+        members = set(FIRST_MEMBERS)
+        for fault in first_faults(support.seed, 700):
+            if fault.kind is not Kind.FLOOD:
+                self.assertEqual(fault.node in members, fault.kind is not Kind.JOIN, fault)
+            if fault.kind in (Kind.JOIN, Kind.DRAIN):
+                members ^= {fault.node}
+            self.assertIn(len(members), (3, 4))
+
+
+class EvictionCheckerTest(unittest.TestCase):
+    def setUp(self) -> None:
+        self.now = 100.0
+        self.checker = EvictionChecker(["k"], lambda: self.now)
+
+    def set(self) -> bytes:
+        number = self.checker.begin_write("k")
+        self.checker.acknowledged("k", number, self.now)
+        return workload.value("k", number, 50)
+
+    def read(self, data: bytes | None, seconds: float = 0.001) -> Verdict:
+        self.now += 0.001
+        before = self.checker.before_read("k")
+        self.now += seconds
+        return self.checker.read("k", before, data, "n1")
+
+    def assert_misses(self, expected: dict[Miss, int]) -> None:
+        self.assertEqual(dict(+self.checker.misses), expected)
+
+    def test_a_recently_read_value_that_is_missing_is_lost_once(self) -> None:
+        self.read(self.set())
+        self.read(None)
+        self.read(None)
+        self.assert_misses({Miss.LOST: 1})
+
+    def test_a_value_that_was_not_read_lately_is_evicted(self) -> None:
+        self.read(self.set())
+        self.now += RECENT_SECONDS
+        self.read(None)
+        self.assert_misses({Miss.EVICTED: 1})
+
+    def test_a_hit_on_an_older_value_does_not_protect_the_next(self) -> None:
+        self.read(self.set())
+        self.set()
+        self.read(None)
+        self.assert_misses({Miss.EVICTED: 1})
+
+    def test_a_value_that_returns_was_a_false_miss(self) -> None:
+        value = self.set()
+        for data in (value, None, value):
+            self.read(data)
+        self.assert_misses({Miss.FALSE: 1})
+
+    def test_a_hit_that_overlaps_the_miss_does_not_undo_the_loss(self) -> None:
+        value = self.set()
+        self.read(value)
+        before = self.checker.before_read("k")
+        self.read(None)
+        self.checker.read("k", before, value, "n2")
+        self.assert_misses({Miss.LOST: 1})
+
+    def test_a_read_that_the_server_gave_up_is_a_false_miss(self) -> None:
+        self.read(self.set())
+        self.read(None, GIVEN_UP_SECONDS + 0.5)
+        self.assert_misses({Miss.FALSE: 1})
+
+    def test_a_miss_after_a_delete_or_a_failed_write_is_not_counted(self) -> None:
+        self.read(self.set())
+        self.checker.failed("k", self.checker.begin_write("k"))
+        self.read(None)
+        self.checker.acknowledged("k", self.checker.begin_delete("k"), self.now, deleted=True)
+        self.read(None)
+        self.assert_misses({})
+
+    def test_a_replaced_value_is_stale_even_after_an_eviction(self) -> None:
+        old = self.set()
+        self.set()
+        self.read(None)
+        self.assertEqual(self.read(old), Verdict.STALE)
+        self.assertEqual((self.checker.stale, len(self.checker.violations), self.checker.reads), (1, 1, 2))
+
+
+def record_of(*, is_henge: bool = True, problem: str | None = None, hits: int = 90, **counts: int) -> Record:
+    return Record(7, is_henge, samples=[Sample(), Sample(seconds=9, reads=100, hits=hits, **counts)], problem=problem)
+
+
+class VerdictTest(unittest.TestCase):
+    def test_only_a_stale_or_wrong_value_of_henge_fails_a_run(self) -> None:
+        for record, code in (
+            (record_of(), PASSED),
+            (record_of(lost=5, evicted=5, errors=5, false_misses=5), PASSED),
+            (record_of(stale=1), STALE),
+            (record_of(wrong=1), STALE),
+            (record_of(stale=1, problem="n1 has ended"), STALE),
+            (record_of(stale=1, is_henge=False), PASSED),
+        ):
+            self.assertEqual(record.verdict()[0], code, record)
+
+    def test_a_run_that_ended_early_or_checked_nothing_does_not_pass(self) -> None:
+        for record in (record_of(problem="n1 has ended"), record_of(problem="", is_henge=False), record_of(hits=0)):
+            self.assertEqual(record.verdict()[0], INCOMPLETE, record)
+
+
+class TimelineTest(unittest.TestCase):
+    def test_the_page_escapes_all_text_and_loads_nothing(self) -> None:
+        markup = '<img src="x"> $seed'
+        record = record_of(problem=markup)
+        record.title, record.violations, record.counters = markup, [markup], {markup: 1}
+        record.events.append(Event(Fault(Kind.KILL, markup, 1.0, 1.0), 2.0, 5.0))
+        tags, attributes, texts = set(), set(), []
+
+        class Reader(html.parser.HTMLParser):
+            def handle_starttag(self, tag, pairs) -> None:
+                tags.add(tag)
+                attributes.update(name for name, _ in pairs)
+
+            def handle_data(self, data: str) -> None:
+                texts.append(data)
+
+        Reader().feed(chaos_timeline.page(record))
+        self.assertEqual((tags & {"img", "script", "link"}, attributes & {"src", "href"}), (set(), set()))
+        self.assertLessEqual({"svg", "rect", "polyline", "style"}, tags)
+        self.assertIn(markup, texts)
+
+    def test_a_run_that_never_started_has_a_page(self) -> None:
+        self.assertIn("no root", chaos_timeline.page(Record(7, True, problem="no root")))
+
+
+class RunTest(unittest.TestCase):
+    def chaos(self, *arguments: str) -> None:
+        output = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        programs = pathlib.Path(support.henge).resolve().parent
+        options = ["--seed", str(support.seed), "--memory", "64M", "--programs", programs, "--output", output]
+        command = ["setpriv", "--pdeathsig", "TERM", TOP / "cluster/chaos", *options, *arguments]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=900)
+        if "no network namespaces" in done.stdout:
+            raise skips.forced(done.stdout.splitlines()[-1])
+        reports.extend(done.stdout.splitlines())
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertRegex(done.stdout, re.compile(rf"^seed +{support.seed}$", re.M))
+        self.assertIn(str(first_faults(support.seed)[0]), (output / "timeline.html").read_text())
+
+    @support.long
+    def test_a_minute_of_chaos_returns_no_stale_value(self) -> None:
+        self.chaos("--minutes", "1")
+
+    @support.long
+    def test_the_same_series_runs_against_the_proxy(self) -> None:
+        self.chaos("--minutes", "0.3", "--against", "proxy")

@@ -1,0 +1,184 @@
+"""Runs a random series of faults against a full cluster while a load checks every read.
+
+The faults are kills, pauses, partitions, floods of large writes, restarts, joins and drains. Each begins when the
+cluster has recovered from the one before. The nodes run in network namespaces, so this needs root.
+
+Exits with 1 if Henge returned a stale or wrong value, and with 2 if the run could not be completed.
+"""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import math
+import pathlib
+import random
+import signal
+import subprocess
+import sys
+import time
+import traceback
+
+from . import chaos_load, chaos_target, chaos_timeline, load
+from .chaos_checker import EvictionChecker, Miss
+from .chaos_henge import henge_target
+from .chaos_proxy import proxy_target
+from .chaos_record import Event, Record, Sample
+from .chaos_series import NODES, series
+from .chaos_target import Target
+from .full_cache import FullCache
+from .generator import Generator
+from .memory_watch import MemoryWatch
+from .network import NamespacesRefused
+from .nodes import ClusterError, size_bytes
+from .periodic import periodically
+
+SAMPLE_SECONDS = 1.0
+MEMORY_MIN = "32M"
+
+
+class Run:
+    """Adds to its record as it goes, so that a run which ends early has one too."""
+
+    def __init__(self, target: Target, generator: Generator, record: Record):
+        self._target, self._generator, self._record = target, generator, record
+        self._checker = EvictionChecker(chaos_load.KEYS)
+        self._memory = MemoryWatch(target.process_ids)
+        self._began = 0.0
+        record.title, record.memory_bytes = target.title, target.memory_bytes
+
+    def run(self, seconds: float) -> None:
+        target, seed = self._target, self._record.seed
+        FullCache(self._generator, target.capacity_bytes, seed=seed).fill(target.clients(), 1.5)
+        chaos_load.store_first_values(self._checker, target.clients(), seed)
+        self._began = time.monotonic()
+        running = None
+        try:
+            with (
+                self._memory.running(),
+                chaos_load.checked_load(self._checker, target.clients(*NODES), target.memory_bytes, seed) as running,
+                periodically(SAMPLE_SECONDS, lambda: self._sample(running)),
+            ):
+                self._cause_faults(seconds)
+        finally:
+            # After the load has stopped, so that its last reads count.
+            if running:
+                self._sample(running)
+
+    def _now(self) -> float:
+        return time.monotonic() - self._began
+
+    def _cause_faults(self, seconds: float) -> None:
+        for fault in series(self._record.seed):
+            time.sleep(fault.quiet_seconds)
+            # The effects of a short fault may show only after a while.
+            self._target.wait_recovered()
+            began = self._now()
+            if began >= seconds:
+                return
+            total = self._record.samples[-1]
+            counts = f"{total.reads:,} reads, {total.stale + total.wrong:,} stale, {total.lost:,} lost"
+            print(f"{chaos_timeline.clock(began):>6}  {fault!s:24} so far {counts}", flush=True)
+            try:
+                chaos_target.apply(fault, self._target, self._generator, self._record.seed)
+                self._target.wait_recovered()
+            finally:
+                self._record.events.append(Event(fault, began, self._now()))
+
+    def _sample(self, running: load.Load) -> None:
+        checker, counts, record = self._checker, running.counts, self._record
+        sample = Sample(
+            seconds=self._now(),
+            reads=checker.reads,
+            hits=checker.hits,
+            writes=checker.acknowledgements,
+            stale=checker.stale,
+            wrong=checker.foreign,
+            lost=checker.misses[Miss.LOST],
+            evicted=checker.misses[Miss.EVICTED],
+            errors=counts.errors,
+            false_misses=checker.misses[Miss.FALSE],
+            longest_seconds=running.take_longest(),
+            resident_bytes=self._memory.current_bytes,
+        )
+        record.samples.append(sample)
+        record.peak_bytes = self._memory.peak_bytes
+        record.counters = self._target.counters()
+        record.violations = [f"{found.verdict.value} {found.key}: {found.text}" for found in checker.violations]
+
+
+def parse() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(
+        prog="cluster/chaos", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("--minutes", type=float, default=5, metavar="N", help="start no fault after this time (5)")
+    parser.add_argument("--seed", type=int, metavar="S", help="determines the faults and the load (random)")
+    parser.add_argument(
+        "--against", choices=("henge", "proxy"), default="henge", help="proxy: nutcracker with memcacheds (henge)"
+    )
+    parser.add_argument("--memory", default="200M", metavar="SIZE", help="memory of each node, such as 2G (200M)")
+    parser.add_argument("--workers", type=int, default=1, metavar="N", help="worker threads of each node (1)")
+    parser.add_argument(
+        "--output", type=pathlib.Path, metavar="DIR", help="for the timeline and the logs (.build/chaos/AGAINST-SEED)"
+    )
+    parser.add_argument(
+        "--programs", type=pathlib.Path, metavar="DIR", help="take henge and henge-load from there; build none"
+    )
+    options = parser.parse_args()
+    if options.programs is None:
+        parser.error("--programs says where the programs are")
+    if options.seed is None:
+        options.seed = random.SystemRandom().randrange(1 << 32)
+    if not 0 <= options.seed < 1 << 63:
+        parser.error("--seed is from 0 to 2^63 - 1")
+    if not 0 < options.minutes < math.inf:
+        parser.error("--minutes is above 0")
+    if options.workers < 1:
+        parser.error("--workers is at least 1")
+    try:
+        if size_bytes(options.memory) < size_bytes(MEMORY_MIN):
+            parser.error(f"--memory is at least {MEMORY_MIN}")
+    except ValueError as problem:
+        parser.error(f"--memory: {problem}")
+    options.output = options.output or pathlib.Path(".build", "chaos", f"{options.against}-{options.seed}")
+    try:
+        options.output.mkdir(parents=True, exist_ok=True)
+    except OSError as problem:
+        parser.error(f"--output: {problem}")
+    return options
+
+
+def main() -> int:
+    options = parse()
+    # A closed terminal or a stop from outside ends the servers and leaves the timeline, as Ctrl-C does.
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, signal.default_int_handler)
+    record = Record(options.seed, is_henge=options.against == "henge")
+    print(f"seed {options.seed}; starting and filling the cluster", flush=True)
+    started: contextlib.AbstractContextManager[Target]
+    if record.is_henge:
+        started = henge_target(options.programs, options.memory, options.workers, options.output)
+    else:
+        started = proxy_target(options.memory, options.workers)
+    try:
+        with started as target:
+            Run(target, Generator(options.programs), record).run(options.minutes * 60)
+    except KeyboardInterrupt:
+        record.problem = "interrupted"
+    except (ClusterError, NamespacesRefused, OSError, subprocess.SubprocessError) as problem:
+        record.problem = str(problem)
+    except Exception:
+        # Python would exit with 1, which here means a stale value.
+        record.problem = traceback.format_exc()
+    timeline = options.output / "timeline.html"
+    timeline.write_text(chaos_timeline.page(record), encoding="utf-8")
+    print()
+    for name, text in (*record.summary(), ("timeline", str(timeline.resolve()))):
+        print(f"{name:15} {text}")
+    code, verdict = record.verdict()
+    print(*record.violations[:5], verdict, sep="\n")
+    return code
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,102 @@
+"""Checks reads from a cache that evicts all the time, and tells lost items from evicted ones.
+
+Stale and wrong values are judged as `Checker` does. The first miss of an acknowledged value counts as:
+
+- *lost*, if a read returned that same value within the last `RECENT_SECONDS`. The load needs at least a minute to
+  write as much as a node holds, so neither LRU nor S3-FIFO has a reason to evict such an item;
+- *evicted* otherwise. A lost item that nobody had read lately is counted here too.
+
+It counts as a *false miss* instead if a later read returns the value after all, or if the read took so long that the
+server gave up on it. It does not count at all while a write of the key has an unknown outcome.
+"""
+
+from __future__ import annotations
+
+import collections
+import dataclasses
+import enum
+import threading
+import time
+from collections.abc import Callable
+
+from .checker import Checker, Known, Verdict
+
+RECENT_SECONDS = 10.0
+# Henge answers a read with a miss when it has waited 5 s for a primary.
+GIVEN_UP_SECONDS = 4.5
+
+
+class Miss(enum.Enum):
+    LOST = "lost"
+    EVICTED = "evicted"
+    FALSE = "false"
+
+
+@dataclasses.dataclass(frozen=True)
+class _Read(Known):
+    began: float = 0.0
+
+
+@dataclasses.dataclass
+class _History:
+    """What reads have found of one acknowledged value."""
+
+    number: int
+    last_hit: float = float("-inf")
+    miss: Miss | None = None
+    missed_at: float = 0.0
+
+
+class EvictionChecker(Checker):
+    def __init__(self, keys: list[str], clock: Callable[[], float] = time.monotonic):
+        super().__init__(keys)
+        self.reads = self.hits = self.acknowledgements = 0
+        self.misses: collections.Counter[Miss] = collections.Counter()
+        self._clock = clock
+        self._histories = {key: _History(0) for key in keys}
+        self._counting = threading.Lock()
+
+    def acknowledged(self, key: str, number: int, started: float, *, deleted: bool = False) -> None:
+        super().acknowledged(key, number, started, deleted=deleted)
+        with self._counting:
+            self.acknowledgements += 1
+
+    def before_read(self, key: str) -> Known:
+        known = super().before_read(key)
+        return _Read(known.number, known.deleted, known.uncertain, self._clock())
+
+    def read(self, key: str, before: Known, data: bytes | None, where: str) -> Verdict:
+        assert isinstance(before, _Read), "it must come from before_read"
+        verdict = Verdict.MISS if data is None else super().read(key, before, data, where)
+        is_certain = not before.deleted and not before.uncertain and self.records[key].issued == before.number
+        with self._counting:
+            self.reads += 1
+            self.hits += verdict is Verdict.HIT
+            if not is_certain:
+                return verdict
+            if self._histories[key].number < before.number:
+                self._histories[key] = _History(before.number)
+            history = self._histories[key]
+            if history.number == before.number and verdict is Verdict.HIT:
+                self._hit(history, before.began)
+            elif history.number == before.number and verdict is Verdict.MISS:
+                self._miss(history, before.began)
+        return verdict
+
+    def _hit(self, history: _History, began: float) -> None:
+        history.last_hit = began
+        if history.miss and began > history.missed_at:
+            self.misses[history.miss] -= 1
+            self.misses[Miss.FALSE] += 1
+            history.miss = None
+
+    def _miss(self, history: _History, began: float) -> None:
+        if history.miss:
+            return
+        now = self._clock()
+        if now - began >= GIVEN_UP_SECONDS:
+            self.misses[Miss.FALSE] += 1
+            return
+        history.miss = Miss.LOST if now - history.last_hit <= RECENT_SECONDS else Miss.EVICTED
+        history.missed_at = now
+        self.misses[history.miss] += 1

@@ -1,0 +1,83 @@
+"""Henge as the target of a chaos run: an encrypted cluster with one replica."""
+
+from __future__ import annotations
+
+import contextlib
+import pathlib
+import shutil
+from collections.abc import Iterator
+
+from .chaos_series import FIRST_MEMBERS, NODES
+from .chaos_target import LINK
+from .cluster_watch import EMPTIED, FENCED, ClusterWatch
+from .full_cache import Addresses
+from .network import NetworkCluster
+from .nodes import ClusterError, size_bytes
+
+REPLICAS = 1
+# How long a stop, a drain or a recovery may take before the run ends with an error.
+PATIENCE_SECONDS = 300.0
+
+
+class HengeTarget:
+    def __init__(self, cluster: NetworkCluster, watch: ClusterWatch):
+        self._cluster, self._watch = cluster, watch
+        self._members = set(FIRST_MEMBERS)
+        self.title = f"Henge, encrypted, {REPLICAS} replica, {cluster.memory} a node"
+        self.network = cluster.network
+        self.memory_bytes = size_bytes(cluster.memory)
+        self.capacity_bytes = len(FIRST_MEMBERS) * self.memory_bytes // (REPLICAS + 1)
+
+    def clients(self, *names: str) -> Addresses:
+        return self._cluster.clients(*(names or self._members))
+
+    def process_ids(self) -> dict[str, int]:
+        return self._cluster.process_ids()
+
+    def start(self, name: str) -> None:
+        self._cluster.start(name)
+
+    def stop(self, name: str) -> None:
+        if code := self._cluster.stop(name, PATIENCE_SECONDS):
+            raise ClusterError(f"{name} exited with {code} after SIGTERM\n{self._cluster.log_tail(name)}")
+
+    def kill(self, name: str) -> None:
+        self._cluster.kill(name)
+
+    def pause(self, name: str) -> None:
+        self._cluster.pause(name)
+
+    def resume(self, name: str) -> None:
+        self._cluster.resume(name)
+
+    def join(self, name: str) -> None:
+        self._cluster.start(name)
+        self._members.add(name)
+
+    def drain(self, name: str) -> None:
+        self._cluster.drain(name, PATIENCE_SECONDS)
+        self._members.remove(name)
+
+    def wait_recovered(self) -> None:
+        self._cluster.wait_ready(sorted(self._members), PATIENCE_SECONDS)
+        self._cluster.wait_settled(sorted(self._members), PATIENCE_SECONDS)
+
+    def counters(self) -> dict[str, int]:
+        return {"slices emptied": self._watch.increase(EMPTIED), "nodes fenced": self._watch.increase(FENCED)}
+
+
+@contextlib.contextmanager
+def henge_target(programs: pathlib.Path, memory: str, workers: int, logs: pathlib.Path) -> Iterator[HengeTarget]:
+    """A settled cluster. At the end, the nodes' logs are copied into the directory `logs`."""
+    cluster = NetworkCluster(
+        programs / "henge", len(NODES), link=LINK, replicas=REPLICAS, memory=memory, workers=workers
+    )
+    with cluster:
+        try:
+            cluster.start_first(len(FIRST_MEMBERS), PATIENCE_SECONDS)
+            with ClusterWatch(cluster, interval=0.5).running() as watch:
+                yield HengeTarget(cluster, watch)
+        finally:
+            for node in cluster.nodes:
+                if node.log.exists():
+                    shutil.copy(node.log, logs)

@@ -1,0 +1,88 @@
+"""What happened in a chaos run, its summary and its verdict."""
+
+from __future__ import annotations
+
+import dataclasses
+
+from .chaos_checker import RECENT_SECONDS
+from .chaos_series import Fault
+from .memory_watch import MIB
+
+PASSED, STALE, INCOMPLETE = 0, 1, 2
+
+
+@dataclasses.dataclass(frozen=True)
+class Sample:
+    """The counts since the start of the run, and the state at one moment."""
+
+    seconds: float = 0.0
+    reads: int = 0
+    hits: int = 0
+    writes: int = 0
+    stale: int = 0
+    wrong: int = 0
+    lost: int = 0
+    evicted: int = 0
+    errors: int = 0
+    false_misses: int = 0
+    # Of the operations that ended since the sample before.
+    longest_seconds: float = 0.0
+    # Of the largest server process.
+    resident_bytes: int = 0
+
+    @property
+    def failed(self) -> int:
+        return self.errors + self.false_misses
+
+
+@dataclasses.dataclass(frozen=True)
+class Event:
+    fault: Fault
+    # Seconds since the start of the run. `ended` includes the recovery.
+    began: float
+    ended: float
+
+
+@dataclasses.dataclass
+class Record:
+    seed: int
+    is_henge: bool
+    title: str = ""
+    memory_bytes: int = 0
+    peak_bytes: int = 0
+    samples: list[Sample] = dataclasses.field(default_factory=lambda: [Sample()])
+    events: list[Event] = dataclasses.field(default_factory=list)
+    counters: dict[str, int] = dataclasses.field(default_factory=dict)
+    # The first stale and wrong values.
+    violations: list[str] = dataclasses.field(default_factory=list)
+    # Why the run ended early.
+    problem: str | None = None
+
+    def verdict(self) -> tuple[int, str]:
+        """The exit code and its reason. The proxy makes no promise about stale values, so they do not fail its run."""
+        total = self.samples[-1]
+        if self.is_henge and (total.stale or total.wrong):
+            return STALE, "FAILED: stale or wrong values were read"
+        if self.problem is not None:
+            return INCOMPLETE, f"INCOMPLETE: {self.problem}"
+        if not total.hits:
+            return INCOMPLETE, "INCOMPLETE: no read returned a value, so nothing was checked"
+        return PASSED, "finished with stale or wrong values" if total.stale or total.wrong else "passed: no stale value"
+
+    def summary(self) -> list[tuple[str, str]]:
+        total = self.samples[-1]
+        peak, memory = self.peak_bytes // MIB, self.memory_bytes // MIB
+        return [
+            ("seed", str(self.seed)),
+            ("against", self.title),
+            ("faults", f"{len(self.events):,} in {total.seconds:,.0f} s, one at a time"),
+            ("checked", f"{total.reads:,} reads ({total.hits:,} hits), {total.writes:,} writes and deletes"),
+            ("stale", f"{total.stale:,}"),
+            ("wrong", f"{total.wrong:,}"),
+            ("lost", f"{total.lost:,} (missing within {RECENT_SECONDS:g} s of a hit on the same value)"),
+            ("evicted", f"{total.evicted:,} (missing without such a hit)"),
+            ("failed", f"{total.failed:,} ({total.errors:,} errors and timeouts, {total.false_misses:,} false misses)"),
+            ("longest wait", f"{max(sample.longest_seconds for sample in self.samples) * 1e3:,.0f} ms"),
+            ("peak memory", f"{peak:,} MiB in one process; --memory is {memory:,} MiB"),
+            *((name, f"{count:,}") for name, count in self.counters.items()),
+        ]
