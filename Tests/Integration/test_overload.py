@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import pathlib
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 import support
 from harness import large_reads, load, nodes
@@ -81,13 +81,22 @@ class OverloadTest(ClusterTest):
 
         nodes.poll("n1 stops fetching values", time.monotonic() + 60, stopped, 0.1)
 
-    def check_unread(self, gets: Gets) -> None:
+    def assert_only_stalled_clients_lack_values(self, reads: LargeReads) -> None:
+        """Together these clients hold more than the buffers, so the node closes some. No reply skips a value."""
+        delivery = reads.read()
+        reports.append(f"{delivery.delivered:,} of {delivery.asked:,} values delivered, {len(delivery.errors)} closed")
+        with self.subTest("delivery"):
+            self.assertEqual((delivery.delivered + delivery.cut_off, delivery.wrong), (delivery.asked, 0))
+            self.assertEqual(len(delivery.errors), self.nodes.metrics("n1")["henge_stalled_clients_total"])
+            self.assertGreater(delivery.delivered, 0)
+
+    def check_unread(self, gets: Gets, check_delivery: Callable[[LargeReads], None]) -> None:
         self.fill_memory()
         reads = LargeReads(gets, self.nodes.node("n1").client, MEMORY_BYTES)
         with self.within_memory_and_unfenced(), reads.sent():
             self.wait_until_replies_stop_arriving()
             self.assert_another_client_is_served()
-            self.assert_every_value_arrives(reads)
+            check_delivery(reads)
 
     def test_four_gets_of_256_large_values_deliver_all_within_the_memory_bound(self) -> None:
         self.fill_memory()
@@ -96,10 +105,10 @@ class OverloadTest(ClusterTest):
             self.assert_every_value_arrives(reads)
 
     def test_one_unread_get_of_2000_large_values_slows_only_its_client(self) -> None:
-        self.check_unread(large_reads.ONE_UNREAD)
+        self.check_unread(large_reads.ONE_UNREAD, self.assert_every_value_arrives)
 
-    def test_100_unread_gets_of_20_large_values_slow_only_their_clients(self) -> None:
-        self.check_unread(large_reads.MANY_UNREAD)
+    def test_100_unread_gets_of_20_large_values_affect_only_their_clients(self) -> None:
+        self.check_unread(large_reads.MANY_UNREAD, self.assert_only_stalled_clients_lack_values)
 
     def test_a_flood_of_large_writes_causes_no_error_within_the_memory_bound(self) -> None:
         self.fill_memory()

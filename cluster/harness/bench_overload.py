@@ -79,7 +79,12 @@ def unread(bench: Bench) -> list[Figure]:
             with ours.observed() as seen, reads.sent():
                 time.sleep(_seconds(bench, UNREAD_SECONDS))
                 delivery = _read(reads)
-        found = [Figure("values delivered", delivery.delivered, at_least=delivery.asked), *seen.figures()]
+        found = [
+            Figure("values delivered", delivery.delivered),
+            Figure("values missed", delivery.asked - delivery.delivered - delivery.cut_off, at_most=0),
+            Figure("stalled clients closed", len(delivery.errors)),
+            *seen.figures(),
+        ]
         title = f"{gets.clients} x {gets.keys:,}"
         figures += [dataclasses.replace(figure, name=f"{title}: {figure.name}") for figure in found]
     return figures

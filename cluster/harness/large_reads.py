@@ -41,6 +41,8 @@ class Delivery:
     delivered: int = 0
     # Stale or damaged values, and values that were not asked for.
     wrong: int = 0
+    # Values that were still to come when their connection ended.
+    cut_off: int = 0
     # Why replies ended early.
     errors: list[str] = dataclasses.field(default_factory=list)
 
@@ -85,6 +87,7 @@ class LargeReads:
             asked=self._gets.clients * self._gets.keys,
             delivered=sum(part.delivered for part in parts),
             wrong=sum(part.wrong for part in parts),
+            cut_off=sum(part.cut_off for part in parts),
             errors=[error for part in parts for error in part.errors],
         )
 
@@ -105,4 +108,5 @@ class LargeReads:
                     else:
                         delivery.wrong += 1
         except (OSError, ValueError) as problem:
+            delivery.cut_off = sum(1 for _ in awaited)
             delivery.errors.append(str(problem))
