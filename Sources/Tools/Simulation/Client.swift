@@ -271,6 +271,7 @@ extension World {
                 plane.open(session, certificate: "other")
                 let consumed = Array(text.utf8).withUnsafeBytes { plane.receive($0, session: session, &turn) }
                 precondition(consumed > 0, "a client of another tenant is not heard")
+                plane.close(session)
             }
         }
         finishTurn(process, thread)
