@@ -12,7 +12,11 @@ import support
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 # The files that write /metrics.
-METRIC_SOURCES = ("Sources/Node/henge/Metrics.swift", "Sources/Admin/AdminServer/AdminGate.swift")
+METRIC_SOURCES = (
+    "Sources/Node/henge/Metrics.swift",
+    "Sources/Node/henge/Metrics+Buffers.swift",
+    "Sources/Admin/AdminServer/AdminGate.swift",
+)
 
 
 class ReferenceTest(unittest.TestCase):
