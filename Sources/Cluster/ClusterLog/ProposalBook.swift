@@ -27,6 +27,8 @@ package struct ProposalBook: Sendable {
     private let retryMilliseconds: UInt64
     /// By slice.
     private var open: [Open?] = Array(repeating: nil, count: Slice.count)
+    /// One bit for each slice that has an entry in `open`, so that a few proposals need no scan of all slices.
+    private var openBits = [UInt64](repeating: 0, count: Slice.count / 64)
     private var openCount = 0
     /// Whether a slice waits until others have moved.
     private var isHolding = false
@@ -39,17 +41,33 @@ package struct ProposalBook: Sendable {
 
     package var isEmpty: Bool { openCount == 0 }
 
+    package func proposal(of slice: Int) -> SliceTenure.Proposal? { isEmpty ? nil : open[slice]?.proposal }
+
+    private var openSlices: [Int] {
+        var slices: [Int] = []
+        slices.reserveCapacity(openCount)
+        for (index, var bits) in openBits.enumerated() {
+            while bits != 0 {
+                slices.append(index * 64 + bits.trailingZeroBitCount)
+                bits &= bits - 1
+            }
+        }
+        return slices
+    }
+
     /// What a slice wants now; nil where it wants nothing, or has what it wanted.
     package mutating func note(_ proposal: SliceTenure.Proposal?, of slice: Int, now: Instant) {
         guard let proposal else {
             guard open[slice] != nil else { return }
             open[slice] = nil
+            openBits[slice / 64] &= ~(1 << (slice % 64))
             openCount -= 1
             if isHolding { nextDeadline = min(nextDeadline, now) }
             return
         }
         guard open[slice]?.proposal != proposal else { return }
         if open[slice] == nil { openCount += 1 }
+        openBits[slice / 64] |= 1 << (slice % 64)
         open[slice] = Open(proposal: proposal, due: now)
         nextDeadline = min(nextDeadline, now)
     }
@@ -64,8 +82,9 @@ package struct ProposalBook: Sendable {
         var runs: [Subject: [Range<Int>]] = [:]
         nextDeadline = isEmpty ? .distantFuture : retry
         isHolding = false
-        var room = room(life, table)
-        for slice in open.indices {
+        let slices = openSlices
+        var room = room(life, table, among: slices)
+        for slice in slices {
             guard let wanted = open[slice] else { continue }
             guard wanted.due <= now else {
                 nextDeadline = min(nextDeadline, wanted.due)
@@ -102,9 +121,10 @@ package struct ProposalBook: Sendable {
 
 extension ProposalBook {
     /// How many more slices of a node may begin to move.
-    private func room(_ life: Life, _ table: SliceTable) -> Int {
+    private func room(_ life: Life, _ table: SliceTable, among slices: [Int]) -> Int {
         var (underWay, left) = (0, 0)
-        for case let wanted? in open where wanted.proposal.kind == .transfer {
+        for slice in slices {
+            guard let wanted = open[slice], wanted.proposal.kind == .transfer else { continue }
             if wanted.wasMade { underWay += 1 } else { left += 1 }
         }
         if left == 0 { return 0 }

@@ -29,6 +29,8 @@ package struct SliceTable: Hashable, Sendable {
     package private(set) var profile: ClusterProfile?
     /// The sum of the rows' digests.
     private var rowsDigest: UInt64 = 0
+    /// For each slot, the number of rows that name it as the previous primary; no entry for none.
+    private var movingCounts: [NodeSlot: Int] = [:]
     package let sliceCount: Int
     /// Index of the last entry that was applied.
     package private(set) var appliedIndex: UInt64 = 0
@@ -60,6 +62,7 @@ package struct SliceTable: Hashable, Sendable {
         for (slice, row) in rows.enumerated() {
             blocks[slice / Self.blockSize][slice % Self.blockSize] = row
             rowsDigest &+= row.digest(slice: slice)
+            countMoving(from: row.previous, 1)
         }
     }
 
@@ -91,8 +94,13 @@ package struct SliceTable: Hashable, Sendable {
 
     /// How many slices a life has given to others and not let go yet.
     package func movingCount(from life: Life) -> Int {
-        guard let slot = slot(of: life) else { return 0 }
-        return blocks.reduce(0) { $0 + $1.count { $0.previous == slot } }
+        slot(of: life).flatMap { movingCounts[$0] } ?? 0
+    }
+
+    private mutating func countMoving(from slot: NodeSlot?, _ change: Int) {
+        guard let slot else { return }
+        let count = (movingCounts[slot] ?? 0) + change
+        movingCounts[slot] = count == 0 ? nil : count
     }
 
     /// How many slices a life serves, or has not let go yet.
@@ -120,11 +128,14 @@ package struct SliceTable: Hashable, Sendable {
     package var unfinishedEndCount: Int { lives.ends.count }
 
     /// What a node needs to know of a slice to decide about it.
-    package func view(of slice: Int, as own: Life) -> SliceView {
+    package func view(of slice: Int, as own: Life) -> SliceView { view(of: slice, in: lives.slot(of: own)) }
+
+    /// The same for a node whose slot is known.
+    package func view(of slice: Int, in own: NodeSlot?) -> SliceView {
         let row = self[slice]
         return SliceView(
             row: row,
-            own: lives.slot(of: own),
+            own: own,
             areEarlierOver: lives.areOver(through: row.endNumber) || !rules.awaitsExpiredLeases,
             rules: rules
         )
@@ -238,6 +249,10 @@ package struct SliceTable: Hashable, Sendable {
             row.revision = index
             rowsDigest &+= row.digest(slice: slice) &- old.digest(slice: slice)
             blocks[slice / Self.blockSize][slice % Self.blockSize] = row
+            if row.previous != old.previous {
+                countMoving(from: old.previous, -1)
+                countMoving(from: row.previous, 1)
+            }
             changed.append(slice)
         }
     }
