@@ -8,7 +8,6 @@ import SliceTable
 struct ReaderWatch: Sendable {
     /// A copy that the log has removed from a slice.
     private struct Loss {
-        var slice: Int
         var copy: NodeSlot
         /// The entry that did it.
         var index: UInt64
@@ -23,7 +22,8 @@ struct ReaderWatch: Sendable {
     private let permitMilliseconds: UInt64
     /// Until when this node has let the node in a slot answer.
     private var permits: [NodeSlot: Instant] = [:]
-    private var losses: [Loss] = []
+    /// By slice, without empty lists. A fenced node can leave thousands at once.
+    private var losses: [Int: [Loss]] = [:]
     private var changedIndex: UInt64 = 0
     /// Nodes that answer no reads from copies, by their own word.
     private var others: Set<NodeSlot> = []
@@ -61,19 +61,19 @@ struct ReaderWatch: Sendable {
     ///   given a permit just then.
     mutating func lose(_ copy: NodeSlot, of slice: Int, index: UInt64, servingSince since: Instant?, now: Instant) {
         if others.contains(copy) { return }
-        var loss = Loss(slice: slice, copy: copy, index: index, at: now)
+        var loss = Loss(copy: copy, index: index, at: now)
         if let since {
             let until = max(permits[copy] ?? since, since.advanced(byMilliseconds: permitMilliseconds))
             guard until > now else { return }
             loss.until = until
         }
-        losses.append(loss)
+        losses[slice, default: []].append(loss)
     }
 
     /// This node serves the slice from now on: without copies that it, or whoever served before, has lost just now.
     mutating func serve(_ slice: Int, now: Instant) {
-        for index in losses.indices where losses[index].slice == slice {
-            losses[index].until = now.advanced(byMilliseconds: permitMilliseconds)
+        for index in losses[slice]?.indices ?? 0..<0 {
+            losses[slice]?[index].until = now.advanced(byMilliseconds: permitMilliseconds)
         }
     }
 
@@ -81,21 +81,27 @@ struct ReaderWatch: Sendable {
     ///
     /// - Returns: slices that may have waited for it.
     mutating func note(_ copy: NodeSlot, appliedIndex: UInt64) -> [Int] {
-        func isOver(_ loss: Loss) -> Bool { loss.copy == copy && loss.index <= appliedIndex }
-        let slices = losses.filter(isOver).map(\.slice)
-        if !slices.isEmpty { losses.removeAll(where: isOver) }
+        remove { $0.copy == copy && $0.index <= appliedIndex }.sorted()
+    }
+
+    /// Returns the slices of the removed losses, in no particular order.
+    private mutating func remove(where isOver: (Loss) -> Bool) -> [Int] {
+        let slices = losses.compactMap { $0.value.contains(where: isOver) ? $0.key : nil }
+        for slice in slices {
+            losses[slice]?.removeAll(where: isOver)
+            if losses[slice]?.isEmpty == true { losses[slice] = nil }
+        }
         return slices
     }
 
     /// Until when the answers about a slice wait; nil where there is nobody to wait for.
     func end(of slice: Int) -> Instant? {
-        losses.lazy.filter { $0.slice == slice }.compactMap(\.until).max()
+        losses[slice]?.lazy.compactMap(\.until).max()
     }
 
     /// Forgets what is over.
     mutating func advance(to now: Instant) {
-        losses.removeAll { loss in
-            loss.until.map { $0 <= now } ?? (now.milliseconds(since: loss.at) >= memoryMilliseconds)
-        }
+        let memory = memoryMilliseconds
+        _ = remove { loss in loss.until.map { $0 <= now } ?? (now.milliseconds(since: loss.at) >= memory) }
     }
 }
