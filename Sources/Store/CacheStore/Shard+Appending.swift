@@ -91,6 +91,7 @@ extension Shard {
             dropTombstone(victim, hash(key), mayLeave: false)
         } else {
             countEviction(segments.record(Slot.location(victim.pointee)), now)
+            recordEviction(segments.record(Slot.location(victim.pointee)), hash(key))
             unlink(victim, hash(key))
         }
     }

@@ -20,6 +20,8 @@ struct Cleaning {
 extension Shard {
     /// Below this part of a segment that lives, in hundredths, it is compacted rather than others evicted.
     private static let thinBelow = 75
+    /// With `prefersCompaction`, a segment is compacted if one part in this many is dead.
+    private static let gapShare = 16
     /// The small pool's share of the items' segments: one part in this many.
     private static let smallShare = 10
     /// Records that are looked up together, so that their cache misses overlap.
@@ -59,12 +61,27 @@ extension Shard {
             }
         }
         if thinnest != SegmentTable.none { return begin(thinnest, .compact) }
+        if prefersCompaction, let segment = segmentWithLargestGaps() { return begin(segment, .compact) }
         let itemSegments = segments.small.count + segments.main.count
         let isSmallFull = segments.small.count * Self.smallShare > itemSegments
         if isSmallFull || segments.main.oldest == SegmentTable.none {
             return segments.small.oldest == SegmentTable.none ? nil : begin(segments.small.oldest, .evict)
         }
         return begin(segments.main.oldest, .evict)
+    }
+
+    /// The unused end of a segment does not count as a gap, because compacting would only move it.
+    private func segmentWithLargestGaps() -> UInt32? {
+        var found: UInt32?
+        var mostBytes = UInt32(layout.segmentBytes / Self.gapShare)
+        for segment in 0..<segments.touchedCount {
+            let row = segments.rows + segment
+            guard row.pointee.role == .small || row.pointee.role == .main, !row.pointee.isOpen,
+                row.pointee.used - row.pointee.live > mostBytes
+            else { continue }
+            (found, mostBytes) = (UInt32(segment), row.pointee.used - row.pointee.live)
+        }
+        return found
     }
 
     private mutating func begin(_ segment: UInt32, _ purpose: Cleaning.Purpose) -> Cleaning {
@@ -241,10 +258,16 @@ extension Shard {
     }
 
     /// Drops an item for want of memory. What leaves the small pool is remembered for a while.
-    mutating func evict(_ slot: SlotPointer, _ hash: UInt64, _ now: Now) {
+    mutating func evict(_ slot: SlotPointer, _ hash: UInt64, _ now: Now, isRecorded: Bool = true) {
         if !Slot.isMain(slot.pointee) { ghosts.insert(hash) }
-        countEviction(segments.record(Slot.location(slot.pointee)), now)
+        let record = segments.record(Slot.location(slot.pointee))
+        countEviction(record, now)
+        if isRecorded { recordEviction(record, hash) }
         unlink(slot, hash)
+    }
+
+    mutating func recordEviction(_ record: Record, _ hash: UInt64) {
+        if !evictionLog.record(Eviction(hash: hash, version: record.version)) { counters.evictionsUnreported &+= 1 }
     }
 
     mutating func countEviction(_ record: Record, _ now: Now) {

@@ -23,6 +23,9 @@ struct SliceWalk {
             let tags = index.tag(start)...index.tag(isLast ? last : end - 1)
             withUnsafeTemporaryAllocation(of: Entry.self, capacity: Int(page.pointee.count)) { buffer in
                 var count = 0
+                index.forEachSlot(of: page, tags: tags) {
+                    Prefetch.read(segments.record(Slot.location($0.pointee)).raw)
+                }
                 index.forEachSlot(of: page, tags: tags) { slot in
                     let hash = hash(segments.record(Slot.location(slot.pointee)).key)
                     guard Slice.index(of: hash) == slice, hash & (1 << Slice.placeBits - 1) >= cursor else { return }

@@ -85,6 +85,10 @@ public struct Shard: ~Copyable {
     var accessCount = 0
     /// Whether changes of frequency are recorded, for copies that see no reads.
     public var recordsAccesses = false
+    /// Evictions that the other nodes of their slices have not heard of.
+    var evictionLog = EvictionLog()
+    /// While true, the cleaner reclaims even small gaps before it evicts. That costs copying, and suits a resync.
+    public var prefersCompaction = false
     var itemCount = 0
     var itemBytes = 0
     var tombstoneCount = 0

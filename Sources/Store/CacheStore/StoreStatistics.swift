@@ -44,6 +44,8 @@ public struct StoreStatistics: Counts, Hashable {
     public var movedBytes: UInt64 = 0
     /// Reads that copies were not told of, since too many waited to be told.
     public var accessesDropped: UInt64 = 0
+    /// Evictions that were not recorded for other nodes, because too many were waiting.
+    public var evictionsUnreported: UInt64 = 0
 
     /// In milliseconds; the last stands for none.
     public static var evictedAgeBounds: SIMD8<UInt64> {

@@ -1,0 +1,36 @@
+/// An item that was evicted, identified so that a later write of its key is not mistaken for it.
+public struct Eviction: Hashable, Sendable {
+    public var hash: UInt64
+    public var version: UInt64
+
+    public init(hash: UInt64, version: UInt64) {
+        self.hash = hash
+        self.version = version
+    }
+}
+
+/// A shard's recent evictions, until they are taken.
+struct EvictionLog: ~Copyable {
+    /// Further evictions are not recorded until these are taken.
+    static let countMax = 8192
+
+    private let entries = UnsafeMutablePointer<Eviction>.allocate(capacity: Self.countMax)
+    private(set) var count = 0
+    var isEnabled = false
+
+    deinit { entries.deallocate() }
+
+    /// Returns false if the eviction was dropped for lack of room.
+    mutating func record(_ eviction: Eviction) -> Bool {
+        guard isEnabled else { return true }
+        guard count < Self.countMax else { return false }
+        entries[count] = eviction
+        count &+= 1
+        return true
+    }
+
+    mutating func take() -> [Eviction] {
+        defer { count = 0 }
+        return Array(UnsafeBufferPointer(start: entries, count: count))
+    }
+}
