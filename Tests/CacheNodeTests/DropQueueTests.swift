@@ -13,7 +13,7 @@ import Testing
         var drops = DropQueue()
         drops.add(cluster.slice)
         if isCancelled { drops.cancel(cluster.slice) }
-        #expect(drops.contains(cluster.slice) != isCancelled)
+        #expect(drops.isEmpty == isCancelled)
         cluster.change(0) { shard, _ in for _ in 0..<4 { drops.advance(&shard.store) } }
         #expect(drops.isEmpty)
         #expect(cluster.content(0).count == (isCancelled ? 1 : 0))

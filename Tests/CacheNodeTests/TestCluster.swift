@@ -42,7 +42,7 @@ final class TestNode {
     /// `TestCluster` sets its moment before each call.
     var turn = Turn(Context(now: TestCluster.start, leaseUntil: .distantFuture))
     var completions: [Turn.Completion] = []
-    var signals: [Turn.Signal] = []
+    var signals: [ReplicationSignal] = []
 
     init(_ number: UInt32, configuration: ReplicationConfiguration, memoryBytes: Int) {
         self.number = PeerNumber(number)

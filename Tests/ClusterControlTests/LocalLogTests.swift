@@ -19,6 +19,17 @@ import Testing
         #expect(lease == .at(0) && deadline == .distantFuture && !mayAdvance)
     }
 
+    @Test(arguments: [false, true])
+    func `a node that leaves a split waits for the disk and for the written slices`(isDiskFirst: Bool) {
+        var local = blank()
+        local.beginReplacement(by: StoredLog(), arrival: nil, awaitsWritten: true)
+        if isDiskFirst { local.noteStored() } else { local.noteWritten([1..<2]) }
+        let afterOne = local.mayFinishReplacement
+        if isDiskFirst { local.noteWritten([1..<2]) } else { local.noteStored() }
+        let afterBoth = local.mayFinishReplacement
+        #expect(!afterOne && afterBoth)
+    }
+
     @Test func `a replacement has a new number, and takes effect when it is stored`() {
         var local = blank()
         local.beginReplacement(by: ClusterLog.founding([life.node]), arrival: nil)

@@ -12,6 +12,8 @@ import Testing
         peers.setDataLane(2, worker: 0, isUp: true)
         #expect(!peers.isReachable(2))
         peers.setDataLane(2, worker: 1, isUp: true)
+        #expect(!peers.isReachable(2))
+        peers.setDataLane(2, worker: Hello.replicationWorker, isUp: true)
         #expect(peers.isReachable(2))
         peers.retire(2)
         #expect(!peers.isReachable(2))

@@ -42,7 +42,7 @@ import Testing
             "cluster.insecure": "", "witness": "", "cluster.gossip": "tcp",
             "cluster.listen": "10.0.0.7", "cluster.advertise": "10.0.0.8", "cluster.seeds": "a,b",
             "cluster.replicas": "2", "cluster.partition": "safe", "cluster.reads": "nearest",
-            "cluster.fence-delay": "2s", "store.buffer-memory": "32M",
+            "cluster.fence-delay": "2s", "store.buffer-memory": "32M", "cluster.rebalance-rate": "50M",
             "cluster.fill-delay": "5s", "cluster.finalize-delay": "2h", "store.memory": "1GiB",
             "store.max-item-size": "2M", "stop.on-stop": "none", "admin.listen": "[::1]", "log.level": "debug",
             "admin.socket": "/run/a.sock", "admin.tokens-file": "/etc/tokens", "admin.metrics-listen": "0.0.0.0:9",

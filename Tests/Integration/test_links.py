@@ -30,7 +30,7 @@ class LinksTest(ClusterTest):
         poll("a probe over TCP", time.monotonic() + 10, lambda: gossip_sent_over_tcp(cluster, "n1") > before)
         cluster.resume("n3")
         cluster.wait_settled()
-        poll("9 connections", time.monotonic() + 20, lambda: len(connections(cluster)) == 3 * 2 + 3)
+        poll("12 connections", time.monotonic() + 20, lambda: len(connections(cluster)) == 3 * (2 + 1 + 1))
 
     def test_nodes_with_different_numbers_of_workers_share_the_connections_that_they_can(self) -> None:
         cluster = self.cluster(start=False)
@@ -47,6 +47,7 @@ class LinksTest(ClusterTest):
     def wait_connected(self, cluster: Cluster) -> None:
         cluster.wait_ready()
         cluster.wait_settled()
-        # Each pair has two for its control threads, and one for each worker of the node that has more.
-        wanted = 3 * 2 + 2 + 3 + 3
+        # Each pair has two for its control threads, one for its replication threads, and one for each worker of the
+        # node that has more.
+        wanted = 3 * (2 + 1) + 2 + 3 + 3
         poll(f"{wanted} connections", time.monotonic() + 10, lambda: len(connections(cluster)) == wanted)

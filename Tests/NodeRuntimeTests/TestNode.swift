@@ -69,6 +69,7 @@ final class TestNode {
             ),
             workers: (0..<workers).map { _ in WorkerPort(waker: loop.waker) },
             control: ControlPort(waker: loop.waker),
+            replication: ReplicationPort(waker: loop.waker),
             logins: nil
         )
         group = ListenerGroup(loop: loop, shared: shared) { Issue.record("unexpected event \($0)") }

@@ -138,6 +138,15 @@ enum FrameSamples {
         return [
             .offer(slice: slice(&random), epoch: epoch(&random), stream: random.next(), mark: mark(&random)),
             .learn(slice: slice(&random), stream: random.next(), inventory: inventory),
+            .offer(
+                slice: slice(&random),
+                epoch: 1,
+                stream: 2,
+                mark: mark(&random),
+                size: SliceSize(items: 3, bytes: 4)
+            ),
+            .pull(slice: slice(&random), stream: 1, PullRequest(bytesMax: 9, cursors: 5..<77, inventory: inventory)),
+            .pull(slice: slice(&random), stream: random.next(), PullRequest(bytesMax: 1, base: mark(&random))),
             .refusal(slice: slice(&random), stream: random.next()),
             .end(slice: slice(&random), stream: random.next()),
         ]
@@ -192,6 +201,9 @@ enum FrameSamples {
         var accesses = ByteBuffer()
         AccessesFrame.append(hashes[...], to: &accesses)
         all.append(accesses.array())
+        var evictions = ByteBuffer()
+        EvictionsFrame.append(hashes.map { InventoryEntry(hash: $0, version: ~$0) }[...], to: &evictions)
+        all.append(evictions.array())
         for kind in (1...10).filter({ $0 != 7 }) {
             all.append(entry(EntryFrame.Kind(rawValue: UInt8(kind)) ?? .stored, &random))
         }
@@ -349,7 +361,10 @@ func rewritten(_ kind: Frame.Kind, _ body: UnsafeRawBufferPointer) throws(Malfor
         let frame = try AccessesFrame(body)
         let hashes = (0..<frame.count).map { frame[$0] }
         AccessesFrame.append(hashes[...], to: &buffer)
-    case .offer, .learn, .refusal, .end:
+    case .evictions:
+        let frame = try EvictionsFrame(body)
+        EvictionsFrame.append((0..<frame.count).map { frame[$0] }[...], to: &buffer)
+    case .offer, .learn, .pull, .refusal, .end:
         guard let message = try SliceMessage(kind, body) else { throw MalformedBytes() }
         message.append(to: &buffer)
     case .exchange, .exchangeReply:

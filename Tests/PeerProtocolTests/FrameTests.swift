@@ -98,7 +98,7 @@ import Testing
                 let copy = Array(body[..<count]).withUnsafeBytes { try? rewritten(kind, $0) }
                 switch kind {
                 // These end in bytes without a length of their own.
-                case .request, .response, .entry, .orderReply, .learn, .log, .question, .answer,
+                case .request, .response, .entry, .orderReply, .learn, .pull, .evictions, .log, .question, .answer,
                     // Older nodes end before the last text.
                     .examined:
                     if let copy { #expect(Array(copy[Frame.headerBytes...]) == Array(body[..<count])) }

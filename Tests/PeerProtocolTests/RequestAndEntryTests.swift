@@ -232,7 +232,7 @@ import Testing
         #expect(!isEntry(slice: 0, kind: 1, position: 1 << 63))
         for kind in 0...255 as ClosedRange<UInt8> {
             #expect(
-                isEntry(slice: 0, kind: kind, position: 0) == ((1...12).contains(kind) && kind != 7),
+                isEntry(slice: 0, kind: kind, position: 0) == ((1...13).contains(kind) && kind != 7),
                 "kind \(kind)"
             )
         }

@@ -49,7 +49,7 @@ private let others: [(key: String, text: String, toml: String)] = [
     ("client.unix-socket", "/run/henge.sock", "\"/run/henge.sock\""), ("client.unix-mode", "0770", "\"0770\""),
     ("client.users-file", "/etc/henge/users", "\"/etc/henge/users\""),
     ("store.memory", "1GiB", "\"1GiB\""), ("store.max-item-size", "2M", "\"2M\""),
-    ("store.buffer-memory", "32M", "\"32M\""),
+    ("store.buffer-memory", "32M", "\"32M\""), ("cluster.rebalance-rate", "50M", "\"50M\""),
     ("stop.on-stop", "drain", "\"drain\""),
     ("admin.listen", "[::1]", "\"[::1]\""), ("log.level", "debug", "\"debug\""),
     ("admin.socket", "/run/a.sock", "\"/run/a.sock\""), ("admin.tokens-file", "/etc/tokens", "\"/etc/tokens\""),

@@ -42,6 +42,7 @@ struct SettingsFlags: ParsableArguments {
     @Option(name: .customLong("fence-delay"), help: help("cluster.fence-delay", "TIME")) var fenceDelay: String?
     @Option(name: .long, help: help("cluster.reads", "PLACE")) var reads: String?
     @Option(name: .customLong("fill-delay"), help: help("cluster.fill-delay", "TIME")) var fillDelay: String?
+    @Option(name: .long, help: help("cluster.rebalance-rate", "SIZE")) var rebalanceRate: String?
     @Option(name: .customLong("finalize-delay"), help: help("cluster.finalize-delay", "TIME")) var finalizeDelay:
         String?
     @Option(name: .long, help: help("store.memory", "SIZE")) var memory: String?
@@ -154,6 +155,7 @@ struct SettingsFlags: ParsableArguments {
         add("cluster.fence-delay", "--fence-delay", fenceDelay)
         add("cluster.reads", "--reads", reads)
         add("cluster.fill-delay", "--fill-delay", fillDelay)
+        add("cluster.rebalance-rate", "--rebalance-rate", rebalanceRate)
         add("cluster.finalize-delay", "--finalize-delay", finalizeDelay)
         add("store.memory", "--memory", memory)
         // memcached takes a plain number of MiB; a unit says the same more clearly and is not refused.

@@ -139,6 +139,8 @@ package struct NodeSettings: Hashable, Sendable {
     /// How long an absent node's copies are waited for before they are made anew elsewhere, in seconds. 0 to 86,400.
     /// Longer spares traffic at restarts, shorter closes the time with a copy too few.
     package var fillDelaySeconds = 30
+    /// The limit on received resync data; 0 is none.
+    package var rebalanceBytesPerSecond = 0
 
     /// How long a node may be unreachable before it is fenced; within `ClusterSettings.fenceDelayMillisecondsRange`.
     package var fenceDelayMilliseconds = ClusterSettings.defaultFenceDelayMilliseconds
@@ -200,6 +202,7 @@ package struct NodeSettings: Hashable, Sendable {
         maxConnections = newer.maxConnections
         idleTimeoutSeconds = newer.idleTimeoutSeconds
         fillDelaySeconds = newer.fillDelaySeconds
+        rebalanceBytesPerSecond = newer.rebalanceBytesPerSecond
         finalizeDelaySeconds = newer.finalizeDelaySeconds
         replicas = newer.replicas
         partition = newer.partition

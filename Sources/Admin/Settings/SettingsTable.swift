@@ -336,6 +336,20 @@ package enum SettingsTable {
             }
         ),
         Setting(
+            "cluster.rebalance-rate",
+            "--rebalance-rate",
+            .bytes,
+            unit: "bytes",
+            help: """
+                the most data per second that this node receives for new replicas, such as 50MiB; 0 is no fixed limit, \
+                and the node still slows down when client latency rises
+                """,
+            show: { quoted($0.rebalanceBytesPerSecond == 0 ? "0" : Units.text(bytes: $0.rebalanceBytesPerSecond)) },
+            apply: { value, settings throws(SettingsError) in
+                settings.rebalanceBytesPerSecond = try value.asBytes(in: 0...(1 << 40))
+            }
+        ),
+        Setting(
             "cluster.finalize-delay",
             "--finalize-delay",
             .seconds,

@@ -28,8 +28,16 @@ package struct ReplicationConfiguration: Hashable, Sendable {
     package var offerMilliseconds: UInt64 = 1000
     /// How long after a refusal the next offer is made.
     package var retryMilliseconds: UInt64 = 10
-    /// Slices that one shard teaches at a time.
+    /// Slices that one shard resyncs at a time, at cluster version 1.
     package var learnersMax = 16
+    /// The same from cluster version 2 on, where the replica's window limits the bytes.
+    package var pulledResyncsMax = 64
+    /// The bytes of resync data that a node has asked for and not received: it starts in the middle of this range.
+    package var resyncWindowBytes = (256 << 10)...(4 << 20)
+    /// After this long, a replica asks again for a part of a slice.
+    package var pullMilliseconds: UInt64 = 5000
+    /// Writes that a node's primaries remember for replicas that return; a power of two. Each takes 24 bytes.
+    package var changedKeysMax = 1 << 18
     /// Bytes of one batch of a snapshot.
     package var snapshotBytesMax = 256 * 1024
     /// Entries that a copy holds back, in one shard, because an earlier one is still under way.
@@ -42,7 +50,7 @@ package struct ReplicationConfiguration: Hashable, Sendable {
     /// Writes of one shard that are known again where other nodes ask for them twice. With more in ten seconds, the fate of
     /// the older ones cannot be told.
     package var requestsKnownMax = 8192
-    /// Hashes that a returning copy lists for one slice; a longer slice is learned from nothing.
+    /// Hashes in one part of an inventory. At cluster version 1 there is one part, and a longer slice is sent whole.
     package var inventoryMax = 4096
     /// Only simulations and tests switch a rule off.
     package var rules: ReplicationRules = .all

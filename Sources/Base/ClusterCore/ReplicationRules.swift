@@ -34,6 +34,14 @@ package struct ReplicationRules: RuleSet {
     package var writesAwaitReads = true
     /// A primary adds no large values to a link that has a backlog.
     package var boundsLinkBacklog = true
+    /// A node that regains its lease serves only when its shards have carried out all earlier commands.
+    package var leaseAwaitsShards = true
+    /// A replica is resynced from the changed keys only if these are all the writes since its mark.
+    package var repairsFromCompleteList = true
+    /// A node asks for no more resync data than its window allows.
+    package var resyncsWithinWindow = true
+    /// The nodes that have a slice report their evictions to each other.
+    package var sharesEvictions = true
     /// A drain ends only when other nodes have all of the node's slices.
     package var drainsCompletely = true
     /// The ring orders its members by id, not by when this node met them.

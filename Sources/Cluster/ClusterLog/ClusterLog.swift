@@ -422,6 +422,15 @@ package struct ClusterLog: ~Copyable, Sendable {
     /// The connection to a node has ended: its process may be gone. If it led, the voters need not wait for its silence.
     package mutating func noteDisconnection(of node: NodeID, now: Instant) { raft.noteRefusal(of: node, now: now) }
 
+    /// The connection to a node works. A new generation pings and registers at once, because what it sent before was lost.
+    package mutating func noteConnection(now: Instant) {
+        guard appliedIndex > 0, table.slot(of: life) == nil else { return }
+        // Time for the other side to connect too, and then for its reply to name the leader.
+        ping.hasten(to: now.advanced(byMilliseconds: 2))
+        look.hasten(to: now.advanced(byMilliseconds: 5))
+        nextOwnProposal = now
+    }
+
     /// Asks for the lease now: somebody wants to know whether the voters still answer.
     package mutating func renewLease() { ping.hasten(to: Instant(nanoseconds: 0)) }
 

@@ -444,6 +444,9 @@ package struct SliceKeeper: Sendable {
         self.leader = nil
     }
 
+    /// The primary has ended the stream. The mark still describes the content, so a later resync can start from it.
+    package mutating func leaveStream() { leader = nil }
+
     /// The connection from a node broke.
     package mutating func noteBreak(of node: NodeID, now: Instant) {
         if leader?.life.node == node { brokenAt = brokenAt ?? now }

@@ -4,7 +4,7 @@ package import ClusterCore
 /// A call's moment, and where it puts what is to be done. The shell keeps one, sets `now` before each call, and carries out
 /// the rest after it.
 package struct ControlCall: ~Copyable {
-    /// For the shards too; the control plane says until when they may serve.
+    /// Frames to other nodes.
     package var turn: Turn
     package var effects: [ControlEffect] = []
 
@@ -18,4 +18,6 @@ package struct ControlCall: ~Copyable {
     }
 
     package var isEmpty: Bool { turn.isEmpty && effects.isEmpty }
+
+    mutating func send(_ command: ReplicationCommand) { effects.append(.command(command)) }
 }

@@ -5,6 +5,8 @@ package import ClusterLog
 package struct ChangeableSettings: Hashable, Sendable {
     /// How long after a member went down its slices are copied elsewhere.
     package var fillDelayMilliseconds: UInt64 = 30_000
+    /// The limit on the resync data that this node receives; 0 is none.
+    package var rebalanceBytesPerSecond = 0
     /// Settings that should be equal on all nodes, as `name=value` with spaces between, for examinations to compare; at
     /// most 255 bytes.
     package var compared = ""
@@ -31,7 +33,7 @@ package struct ControlConfiguration: Sendable {
     package var workers = 1
     /// How often deadlines are looked at.
     package var tickMilliseconds: UInt64 = 10
-    /// The same while nothing changes and no answer waits.
+    /// The same while nothing changes.
     package var quietTickMilliseconds: UInt64 = 60
     /// A turn that comes so much too late was a pause of the process.
     package var stallMilliseconds: UInt64 = 150

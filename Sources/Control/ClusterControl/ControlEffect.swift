@@ -14,6 +14,8 @@ package enum ControlEffect {
     case pull(from: Endpoint)
     /// Workers read this from now on, and connections follow its peers.
     case publish(Topology)
+    /// Pass this to the replication plane, in order.
+    case command(ReplicationCommand)
     /// Until when this node may serve.
     case lease(until: Instant)
     /// Workers keep the cluster's time by this from now on.

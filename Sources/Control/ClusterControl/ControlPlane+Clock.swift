@@ -15,25 +15,20 @@ extension ControlPlane {
         let now = call.now.instant
         switch action {
         case .none: break
-        case .publish: call.effects.append(.adjustClock(clock.setting))
+        case .publish: if !replication.isClockHeld { call.effects.append(.adjustClock(clock.setting)) }
         case .voidLease:
-            // Workers read from replicas again as soon as they have the setting, so the permits go first. They must have
-            // the setting before the lease is cut short, or they close their connections.
-            shards.withEach { $0.voidReadPermits(now: now) }
+            // Workers must have the setting before the lease is cut short, or they close their connections. They use no
+            // read permit until the next lease, which waits for this command.
+            call.send(.voidReadPermits(at: now))
             call.effects.append(.adjustClock(clock.setting))
             localLog.log.voidLease(now: now)
             refreshLease(&call)
         case .steppedBack(let milliseconds):
-            shards.withEach { $0.moveFlushDeadlines(backByMilliseconds: milliseconds) }
-            discardItems(expiringFrom: 1)
-            call.effects.append(.adjustClock(clock.setting))
-        }
-    }
-
-    /// After the time was set back, expired items would return and the others would outlive their time to live.
-    func discardItems(expiringFrom seconds: UInt32) {
-        for slice in 0..<Slice.count {
-            shards.withShard(shards.index(of: slice)) { $0.discardItems(of: slice, expiringFrom: seconds) }
+            // Expired items would return and the others would outlive their time to live. Workers keep the old time until
+            // these are gone.
+            call.send(.moveFlushDeadlines(backByMilliseconds: milliseconds))
+            call.send(.discardItems(expiringFrom: 1))
+            withholdClock(&call)
         }
     }
 }

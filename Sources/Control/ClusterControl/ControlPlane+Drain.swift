@@ -21,7 +21,7 @@ extension ControlPlane {
             unixMilliseconds: clock.wall.unixMilliseconds,
             by: caller
         )
-        let slices = census().engaged
+        let slices = replication.summary.census.engaged
         let task = DrainTask(node: own.record.name, stamp: stamp, total: slices, left: slices)
         drains.begin(task, bytes: own.report.bytes, now: call.now.instant)
         withMembership(&call) { $0.setLifecycle(.draining, now: $1, effects: &$2) }
@@ -66,7 +66,7 @@ extension ControlPlane {
     }
 
     mutating func advanceDrain(_ call: inout ControlCall) {
-        let left = census().engaged
+        let left = replication.summary.census.engaged
         let unreachable = peers.indices.filter {
             $0 > 1 && !peers[$0].isGone && peers[$0].record?.isTombstone == false && !peers.isReachable($0)
         }
@@ -74,7 +74,7 @@ extension ControlPlane {
         if let reason = drains.note(left: left, unreachable: names, now: call.now.instant) {
             call.effects.append(.log(.drainBlocked(reason)))
         }
-        let isDone = left == 0 && !log.hasVoteToPassOn
+        let isDone = left == 0 && replication.isSummaryCurrent && !log.hasVoteToPassOn
         guard isDone || !configuration.replication.rules.drainsCompletely else { return }
         drains.end(.done)
         announceDrain(.drained, &call)

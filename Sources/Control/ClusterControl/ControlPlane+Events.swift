@@ -1,11 +1,11 @@
-package import CacheNode
+import CacheNode
 package import ClusterCore
 import ClusterLog
 import Membership
 package import PeerProtocol
 import SliceTable
 
-// What the shell brings from the network and from the shards.
+// What the shell brings from the network.
 
 extension ControlPlane {
     /// Gossip; `isStreamed`: over TCP. `ageNanoseconds`: how long it had lain in the socket.
@@ -72,6 +72,7 @@ extension ControlPlane {
             }
         }
         if lane == .control, isUp {
+            localLog.log.noteConnection(now: call.now.instant)
             tellReport(to: index, &call.turn)
             sendKeys(to: index, &call.turn)
         }
@@ -85,16 +86,7 @@ extension ControlPlane {
     }
 
     private mutating func interrupt(_ index: Int, _ call: inout ControlCall) {
-        withShards(&call) { $0.interrupt(PeerNumber(UInt32(index)), &$1) }
-    }
-
-    /// A word from a shard. What it wants recorded goes with the next turn, together with what others want.
-    package mutating func receive(_ signal: Turn.Signal, _ call: inout ControlCall) {
-        switch signal {
-        case .proposes(let slice):
-            let proposal = shards.withShard(shards.index(of: slice)) { $0.proposal(of: slice) }
-            localLog.note(proposal, of: slice, now: call.now.instant)
-        }
+        call.send(.interrupt(PeerNumber(UInt32(index))))
     }
 
     /// A control frame from a member; `link` is the connection that it came on, where the shell can answer on it.

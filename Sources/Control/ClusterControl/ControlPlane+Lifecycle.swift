@@ -78,11 +78,11 @@ extension ControlPlane {
         switch action {
         case nil: break
         case .handOver:
-            call.effects.append(.log(.handingOver(slices: census().held)))
+            call.effects.append(.log(.handingOver(slices: replication.summary.census.held)))
             for index in peers.others where peers[index].isControlConnected && !peers[index].isGone {
                 call.turn.send(.stopping, to: PeerNumber(UInt32(index)))
             }
-            shards.withEach { $0.stop() }
+            call.send(.stop)
             hasten(call.now.instant)
             advanceLifecycle(&call)
         case .closeClients: call.effects.append(.closeClients)
@@ -125,7 +125,7 @@ extension ControlPlane {
     /// before they are made elsewhere.
     private mutating func awaitCopies(_ now: Now) {
         guard membership.ownRecord.lifecycle != .joining, leaseUntil > now.instant, !publisher.holders.contains(.none),
-            census().held == publisher.holders.count(where: { $0 == Self.own })
+            replication.summary.census.held == publisher.holders.count(where: { $0 == Self.own })
         else { return }
         if lifecycle.awaitReplicas(now: now.instant) < configuration.changeable.fillDelayMilliseconds {
             guard log.hasItsVoters, ring.isCurrent || !recovery.hasFormed else { return }

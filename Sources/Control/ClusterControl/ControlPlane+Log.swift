@@ -41,17 +41,13 @@ extension ControlPlane {
         case .leave(let departure): leave(departure, &call)
         case .recover: recover(&call)
         case .weigh(let other, let shared):
-            sampleWrites()
-            let written = localLog.writes.slices(writtenAfter: shared).reduce(0) { $0 + $1.count }
-            withLog(&call) { $0.weigh(against: other, after: shared, written: written, now: $1, effects: &$2) }
+            call.send(.ask(.written(after: shared, weighedAgainst: other), logNumber: localLog.number))
         }
     }
 
-    /// Goes on without the voters, with the slices that have a copy here or with those who come along.
-    mutating func separate(_ call: inout ControlCall) {
-        count(.separated, &call)
-        replaceLog(log.separated(emptied: doubtfulSlices(call.now.instant), now: call.now.instant), nil, &call)
-    }
+    /// Goes on without the voters, with the slices that have a copy here or with those who come along, once the
+    /// shards have answered.
+    func separate(_ call: inout ControlCall) { call.send(.ask(.doubtful, logNumber: localLog.number)) }
 
     mutating func receiveLog(_ bytes: [UInt8], stamp: [UInt8], from index: Int, _ call: inout ControlCall) {
         guard var message = try? bytes.withUnsafeBytes({ try ClusterLogMessage(decoding: $0) }) else { return }
@@ -86,15 +82,26 @@ extension ControlPlane {
         withLog(&call) { log, now, effects in log.storageFailed(now: now, effects: &effects) }
     }
 
-    mutating func replaceLog(_ stored: StoredLog, _ arrival: Arrival?, _ call: inout ControlCall) {
-        localLog.beginReplacement(by: stored, arrival: arrival)
+    mutating func replaceLog(
+        _ stored: StoredLog,
+        _ arrival: Arrival?,
+        awaitsWritten: Bool = false,
+        _ call: inout ControlCall
+    ) {
+        localLog.beginReplacement(by: stored, arrival: arrival, awaitsWritten: awaitsWritten)
         refreshLease(&call)
         call.effects.append(.replaceLog(stored))
     }
 
     /// What was to take the log's place is on disk.
     package mutating func logReplaced(_ call: inout ControlCall) {
-        guard localLog.isBeingReplaced else { return }
+        localLog.noteStored()
+        finishReplacement(&call)
+    }
+
+    /// Starts the new log, if it waits for nothing more.
+    mutating func finishReplacement(_ call: inout ControlCall) {
+        guard localLog.mayFinishReplacement else { return }
         let randomSeed = drawRandom()
         localLog.finishReplacement(life: peers.own.life, now: call.now.instant, randomSeed: randomSeed)
         localLog.log.mayBranch = !isSafe
@@ -125,7 +132,7 @@ extension ControlPlane {
     package mutating func begin(generation: UInt64, _ call: inout ControlCall) {
         peers.beginOwnGeneration(generation)
         let life = peers.own.life
-        shards.withEach { $0.begin(life) }
+        call.send(.begin(life))
         ring.invalidateWish()
         withLog(&call) { log, now, _ in log.beginNextLife(generation: generation, now: now) }
         // Others may have heard of the life before, and given it slices.
@@ -140,39 +147,30 @@ extension ControlPlane {
         var news = TableNews()
         news.concernsAll = true
         follow(news, &call)
+        withholdLease(&call)
     }
 
     /// Rows of the table are others now: the shards follow.
     private mutating func follow(_ news: TableNews, _ call: inout ControlCall) {
         hasten(call.now.instant)
-        sampleWrites()
-        let appliedIndex = log.appliedIndex
-        localLog.writes.advance(to: appliedIndex)
         // An entry that gives slices to a life has it take part.
         for index in peers.others { tellShards(of: index, &call) }
-        call.turn.context.leaseUntil = leaseUntil
-        let slices = news.concernsAll ? Array(0..<Slice.count) : Set(news.slices).sorted()
-        /// Holders of slices of which this node had a copy.
-        var left: Set<NodeSlot> = []
-        var place = 0
-        while place < slices.count {
-            let index = shards.index(of: slices[place])
-            let shard = shards.lock(index)
-            shard.pointee.noteApplied(log.appliedIndex)
-            while place < slices.count, shards.index(of: slices[place]) == index {
-                let slice = slices[place]
-                let view = log.view(of: slice)
-                if shard.pointee.isLeaving(slice, view), let holder = view.row.holder { left.insert(holder) }
-                shard.pointee.apply(view, to: slice, &call.turn)
-                localLog.note(shard.pointee.proposal(of: slice), of: slice, now: call.now.instant)
-                let primary = view.row.copies.isEmpty ? .none : number(in: view.row.holder)
-                publisher.setPrimary(primary, epoch: view.row.epoch, of: slice)
-                place += 1
+        let (table, changed) = (log.table, news.concernsAll ? nil : Set(news.slices).sorted())
+        sendTable(slices: changed, &call)
+        let slices = changed ?? Array(0..<Slice.count)
+        localLog.removeDecidedProposals(among: slices, now: call.now.instant)
+        // By slot: the lookup is too slow to repeat for each slice.
+        var numbers: [PeerNumber?] = []
+        for slice in slices {
+            let row = table[slice]
+            var primary = PeerNumber.none
+            if !row.copies.isEmpty, let slot = row.holder.map(Int.init) {
+                while numbers.count <= slot { numbers.append(nil) }
+                primary = numbers[slot] ?? number(in: row.holder)
+                numbers[slot] = primary
             }
-            shards.unlock(index)
+            publisher.setPrimary(primary, epoch: row.epoch, of: slice)
         }
-        // They need not wait until this node's leave to answer reads has run out.
-        for holder in left.sorted() { tellApplied(to: holder, &call.turn) }
         publisher.invalidate()
     }
 
@@ -181,13 +179,6 @@ extension ControlPlane {
         guard let life = slot.map(log.table.life(in:)) else { return .none }
         // This node's next life has the same number.
         return life.node == peers.own.life.node ? peers.number(of: life) ?? .none : peers.number(for: life)
-    }
-
-    /// Slices of which this node's copy may lack writes that clients have seen.
-    private func doubtfulSlices(_ now: Instant) -> [Range<Int>] {
-        var result: [Range<Int>] = []
-        shards.withEach { shard in shard.doubtful(now) { result.add($0) } }
-        return result
     }
 
     // MARK: - Members

@@ -63,7 +63,7 @@ extension ControlPlane {
         noteEndOfDrain(of: index, &call)
         peers.retire(index)
         let peer = PeerNumber(UInt32(index))
-        withShards(&call) { $0.forgetPeer(peer, &$1) }
+        call.send(.forget(peer))
         keys.forget(peer)
     }
 
@@ -71,19 +71,15 @@ extension ControlPlane {
         guard index > 1, !peers[index].isGone, peers[index].record != nil else { return }
         let peer = peers[index]
         let isThere = peers.isReachable(index) && peer.record?.liveness != .down
-        let slot = log.table.slot(of: peer.life)
-        let now = call.now.instant
-        shards.withEach {
-            $0.setPeer(
-                PeerNumber(UInt32(index)),
-                peer.life,
-                slot: slot,
-                isReachable: isThere,
-                isStopping: peer.isStopping,
-                readsCopies: peer.report.readsCopies,
-                now: now
-            )
-        }
+        let status = ReplicationCommand.Peer(
+            number: PeerNumber(UInt32(index)),
+            life: peer.life,
+            slot: log.table.slot(of: peer.life),
+            isReachable: isThere,
+            isStopping: peer.isStopping,
+            readsCopies: peer.report.readsCopies
+        )
+        call.send(.peer(status))
     }
 
     /// Whether a side of a split without a majority serves nothing.
@@ -138,8 +134,7 @@ extension ControlPlane {
         publisher.invalidate(dueAt: call.now.instant)
         publishIfDue(&call)
         refreshLogMembers(&call)
-        let topology = topology
-        shards.withEach { $0.follow(topology) }
+        call.send(.ring(topology))
     }
 
     /// Looks whether so many are gone, or this node is so unwell, that nobody is taken out of the ring for now.
@@ -178,6 +173,7 @@ extension ControlPlane {
     mutating func publishIfDue(_ call: inout ControlCall) {
         guard publisher.nextDeadline <= call.now.instant else { return }
         let (version, replicas) = (clusterVersion, replicas)
+        if version != self.topology.clusterVersion { call.send(.version(version)) }
         let topology = publisher.publish(
             peers: peers,
             ring: ring,

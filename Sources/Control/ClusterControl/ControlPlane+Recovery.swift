@@ -123,7 +123,7 @@ extension ControlPlane {
     /// The quorum is lost for good, and what the lost voters had committed is unknown: no item here can be trusted.
     mutating func recover(_ call: inout ControlCall) {
         count(.recovered, &call)
-        withShards(&call) { $0.forgetSlices(&$1) }
+        call.send(.forgetSlices)
         if log.appliedIndex > 0 { replaceLog(log.recovered(), nil, &call) } else { bootstrap(&call) }
     }
 
@@ -134,7 +134,7 @@ extension ControlPlane {
         case .fork:
             count(.forkDetected(name: name(of: departure.contact)), &call)
         }
-        sampleWrites()
+        var writtenAfter: UInt64?
         var arrival = Arrival(contact: departure.contact, branch: departure.branch, emptied: nil)
         switch departure.writes {
         case nil: break
@@ -142,22 +142,21 @@ extension ControlPlane {
         case .all: arrival.emptied = [0..<Slice.count]
         case .after(let index):
             let present = Set([log.life] + peers.compactMap { $0.isControlConnected ? $0.life : nil })
-            arrival.emptied = localLog.writes.slices(writtenAfter: index)
+            (arrival.emptied, writtenAfter) = ([], index)
             arrival.lost = log.table.losses(after: index, isThere: present.contains)
         }
+        replaceLog(StoredLog(), arrival, awaitsWritten: writtenAfter != nil, &call)
         if arrival.emptied != nil {
-            withShards(&call) { $0.forgetSlices(&$1) }
-            sampleWrites()
-            localLog.writes.reset()
+            // First, so that nothing is written after the list is made.
+            call.send(.forgetSlices)
+            if let writtenAfter {
+                call.send(.ask(.written(after: writtenAfter, weighedAgainst: nil), logNumber: localLog.number))
+            }
+            call.send(.forgetWrites)
         }
-        replaceLog(StoredLog(), arrival, &call)
         // After the log is cleared: an older cluster may still be at an earlier version.
         if departure.cause == .otherCluster, let version = departure.version, version < clusterVersion {
             setVersion(version, &call)
         }
-    }
-
-    mutating func sampleWrites() {
-        shards.withEach { shard in shard.newestWrites { localLog.writes.note($0, newest: $1, isPending: $2) } }
     }
 }

@@ -1,5 +1,4 @@
 import CacheNode
-import CacheStore
 import ClusterCore
 import ClusterLog
 import PeerProtocol
@@ -7,12 +6,6 @@ import PeerProtocol
 // The report that this node sends to its peers.
 
 extension ControlPlane {
-    func census() -> ShardPlane.Census {
-        var census = ShardPlane.Census()
-        shards.withEach { $0.count(topology: topology, copiesWanted: topology.copies, into: &census) }
-        return census
-    }
-
     /// Tells the others of this node, where there is anything new.
     mutating func tellNews(_ turn: inout Turn) {
         refreshReport()
@@ -27,16 +20,15 @@ extension ControlPlane {
 
     /// Renews what this node tells the others about itself.
     mutating func refreshReport() {
-        let census = census()
-        let statistics = shards.storeStatistics()
+        let (summary, census) = (replication.summary, replication.summary.census)
         var report = NodeReport()
         report.primaries = UInt32(census.held)
         report.copies = UInt32(census.copies)
         report.settled = UInt32(census.settled)
         report.moving = UInt32(census.moving)
         report.short = UInt32(census.short)
-        report.items = UInt64(statistics.items)
-        report.bytes = UInt64(statistics.bytes)
+        report.items = UInt64(summary.items)
+        report.bytes = UInt64(summary.bytes)
         report.hasDiskFailed = log.hasStorageFailed
         if configuration.newestVersion > .first {
             report.settings = ownSettings

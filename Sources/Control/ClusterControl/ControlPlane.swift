@@ -15,13 +15,13 @@ import SliceTable
 //   shards ──▶ ProposalBook ──▶ ClusterLog: what is to change
 //   all ─────▶ Topology ──▶ workers
 //
-// It decides what concerns whole nodes and tells the shards; what concerns one slice is a shard's own (`ShardPlane`).
+// It decides what concerns whole nodes; what concerns one slice is a shard's own (`ShardPlane`). It reaches the shards only
+// through commands to the `ReplicationPlane`, so no amount of data can delay a lease or the log.
 // It owns no socket, no clock and no lock: the shell brings events and a `now`, and carries out the effects.
 
 package struct ControlPlane: ~Copyable {
     private let inPlace = InPlace()
     package private(set) var configuration: ControlConfiguration
-    package let shards: ShardTable
     static let own = PeerNumber(UInt32(PeerTable.ownIndex))
     let startedAt: Instant
 
@@ -43,13 +43,12 @@ package struct ControlPlane: ~Copyable {
     private(set) var membership: Membership
     private(set) var clock = ClusterClock()
     package private(set) var leaseUntil = Instant(nanoseconds: 0)
+    private(set) var replication = ReplicationLink()
     private(set) var outcome = Outcomes()
     private(set) var journal: MembershipJournal
     private var random: Xoshiro256
     private var ticking: Routine
     private var reporting: Routine
-    /// When this node last asked to answer reads from copies.
-    private var readsRequestedAt = Instant(nanoseconds: 0)
     private var nextSeekingNote: Instant
     /// Time alone makes no other ring, and changes nothing that the log is told of the members.
     private var areMembersSettled = false
@@ -82,7 +81,6 @@ package struct ControlPlane: ~Copyable {
         stored: StoredLog = StoredLog(),
         memory: ClusterMemory = ClusterMemory(),
         version: ClusterVersion = .first,
-        shards: ShardTable,
         now: Instant,
         randomSeed: UInt64
     ) {
@@ -94,7 +92,6 @@ package struct ControlPlane: ~Copyable {
         configuration.log.leases.fenceDelayMilliseconds = configuration.replication.fenceDelayMilliseconds
         if !configuration.rules.allowsForSlewing { configuration.log.leases.driftPermille = 2 }
         self.configuration = configuration
-        self.shards = shards
         journal = MembershipJournal(entriesMax: configuration.membershipEventsMax)
         ring = WantedRing(brakeMilliseconds: configuration.brakeMilliseconds, now: now)
         lifecycle = NodeLifecycle(configuration)
@@ -154,7 +151,6 @@ package struct ControlPlane: ~Copyable {
             var effects: [MembershipEffect] = []
             self.membership.setClusterVersion(version, now: now, effects: &effects)
         }
-        shards.withEach { $0.begin(life) }
     }
 
     var log: ClusterLog { @inline(__always) _read { yield localLog.log } }
@@ -172,19 +168,15 @@ package struct ControlPlane: ~Copyable {
 
     mutating func drawRandom() -> UInt64 { random.next() }
 
-    /// Calls every shard in this turn.
-    func withShards(_ call: inout ControlCall, _ body: (inout ShardPlane, inout Turn) -> Void) {
-        call.turn.context.leaseUntil = leaseUntil
-        shards.withEach { body(&$0, &call.turn) }
-    }
-
     // MARK: - Time
 
     /// Sets the time of the next call from a reading of the monotonic clock and the wall clock. The shell calls this before
     /// every other call, and in every event-loop iteration.
     package mutating func readClocks(_ reading: Now, _ call: inout ControlCall) {
         carryOut(clock.read(reading, leaseUntil: leaseUntil, rules: configuration.rules), &call)
-        if let seconds = clock.takeSettledStep() { discardItems(expiringFrom: seconds) }
+        if !replication.isClockHeld, let seconds = clock.takeSettledStep() {
+            call.send(.discardItems(expiringFrom: seconds))
+        }
     }
 
     /// Takes the time that another node sent with a ping or pong. Must precede the lease that the pong may grant.
@@ -241,12 +233,8 @@ package struct ControlPlane: ~Copyable {
 
     /// Whether nothing is on its way that waits for ticks.
     private func isQuiet(_ now: Instant) -> Bool {
-        guard !lifecycle.isStopping, lifecycle.hadReplicas, !drains.isRunning, !requests.isOrderWaiting,
-            now.milliseconds(since: peers.changedAt) >= Self.quietAfterMilliseconds
-        else { return false }
-        var isQuiet = true
-        shards.withEach { isQuiet = isQuiet && $0.isQuiet }
-        return isQuiet
+        !lifecycle.isStopping && lifecycle.hadReplicas && !drains.isRunning && !requests.isOrderWaiting
+            && now.milliseconds(since: peers.changedAt) >= Self.quietAfterMilliseconds
     }
 
     /// How long after a change of the members ticks are as short as they can be.
@@ -259,20 +247,8 @@ package struct ControlPlane: ~Copyable {
     }
 
     private mutating func tick(_ call: inout ControlCall) {
-        var late: Set<PeerNumber> = []
-        let progress = shards.replicaProgress
-        withShards(&call) {
-            $0.adopt(progress)
-            $0.advance(late: &late, &$1)
-        }
-        for peer in late {
-            let now = call.now.instant
-            shards.withEach { $0.noteLate(peer, now: now) }
-            if peers.noteLate(peer, now: now) { call.effects.append(.log(.late(name: peers[peer].name))) }
-        }
-        var wantsLease = false
-        shards.withEach { if $0.takeWantsLease() { wantsLease = true } }
-        if wantsLease { localLog.log.renewLease() }
+        let rate = configuration.changeable.rebalanceBytesPerSecond
+        if replication.noteRate(rate) { call.send(.rebalanceRate(bytesPerSecond: rate)) }
         if !areMembersSettled {
             refreshRing(&call)
             refreshLogMembers(&call)
@@ -280,12 +256,6 @@ package struct ControlPlane: ~Copyable {
         }
         advanceRecovery(&call)
         advanceProfile(&call)
-        if mayRequestReads,
-            call.now.instant.milliseconds(since: readsRequestedAt) >= configuration.replication.readRequestMilliseconds
-        {
-            readsRequestedAt = call.now.instant
-            requestReads(&call)
-        }
         noteSeeking(&call)
         advanceLifecycle(&call)
         requests.expire(now: call.now.instant, peers: peers)
@@ -304,12 +274,41 @@ package struct ControlPlane: ~Copyable {
         call.effects.append(.log(.seeking(Self.text(of: seeking))))
     }
 
+    // MARK: - The replication plane
+
+    /// - Parameter slices: those that have changed, in order; nil for all.
+    mutating func sendTable(slices: [Int]?, _ call: inout ControlCall) {
+        call.send(.table(log.table, slices: slices, logNumber: localLog.number))
+        replication.noteTableSent()
+    }
+
+    mutating func note(_ summary: ShardSummary) { replication.note(summary) }
+
+    /// Makes the next lease wait for all commands so far.
+    mutating func withholdLease(_ call: inout ControlCall) {
+        replication.closeGate()
+        refreshLease(&call)
+    }
+
+    /// Keeps the cluster time from the workers until all commands so far are carried out.
+    mutating func withholdClock(_ call: inout ControlCall) { call.send(.confirm(replication.holdClock())) }
+
+    mutating func noteConfirmed(_ number: UInt64, _ call: inout ControlCall) {
+        if replication.noteConfirmed(number) { call.effects.append(.adjustClock(clock.setting)) }
+        refreshLease(&call)
+    }
+
     // MARK: - Lease
 
     mutating func refreshLease(_ call: inout ControlCall) {
         let wasValid = leaseUntil > call.now.instant
         let isServing = lifecycle.mayServe
         var until = isServing ? localLog.leaseUntil : Instant(nanoseconds: 0)
+        if configuration.replication.rules.leaseAwaitsShards {
+            let action = replication.checkLease(isGranted: until > call.now.instant, isPublished: wasValid)
+            if case .confirm(let number) = action { call.send(.confirm(number)) }
+            if action != .publish { until = Instant(nanoseconds: 0) }
+        }
         if !configuration.replication.rules.needsLease, wasValid || until > call.now.instant {
             until = .distantFuture
         }
@@ -320,7 +319,10 @@ package struct ControlPlane: ~Copyable {
         let isValid = until > call.now.instant
         leaseUntil = until
         call.effects.append(.lease(until: until))
-        if isValid, !wasValid { call.effects.append(.log(.leaseGained)) }
+        if isValid, !wasValid {
+            call.send(.leaseGained)
+            call.effects.append(.log(.leaseGained))
+        }
         if !isValid, wasValid, isServing {
             count(.leaseLost, &call)
         }

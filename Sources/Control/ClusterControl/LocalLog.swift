@@ -9,14 +9,27 @@ import SliceTable
 /// A bootstrap, a recovery and a healed partition each replace the log. Until the replacement is on disk, the old log
 /// takes no input and grants no lease.
 struct LocalLog: ~Copyable {
+    private struct Replacement {
+        var stored: StoredLog
+        var arrival: Arrival?
+        /// Whether the arrival still lacks the slices that this node wrote.
+        var awaitsWritten: Bool
+        var isStored = false
+    }
+
+    /// How long proposals are collected while slices move, because every entry costs every node some work. The removal of
+    /// a replica does not wait: writes wait for it.
+    static let batchMilliseconds: UInt64 = 5
+
     private let inPlace = InPlace()
     var log: ClusterLog
     /// Counts the logs that this node has had; what an earlier one wanted stored is void.
     private(set) var number = 0
     /// What is to take the place of the log, once it is on disk.
-    private var replacement: (stored: StoredLog, arrival: Arrival?)?
+    private var replacement: Replacement?
     private var proposals: ProposalBook
-    var writes = WriteHistory()
+    private var nextBatch = Instant(nanoseconds: 0)
+    var deferred = DeferredProposals()
     private let configuration: ClusterLogConfiguration
 
     init(life: Life, stored: StoredLog, configuration: ClusterLogConfiguration, now: Instant, randomSeed: UInt64) {
@@ -50,36 +63,61 @@ struct LocalLog: ~Copyable {
 
     var isBeingReplaced: Bool { replacement != nil }
     var leaseUntil: Instant { isBeingReplaced ? Instant(nanoseconds: 0) : log.leaseUntil }
-    var nextDeadline: Instant { isBeingReplaced ? .distantFuture : min(log.nextDeadline, proposals.nextDeadline) }
+    var nextDeadline: Instant { isBeingReplaced ? .distantFuture : min(log.nextDeadline, proposalsDue) }
+    private var proposalsDue: Instant { min(max(proposals.nextDeadline, nextBatch), deferred.nextDeadline) }
 
     func mayAdvance(to now: Instant) -> Bool { !isBeingReplaced && log.mayAdvance(to: now) }
 
     // MARK: - Proposals
 
-    /// Notes what a shard wants recorded for a slice.
-    mutating func note(_ proposal: SliceTenure.Proposal?, of slice: Int, now: Instant) {
+    /// Notes what a shard wants recorded for a slice. The shard may be behind the log.
+    mutating func note(_ proposal: SliceTenure.Proposal, of slice: Int, now: Instant) {
+        guard log.table.slot(of: log.life) != nil, log.table[slice].revision <= proposal.knownIndex else { return }
         proposals.note(proposal, of: slice, now: now)
+        if proposal.kind == .drop { nextBatch = now }
+    }
+
+    /// Forgets the proposals that the log has decided, by the same rule as `SliceTenure.apply`.
+    mutating func removeDecidedProposals(among slices: [Int], now: Instant) {
+        let hasEnded = log.table.slot(of: log.life) == nil
+        for slice in slices {
+            guard let open = proposals.proposal(of: slice), hasEnded || log.table[slice].revision > open.knownIndex
+            else { continue }
+            proposals.note(nil, of: slice, now: now)
+        }
     }
 
     /// The entries that are to be proposed now.
     mutating func takeDueProposals(of life: Life, now: Instant) -> [TableEntry] {
-        guard !isBeingReplaced, proposals.nextDeadline <= now else { return [] }
+        guard !isBeingReplaced, proposalsDue <= now else { return [] }
+        for (proposal, slice) in deferred.takeDue(now: now) { note(proposal, of: slice, now: now) }
+        nextBatch = now.advanced(byMilliseconds: Self.batchMilliseconds)
         return proposals.due(life, log.table, now: now)
     }
 
     // MARK: - Replacement
 
-    /// The caller has `stored` written to disk, and then calls `finishReplacement`.
-    mutating func beginReplacement(by stored: StoredLog, arrival: Arrival?) {
-        replacement = (stored, arrival)
+    /// The caller has `stored` written to disk, and calls `finishReplacement` once it may.
+    mutating func beginReplacement(by stored: StoredLog, arrival: Arrival?, awaitsWritten: Bool = false) {
+        replacement = Replacement(stored: stored, arrival: arrival, awaitsWritten: awaitsWritten)
         number += 1
     }
 
+    mutating func noteStored() { replacement?.isStored = true }
+
+    /// Takes the slices that the other side of a split must empty.
+    mutating func noteWritten(_ slices: [Range<Int>]) {
+        replacement?.arrival?.emptied = slices
+        replacement?.awaitsWritten = false
+    }
+
+    var mayFinishReplacement: Bool { replacement.map { $0.isStored && !$0.awaitsWritten } ?? false }
+
     /// Starts the new log. Proposals for the old one are dropped.
     mutating func finishReplacement(life: Life, now: Instant, randomSeed: UInt64) {
-        guard let (stored, arrival) = replacement else { preconditionFailure("log \(number) is not being replaced") }
-        replacement = nil
-        log = Self.log(life, stored, arrival, configuration, now, randomSeed)
+        guard let new = replacement.take() else { preconditionFailure("log \(number) is not being replaced") }
+        log = Self.log(life, new.stored, new.arrival, configuration, now, randomSeed)
         proposals = ProposalBook(configuration)
+        deferred = DeferredProposals()
     }
 }

@@ -21,6 +21,7 @@ struct PeerTable: RandomAccessCollection, Sendable {
         var disconnectedSince: Instant?
         /// Data lanes that work, one bit a worker.
         var dataLanes: UInt64 = 0
+        var isReplicationConnected = false
         var report = NodeReport()
         var downSince: Instant?
         /// When it was told last that a copy there is late.
@@ -70,7 +71,8 @@ struct PeerTable: RandomAccessCollection, Sendable {
 
     /// Whether everything can be sent to the peer.
     func isReachable(_ index: Int) -> Bool {
-        peers[index].isControlConnected && peers[index].dataLanes & allLanes == allLanes && !peers[index].isGone
+        peers[index].isControlConnected && peers[index].dataLanes & allLanes == allLanes
+            && peers[index].isReplicationConnected && !peers[index].isGone
     }
 
     func isAway(_ index: Int) -> Bool {
@@ -149,6 +151,10 @@ struct PeerTable: RandomAccessCollection, Sendable {
     }
 
     mutating func setDataLane(_ index: Int, worker: UInt8, isUp: Bool) {
+        guard worker != Hello.replicationWorker else {
+            peers[index].isReplicationConnected = isUp
+            return
+        }
         let bit = UInt64(1) << UInt64(worker & 63)
         if isUp { peers[index].dataLanes |= bit } else { peers[index].dataLanes &= ~bit }
     }

@@ -6,7 +6,7 @@ package struct Context: Sendable {
     package var now: Now
     /// Until when this node may serve.
     package var leaseUntil: Instant
-    /// False between a pause and the moment when the control plane has voided the read permits.
+    /// False between a pause and the next lease.
     package var mayUsePermits = true
 
     package init(now: Now, leaseUntil: Instant) {
@@ -55,19 +55,13 @@ package struct Turn: ~Copyable {
         }
     }
 
-    /// A word from a shard to the control plane.
-    package enum Signal: Hashable, Sendable {
-        /// The slice wants something recorded.
-        case proposes(slice: Int)
-    }
-
     /// Reads were answered by leave of others that lasts until then. The shell looks before the answers leave, and sets it
     /// back.
     package var permittedUntil = Instant.distantFuture
     package var bytes = ByteBuffer(capacity: 4096)
     package var sends: [Send] = []
     package var completions: [Completion] = []
-    package var signals: [Signal] = []
+    package var signals: [ReplicationSignal] = []
     /// What earlier turns have left unsent.
     package var backlog = LinkBacklog()
 

@@ -21,7 +21,8 @@ package struct WorkerClock: Sendable {
     package func context(at instant: Instant, leaseUntil: Instant) -> Context {
         let isVoid = suspectsPause || leaseUntil <= setting.voidLeaseUntil
         var context = Context(now: setting.now(at: instant), leaseUntil: isVoid ? Instant(nanoseconds: 0) : leaseUntil)
-        context.mayUsePermits = !suspectsPause
+        // The permits are voided before the next lease begins.
+        context.mayUsePermits = !isVoid
         return context
     }
 

@@ -283,6 +283,8 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
             linkTable.adopt(topology)
             shared.replicas.store(topology.replicas, ordering: .relaxed)
             for worker in shared.workers { worker.post(.topology(topology)) }
+            shared.replication.post(.topology(topology))
+        case .command(let command): shared.replication.post(.command(command))
         case .lease(let until): shared.leaseUntil.store(until.nanoseconds, ordering: .releasing)
         case .adjustClock(let setting): shared.clock.store(setting)
         case .log(let event): observer.log(.control(event))
@@ -326,6 +328,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
 
     private func finish() {
         for worker in shared.workers { worker.post(.stop) }
+        shared.replication.post(.stop)
         // What the links still hold leaves before the loop ends.
         linkTable.flush()
         gossip.flush()
@@ -374,6 +377,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
         link: UInt32
     ) throws(MalformedBytes) {
         readClocks()
+        // Only a program of cluster version 1 sends frames about slices on the control lane.
         call.turn.context.leaseUntil = plane.leaseUntil
         let isTaken = try shared.shards.receive(kind, body, from: peer, link: link, &call.turn)
         if isTaken { return }

@@ -8,7 +8,7 @@ import Sealing
 /// How other threads reach the control loop.
 final class ControlPort: Sendable {
     enum Message: Sendable {
-        case signals([Turn.Signal])
+        case signals([ReplicationSignal])
         case connection(peer: PeerNumber, worker: UInt8, isUp: Bool)
         /// A connection that a member opened to a worker has ended, or begins.
         case interruption(from: PeerNumber)

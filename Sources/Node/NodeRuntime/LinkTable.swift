@@ -430,7 +430,10 @@ final class LinkTable {
     }
 
     /// Calls all members anew, for this node says something else of itself.
-    func callAgain() { close(rules.outgoingLinks) }
+    func callAgain() {
+        close(rules.outgoingLinks)
+        rules.callSoon(now: owner.loop.now.instant)
+    }
 
     func closeAll() {
         for link in Array(links.values) { close(link) }

@@ -116,6 +116,7 @@ package final class Node: Sendable {
         var loops: [EventLoop] = []
         for _ in 0..<configuration.workers { loops.append(try EventLoop()) }
         let controlLoop = try EventLoop()
+        let replicationLoop = try EventLoop()
         let loginLoop = configuration.dataPlane.users == nil ? nil : try EventLoop()
         let shards = ShardTable(
             count: configuration.shards,
@@ -132,6 +133,7 @@ package final class Node: Sendable {
             shards: shards,
             workers: loops.map { WorkerPort(waker: $0.waker) },
             control: ControlPort(waker: controlLoop.waker),
+            replication: ReplicationPort(waker: replicationLoop.waker),
             logins: loginLoop.flatMap { loop in configuration.dataPlane.users.map { Logins($0, waker: loop.waker) } }
         )
         var plane = ControlPlane(
@@ -143,13 +145,25 @@ package final class Node: Sendable {
             stored: configuration.storedLog,
             memory: configuration.memory,
             version: configuration.storedVersion,
-            shards: shards,
             now: SystemClock.monotonic(),
             randomSeed: configuration.randomSeed
         )
         if let ring = configuration.keyRing { plane.begin(with: ring) }
         let topology = plane.topology
-        var workers: [ThreadHandle] = []
+        let replicationParcel = Parcel(replicationLoop)
+        let replication = Parcel(
+            ReplicationPlane(
+                shards: shards,
+                life: Life(node: configuration.own.id, generation: configuration.own.generation),
+                topology: topology,
+                configuration: configuration.control.replication
+            )
+        )
+        var workers: [ThreadHandle] = [
+            try ThreadHandle(name: "henge-replicas") {
+                ReplicationLoop(loop: replicationParcel.open(), shared: shared, plane: replication.open()).run()
+            }
+        ]
         for (index, loop) in loops.enumerated() {
             let parcel = Parcel(loop)
             workers.append(
@@ -350,14 +364,15 @@ package final class Node: Sendable {
         }
     }
 
-    /// Whether every loop has turned lately. The control loop turns every few milliseconds; a worker that has nothing
-    /// to do sleeps, so it is woken and asked again.
+    /// Whether every loop has turned lately. The control and replication loops have timers; a worker that has
+    /// nothing to do sleeps, so it is woken and asked again.
     package func isLively() async -> Bool {
         let began = SystemClock.monotonic()
         for worker in shared.workers { worker.waker.wake() }
         while SystemClock.monotonic().milliseconds(since: began) < 2000 {
             let control = Instant(nanoseconds: shared.controlTurnedAt.load(ordering: .relaxed))
-            let isControlAlive = began.milliseconds(since: control) < 2000
+            let replication = Instant(nanoseconds: shared.replication.turnedAt.load(ordering: .relaxed))
+            let isControlAlive = began.milliseconds(since: min(control, replication)) < 2000
             let areWorkersAlive = shared.workers.allSatisfy {
                 $0.turnedAt.load(ordering: .relaxed) >= began.nanoseconds
             }

@@ -28,6 +28,9 @@ package struct NodeFigures: Sendable {
     package var linkCorkLimits: UInt64
     /// The longest that an answer has waited for copies.
     package var longestPauseNanoseconds: UInt64
+    /// The resync data that the node may have requested at a time, and how often slow clients have reduced that.
+    package var resyncWindowBytes: Int
+    package var resyncBackoffs: UInt64
 
     /// Gets that found an item; 0 for writes.
     package func hits(of kind: Latencies.Kind) -> UInt64 {
@@ -50,12 +53,10 @@ extension SharedState {
             longestPauseNanoseconds = max(longestPauseNanoseconds, $0.longestPauseNanoseconds)
         }
         var commands = CommandCounters()
-        var latencies = Latencies()
         var buffers = BufferStatistics()
         for worker in workers {
             buffers.add(worker.counters.loadBuffers())
             commands.add(worker.counters.load())
-            latencies.add(worker.counters.loadLatencies())
         }
         return NodeFigures(
             process: source.facts(),
@@ -70,7 +71,9 @@ extension SharedState {
             certificateExpiresAt: certificates?.expiresAt,
             staleTurns: counters.staleTurns.load(ordering: .relaxed),
             linkCorkLimits: counters.linkCorkLimits.load(ordering: .relaxed),
-            longestPauseNanoseconds: longestPauseNanoseconds
+            longestPauseNanoseconds: longestPauseNanoseconds,
+            resyncWindowBytes: replication.windowBytes.load(ordering: .relaxed),
+            resyncBackoffs: replication.backoffCount.load(ordering: .relaxed)
         )
     }
 

@@ -108,6 +108,8 @@ final class PeerAcceptor {
         switch caller.lane {
         case .control:
             owner.acceptLink(greeting.descriptor, peer: peer, hello: caller, bytes: rest, seal: seal?.handOver())
+        case .data where caller.worker == Hello.replicationWorker:
+            shared.replication.post(.link(greeting.descriptor, peer, caller, rest, seal?.handOver()))
         case .data:
             let worker = shared.workers[Int(caller.worker) % shared.workers.count]
             worker.post(.link(greeting.descriptor, peer, caller, rest, seal?.handOver()))

@@ -14,6 +14,7 @@ package final class SharedState: Sendable {
     package let shards: ShardTable
     let workers: [WorkerPort]
     let control: ControlPort
+    let replication: ReplicationPort
     /// Until when the node may serve, in nanoseconds of the monotonic clock.
     let leaseUntil = Atomic<UInt64>(0)
     let clock = SharedClock(SystemClock.read())
@@ -75,6 +76,7 @@ package final class SharedState: Sendable {
         shards: ShardTable,
         workers: [WorkerPort],
         control: ControlPort,
+        replication: ReplicationPort,
         logins: Logins?
     ) {
         self.logins = logins
@@ -86,12 +88,16 @@ package final class SharedState: Sendable {
         self.shards = shards
         self.workers = workers
         self.control = control
+        self.replication = replication
         self.startedAt = SystemClock.monotonic()
         sealing = Mutex(Sealing(ring: configuration.keyRing))
     }
 
     /// The cluster time, by which items expire.
     package var now: Now { clock.load().now(at: SystemClock.monotonic()) }
+
+    /// How long the requests of all workers' clients have taken.
+    var latencies: Latencies { workers.reduce(into: Latencies()) { $0.add($1.counters.loadLatencies()) } }
 
     // MARK: - Clients
 
@@ -154,6 +160,7 @@ package final class SharedState: Sendable {
     func adopt(_ ring: KeyRing) {
         sealing.withLock { $0.ring = ring }
         for worker in workers { worker.post(.keys(ring)) }
+        replication.post(.keys(ring))
     }
 
     /// Counts somebody who was refused; the log says it once.

@@ -213,6 +213,7 @@ final class Worker: LinkOwner, ValueSender {
             shared.control.post(.confirmed)
         }
         port.turnedAt.store(began.nanoseconds, ordering: .relaxed)
+        shared.replication.wakeIfIdle()
         guard unfinished.isEmpty, !areFramesWaiting else { return Instant(nanoseconds: 0) }
         let planeDeadline = min(plane.pointee.nextDeadline, plane.pointee.nextStallCheck)
         return min(min(planeDeadline, links.nextDeadline), min(sweepAt, uncorkAt))

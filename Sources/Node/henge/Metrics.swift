@@ -630,6 +630,7 @@ enum Metrics {
             ("dropped", counters.accessesDropped + facts.store.accessesDropped),
         ]
         for (result, count) in hints { page.sample("henge_access_hints_total", [("result", result)], count) }
+        page.addResyncs(facts, counters)
         page.family(
             "henge_write_wait_max_seconds",
             "gauge",

@@ -112,6 +112,7 @@ final class RunningSettings: Sendable {
         live.certificates = access.certificates
         live.control.fillDelayMilliseconds = UInt64(settings.fillDelaySeconds) * 1000
         live.control.finalizeDelayMilliseconds = UInt64(settings.finalizeDelaySeconds) * 1000
+        live.control.rebalanceBytesPerSecond = settings.rebalanceBytesPerSecond
         live.control.replicas = settings.replicas
         live.control.partition = settings.partition
         live.control.fenceDelayMilliseconds = settings.fenceDelayMilliseconds

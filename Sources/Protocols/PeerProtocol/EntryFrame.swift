@@ -180,6 +180,8 @@ package struct EntryFrame {
         case flushTenant = 12
         /// Nothing. Somebody waits to hear what the copy has.
         case inquiry = 11
+        /// The reply to a `pull`: a `ResyncPart`. From cluster version 2 on.
+        case part = 13
     }
 
     package var slice: Int

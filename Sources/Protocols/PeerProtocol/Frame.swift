@@ -54,6 +54,9 @@ public enum Frame {
         case readPermit = 32
         case question = 33
         case answer = 34
+        /// This and the following kinds exist from cluster version 2 on.
+        case pull = 35
+        case evictions = 36
     }
 
     /// Looks for a whole frame at the front of `bytes`. Nil: more bytes are wanted.
@@ -133,6 +136,10 @@ package struct Hello: Hashable, Sendable {
             self.addressee = addressee
         }
     }
+
+    /// The `worker` of the replication thread, which uses the data lane. An older program passes such a connection to one
+    /// of its workers, which handle the same frames.
+    package static let replicationWorker = UInt8.max
 
     package var clusterName: String
     package var node: NodeID

@@ -15,10 +15,12 @@ package struct InventoryEntry: Hashable, Sendable {
 /// What two nodes say to each other about a slice beside its entries, on any connection.
 package enum SliceMessage: Hashable, Sendable {
     /// Who serves the slice, or is about to, offers its writes from a mark on. Who has the same acknowledges that; who has
-    /// not says what it has.
-    case offer(slice: Int, epoch: UInt32, stream: UInt64, mark: SliceMark)
+    /// not says what it has. With a `size` it replies with `pull`, otherwise with `learn`.
+    case offer(slice: Int, epoch: UInt32, stream: UInt64, mark: SliceMark, size: SliceSize? = nil)
     /// The offer is taken, and the content is wanted first; `inventory` is what the learner has of the slice.
     case learn(slice: Int, stream: UInt64, inventory: [InventoryEntry])
+    /// The offer is taken, and the replica asks for the content part by part.
+    case pull(slice: Int, stream: UInt64, PullRequest)
     /// The sender takes nothing from that stream of the receiver's.
     case refusal(slice: Int, stream: UInt64)
     /// The sender sends nothing more on that stream of its own.
@@ -26,7 +28,8 @@ package enum SliceMessage: Hashable, Sendable {
 
     package var slice: Int {
         switch self {
-        case .offer(let slice, _, _, _), .learn(let slice, _, _), .refusal(let slice, _), .end(let slice, _): slice
+        case .offer(let slice, _, _, _, _), .learn(let slice, _, _), .pull(let slice, _, _): slice
+        case .refusal(let slice, _), .end(let slice, _): slice
         }
     }
 
@@ -34,6 +37,7 @@ package enum SliceMessage: Hashable, Sendable {
         switch self {
         case .offer: .offer
         case .learn: .learn
+        case .pull: .pull
         case .refusal: .refusal
         case .end: .end
         }
@@ -44,32 +48,38 @@ package enum SliceMessage: Hashable, Sendable {
         let start = Frame.begin(kind, in: &buffer)
         buffer.appendInteger(UInt16(truncatingIfNeeded: slice))
         switch self {
-        case .offer(_, let epoch, let stream, let mark):
+        case .offer(_, let epoch, let stream, let mark, let size):
             buffer.appendInteger(epoch)
             buffer.appendInteger(stream)
             buffer.append(mark)
+            if let size {
+                buffer.appendInteger(size.items)
+                buffer.appendInteger(size.bytes)
+            }
+        case .pull(_, let stream, let request):
+            buffer.appendInteger(stream)
+            request.appendFields(to: &buffer)
         case .learn(_, let stream, _), .refusal(_, let stream), .end(_, let stream): buffer.appendInteger(stream)
         }
         Frame.endFields(start, in: &buffer)
-        if case .learn(_, _, let inventory) = self {
-            for entry in inventory {
-                buffer.appendInteger(entry.hash)
-                buffer.appendInteger(entry.version)
-            }
-        }
+        if case .learn(_, _, let inventory) = self { buffer.append(inventory: inventory[...]) }
+        if case .pull(_, _, let request) = self { buffer.append(inventory: request.inventory[...]) }
         Frame.end(start, in: &buffer)
     }
 
     /// Reads the body of a frame about a slice; nil for a frame of another family.
     package init?(_ kind: Frame.Kind, _ body: UnsafeRawBufferPointer) throws(MalformedBytes) {
-        guard kind == .offer || kind == .learn || kind == .refusal || kind == .end else { return nil }
+        guard kind == .offer || kind == .learn || kind == .pull || kind == .refusal || kind == .end else { return nil }
         var reader = ByteReader(body)
         var fields = try reader.fields()
         let slice = try fields.slice()
         if kind == .offer {
             let epoch = try fields.epoch()
             let stream = try fields.integer(UInt64.self)
-            self = .offer(slice: slice, epoch: epoch, stream: stream, mark: try fields.mark())
+            let mark = try fields.mark()
+            var size: SliceSize?
+            if fields.remaining >= 12 { size = SliceSize(items: try fields.integer(), bytes: try fields.integer()) }
+            self = .offer(slice: slice, epoch: epoch, stream: stream, mark: mark, size: size)
         } else if kind == .refusal {
             self = .refusal(slice: slice, stream: try fields.integer())
         } else if kind == .end {
@@ -83,7 +93,11 @@ package enum SliceMessage: Hashable, Sendable {
                 let hash = try reader.integer(UInt64.self)
                 inventory.append(InventoryEntry(hash: hash, version: try reader.integer()))
             }
-            self = .learn(slice: slice, stream: stream, inventory: inventory)
+            if kind == .pull {
+                self = .pull(slice: slice, stream: stream, try PullRequest(fields: &fields, inventory: inventory))
+            } else {
+                self = .learn(slice: slice, stream: stream, inventory: inventory)
+            }
         }
         guard reader.remaining == 0 else { throw MalformedBytes() }
     }
@@ -93,6 +107,13 @@ extension ByteBuffer {
     package mutating func append(_ mark: SliceMark) {
         appendInteger(mark.position)
         appendInteger(mark.sum)
+    }
+
+    mutating func append(inventory: ArraySlice<InventoryEntry>) {
+        for entry in inventory {
+            appendInteger(entry.hash)
+            appendInteger(entry.version)
+        }
     }
 }
 

@@ -14,7 +14,8 @@ package struct Load: Hashable, Sendable {
     package var memoryBytes = 16 * 1024 * 1024
     /// The most that a shard's tombstones may take in bytes; nil: the usual part of the memory.
     package var tombstoneBytesMax: Int?
-    /// The most bytes of content that a learner is sent at once; with few, writes come in between.
+    /// The most bytes of content that a learner is sent at once; with few, writes come in between. If it is set,
+    /// inventories and lists of changed keys are short too.
     package var snapshotBytesMax: Int?
     /// Each worker's memory for buffers in bytes; with little of it, reads are deferred and writes wait. Nil: the default.
     package var bufferBytes: Int?
@@ -22,6 +23,8 @@ package struct Load: Hashable, Sendable {
     package var linkBytesPerSecond: Int?
     /// One turn in eight of a node's workers takes up to so long, in milliseconds: its clock was read at its begin. 0: none does.
     package var turnMillisecondsMax: UInt64 = 0
+    /// A command reaches the replication thread up to so many milliseconds late.
+    package var lagMillisecondsMax: UInt64 = 0
     /// The longest that a client waits before its next request, in milliseconds.
     package var pauseMillisecondsMax: UInt64 = 20
     /// Clients belong to a tenant, and another one has keys of the same names.

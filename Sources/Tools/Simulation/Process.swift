@@ -10,10 +10,11 @@ import Raft
 enum ThreadMessage {
     case topology(Topology)
     case complete([Turn.Completion])
-    case signals([Turn.Signal])
+    case signals([ReplicationSignal])
     case connection(peer: PeerNumber, worker: UInt8, isUp: Bool)
     case interruption(from: PeerNumber)
     case drainClients
+    case command(ReplicationCommand)
 }
 
 /// One TCP connection between two threads of two nodes, as both kernels see it.
@@ -61,10 +62,17 @@ final class Connection {
     }
 }
 
-/// A thread of a node: 0 is the control thread, the others are workers.
+/// A thread of a node: 0 is the control thread, the last one is the replication thread, the others are workers.
 final class SimulatedThread {
+    enum Role {
+        case control
+        case worker
+        case replication
+    }
+
     let index: Int
-    /// Of the control thread; workers use its turn only.
+    let role: Role
+    /// Of the control thread; the others use its turn only.
     var call = ControlCall(now: Now(instant: Instant(nanoseconds: 0), unixMilliseconds: 0))
     var rules: LinkRules
     var links: [UInt32: Connection] = [:]
@@ -80,14 +88,18 @@ final class SimulatedThread {
     var wakeAt: UInt64?
     var lastPost: UInt64 = 0
 
-    init(index: Int, rules: NodeRules) {
+    init(index: Int, role: Role, rules: NodeRules) {
         self.index = index
+        self.role = role
         self.rules = LinkRules(
             clusterName: World.clusterName,
             rules: rules.replication,
             clusterRules: rules.cluster
         )
     }
+
+    /// As in its `hello`.
+    var worker: UInt8 { role == .replication ? Hello.replicationWorker : UInt8(max(0, index - 1)) }
 
     var turn: Turn {
         _read { yield call.turn }
@@ -114,6 +126,7 @@ final class Process {
     var generation: UInt64
     let shards: ShardTable
     var control: ControlPlane
+    var replication: ReplicationPlane
     /// What the control plane last passed to the workers. Its first iteration sets it.
     var clockSetting = ClockSetting(origin: 0)
     var workers: [WorkerBox] = []
@@ -141,6 +154,12 @@ final class Process {
     var awaitedSlices: Set<Int> = []
 
     init(node: SimulatedNode, number: Int, generation: UInt64, shards: ShardTable, control: consuming ControlPlane) {
+        replication = ReplicationPlane(
+            shards: shards,
+            life: Life(node: node.id, generation: generation),
+            topology: control.topology,
+            configuration: control.configuration.replication
+        )
         self.node = node
         self.number = number
         program = node.program
@@ -148,6 +167,8 @@ final class Process {
         self.shards = shards
         self.control = control
     }
+
+    var replicationThread: SimulatedThread { threads[threads.count - 1] }
 }
 
 /// The cluster log on a machine's disk: as the kernel has it, and as it is without power.

@@ -14,6 +14,7 @@ package enum Invariant: String, Sendable {
     /// Overload removes no replica.
     case busyReplicasStay = "LATE REPLICA"
     case boundedBacklog = "BACKLOG"
+    case equalReplicas = "UNEQUAL REPLICAS"
     case oneHolder = "TWO HOLDERS"
     /// A planned change costs no request.
     case silentChanges = "errors during a planned change"
@@ -177,6 +178,31 @@ package struct ReplicationControl: Sendable {
             NodeRules(.without(\.boundsLinkBacklog)),
             breaks: .boundedBacklog,
             in: "nodes=3 replicas=1 clients=400 values=20000 buffers=131072 bandwidth=2000000; bearLoad 1000"
+        ),
+        ReplicationControl(
+            "leaseAwaitsShards",
+            NodeRules(.without(\.leaseAwaitsShards)),
+            breaks: .oneHolder,
+            in: "nodes=3 replicas=1 lag=400; pause n1; run 2500; resume n1; run 1000"
+        ),
+        ReplicationControl(
+            "changedKeysAreComplete",
+            NodeRules(.without(\.repairsFromCompleteList)),
+            breaks: .nothingStale,
+            in: "nodes=3 replicas=1 clients=40 snapshots=64; pause n1; run 2000; resume n1; run 1500"
+        ),
+        ReplicationControl(
+            "resyncsWithinWindow",
+            NodeRules(.without(\.resyncsWithinWindow)),
+            breaks: .boundedBacklog,
+            in:
+                "nodes=3 replicas=1 clients=24 keys=2000 values=4000 buffers=65536 bandwidth=2000000; run 2000; addNode; watchResync 1500"
+        ),
+        ReplicationControl(
+            "evictionsAreShared",
+            NodeRules(.without(\.sharesEvictions)),
+            breaks: .equalReplicas,
+            in: "nodes=3 replicas=1 clients=40 keys=4000 values=4000 memory=1500000; run 3000; compareReplicas"
         ),
         ReplicationControl(
             "drainHandsOver",

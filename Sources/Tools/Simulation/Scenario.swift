@@ -96,6 +96,10 @@ package struct Scenario: Sendable {
         case expectNoLease(Int)
         /// For so many milliseconds no replica is late, no request fails, and every link's backlog stays within the buffers.
         case bearLoad(UInt64)
+        /// For so many milliseconds, the resync data that is queued for any node stays within its window.
+        case watchResync(UInt64)
+        /// The replicas have nearly all items that their primaries have.
+        case compareReplicas
         /// Of the running members, exactly these have been fenced since their process started.
         case expectFenced([Int])
         /// The node has not discarded its side of a split.
@@ -317,6 +321,8 @@ extension Scenario {
         case .keepLeases(let milliseconds): world.keepLeases(milliseconds: milliseconds)
         case .expectNoLease(let index): world.expectNoLease(index)
         case .bearLoad(let milliseconds): world.bearLoad(milliseconds: milliseconds)
+        case .watchResync(let milliseconds): world.watchResync(milliseconds: milliseconds)
+        case .compareReplicas: world.compareReplicas()
         case .expectFenced(let indices): world.expectFenced(indices)
         case .expectContinued(let index): world.expectContinued(index)
         case .awaitVersion(let version, let limit): world.awaitVersion(version, within: limit)

@@ -54,6 +54,7 @@ package struct Schedule: Sendable {
         if let bytes = load.bufferBytes { options.append("buffers=\(bytes)") }
         if let rate = load.linkBytesPerSecond { options.append("bandwidth=\(rate)") }
         if load.turnMillisecondsMax != 0 { options.append("turns=\(load.turnMillisecondsMax)") }
+        if load.lagMillisecondsMax != 0 { options.append("lag=\(load.lagMillisecondsMax)") }
         if load.pauseMillisecondsMax != usual.pauseMillisecondsMax {
             options.append("pauses=\(load.pauseMillisecondsMax)")
         }
@@ -107,6 +108,7 @@ package struct Schedule: Sendable {
         case "buffers": scenario.load.bufferBytes = try count(4096...1_000_000_000)
         case "bandwidth": scenario.load.linkBytesPerSecond = try count(100_000...10_000_000_000)
         case "turns": scenario.load.turnMillisecondsMax = UInt64(try count(0...1000))
+        case "lag": scenario.load.lagMillisecondsMax = UInt64(try count(0...10_000))
         case "pauses": scenario.load.pauseMillisecondsMax = UInt64(try count(1...10_000))
         case "tenants": scenario.load.hasTenants = try flag()
         case "diesWithPower": scenario.load.diesWithPower = try flag()

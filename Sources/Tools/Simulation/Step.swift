@@ -59,6 +59,8 @@ extension Scenario.Step {
         case .awaitService(let milliseconds): "awaitService \(milliseconds)"
         case .keepLeases(let milliseconds): "keepLeases \(milliseconds)"
         case .bearLoad(let milliseconds): "bearLoad \(milliseconds)"
+        case .watchResync(let milliseconds): "watchResync \(milliseconds)"
+        case .compareReplicas: "compareReplicas"
         case .slowDisk(let milliseconds, let nodes): "slowDisk \(milliseconds) \(names(nodes))"
         case .setClock(let node, let error): "setClock \(name(node)) \(error)"
         case .slewClock(let node, let thousandths): "slewClock \(name(node)) \(thousandths)"
@@ -125,6 +127,8 @@ extension Scenario.Step {
         case "awaitService": self = .awaitService(try words.number("a time"))
         case "keepLeases": self = .keepLeases(try words.number("a time"))
         case "bearLoad": self = .bearLoad(try words.number("a time"))
+        case "watchResync": self = .watchResync(try words.number("a time"))
+        case "compareReplicas": self = .compareReplicas
         case "slowDisk": self = .slowDisk(try words.number("a time"), try words.nodes())
         case "setClock":
             let limit = MachineClock.errorMillisecondsMax
@@ -164,7 +168,7 @@ extension Scenario.Step {
         case .run, .settle, .addNode, .heal, .flushAll, .flushOther, .flushLater, .loss, .lossOfAll, .slow, .late,
             .beginStrict,
             .endStrict, .beginTimes, .endTimes, .startAll, .removeClones, .allowSecondCluster, .awaitService,
-            .keepLeases, .awaitVersion, .awaitReplicas, .bearLoad:
+            .keepLeases, .awaitVersion, .awaitReplicas, .bearLoad, .watchResync, .compareReplicas:
             []
         }
     }

@@ -15,7 +15,7 @@ extension World {
             node: process.node.id,
             generation: process.generation,
             lane: thread.index == 0 ? .control : .data,
-            worker: UInt8(max(0, thread.index - 1))
+            worker: thread.worker
         )
         hello.versions = Frame.oldestVersion...process.program.peerProtocol
         return hello
@@ -118,9 +118,9 @@ extension World {
             for connection in thread.patient { touch(connection, process, thread) }
             thread.patient.removeAll(keepingCapacity: true)
         }
-        let areOutdated = thread.index > 0 && !thread.dirty.isEmpty && areAnswersOutdated(process)
+        let areOutdated = thread.role == .worker && !thread.dirty.isEmpty && areAnswersOutdated(process)
         let isUrgent = areOutdated || process.control.lifecycle.isDrainingClients
-        if thread.index > 0, cork(process, thread, isUrgent: isUrgent) { return }
+        if thread.role == .worker, cork(process, thread, isUrgent: isUrgent) { return }
         let list = thread.dirty
         thread.dirty.removeAll(keepingCapacity: true)
         for connection in list {
@@ -240,7 +240,7 @@ extension World {
         var thread = process.threads[toOpener ? connection.openerThread : connection.acceptorThread]
         var isAdmitting = false
         bytes.withUnsafeBytes { raw in
-            if thread.index > 0 {
+            if thread.role == .worker {
                 let (worker, now) = (process.workers[thread.index - 1], process.node.instant(at: time))
                 worker.plane.noteProgress(of: toOpener ? connection.peer : connection.acceptorPeer, now: now)
                 worker.plane.expect(raw)
@@ -297,6 +297,7 @@ extension World {
         let thread: SimulatedThread
         switch hello.lane {
         case .control, .exchange, .gossip: thread = process.threads[0]
+        case .data where hello.worker == Hello.replicationWorker: thread = process.replicationThread
         case .data: thread = process.threads[1 + Int(hello.worker) % process.workers.count]
         }
         let own = self.hello(process, thread)
@@ -327,7 +328,7 @@ extension World {
         _ thread: SimulatedThread
     ) throws(MalformedBytes) {
         let peer = toOpener ? connection.peer : connection.acceptorPeer
-        if thread.index > 0 {
+        if thread.role == .worker {
             switch kind {
             case .request:
                 return try work(process, thread) { (plane, turn) throws(MalformedBytes) in
@@ -339,7 +340,7 @@ extension World {
             default: break
             }
         }
-        thread.turn.context = context(process)
+        thread.turn.context = thread.role == .worker ? context(process) : context(process, at: time)
         let isTaken = try process.shards.receive(kind, body, from: peer, link: connection.id, &thread.turn)
         if isTaken { return }
         guard thread.index == 0, let message = try ControlMessage(kind, body) else { throw MalformedBytes() }
@@ -351,11 +352,10 @@ extension World {
             tell(process) { $0.connection(to: peer, lane: .control, worker: 0, isUp: isUp, &$1) }
             return
         }
-        work(process, thread) { isUp ? $0.connected(to: peer, &$1) : $0.disconnected(from: peer, &$1) }
-        schedule(
-            .post(process, thread: 0, .connection(peer: peer, worker: UInt8(thread.index - 1), isUp: isUp)),
-            after: 20_000
-        )
+        if thread.role == .worker {
+            work(process, thread) { isUp ? $0.connected(to: peer, &$1) : $0.disconnected(from: peer, &$1) }
+        }
+        schedule(.post(process, thread: 0, .connection(peer: peer, worker: thread.worker, isUp: isUp)), after: 20_000)
     }
 
     private func linkInterrupted(_ peer: PeerNumber, _ process: Process, _ thread: SimulatedThread) {

@@ -39,8 +39,15 @@ extension World {
         replication.reads = options.reads
         replication.rules = options.rules.replication
         replication.clusterRules = options.rules.cluster
-        if let bytes = options.load.snapshotBytesMax { replication.snapshotBytesMax = bytes }
-        if let bytes = options.load.bufferBytes { replication.buffers = BufferLimits(workerBytes: bytes) }
+        if let bytes = options.load.snapshotBytesMax {
+            replication.snapshotBytesMax = bytes
+            replication.changedKeysMax = 16 * Self.shardsPerNode
+            replication.inventoryMax = node.program > .first ? 2 : replication.inventoryMax
+        }
+        if let bytes = options.load.bufferBytes {
+            replication.buffers = BufferLimits(workerBytes: bytes)
+            replication.resyncWindowBytes = (bytes / 4)...bytes
+        }
         var configuration = ControlConfiguration()
         configuration.replication = replication
         configuration.workers = options.workers
@@ -85,7 +92,6 @@ extension World {
             stored: node.directory.logDisk.log,
             memory: node.directory.memory,
             version: node.directory.version,
-            shards: shards,
             now: node.instant(at: time),
             randomSeed: random.next()
         )
@@ -108,9 +114,8 @@ extension World {
                 )
             )
         }
-        for thread in 0...options.workers {
-            process.threads.append(SimulatedThread(index: thread, rules: options.rules))
-        }
+        let roles: [SimulatedThread.Role] = [.control] + process.workers.map { _ in .worker } + [.replication]
+        process.threads = roles.enumerated().map { SimulatedThread(index: $0, role: $1, rules: options.rules) }
         processes.append(process)
         node.process = process
         log("\(node.name) starts in generation \(generation)")

@@ -31,7 +31,7 @@ extension World {
         if monitor.errorReplies > failed { fail("requests failed under a load without faults") }
     }
 
-    private func finishWorkload() {
+    func finishWorkload() {
         stopWorkload()
         _ = run(atMostMilliseconds: Self.clientPatienceMilliseconds) { clients.allSatisfy { $0.process == nil } }
     }

@@ -220,6 +220,7 @@ package final class World {
             tell(process) { $0.begin(generation: generation, &$1) }
             for thread in process.threads {
                 for number in thread.rules.outgoingLinks { close(number, by: process, thread) }
+                thread.rules.callSoon(now: now(process).instant)
                 finishTurn(process, thread)
             }
         case .restart(let index): start(index)
@@ -254,10 +255,12 @@ package final class World {
     func now(_ process: Process) -> Now { process.clockSetting.now(at: process.node.instant(at: time)) }
 
     /// What a worker takes for the present: it reads its clock once a turn.
-    func context(_ process: Process) -> Context {
+    func context(_ process: Process) -> Context { context(process, at: turnBegin(process)) }
+
+    func context(_ process: Process, at begin: UInt64) -> Context {
         var clock = WorkerClock(process.clockSetting)
         clock.check(process.node.now(at: time), process.clockSetting)
-        return clock.context(at: process.node.instant(at: turnBegin(process)), leaseUntil: process.control.leaseUntil)
+        return clock.context(at: process.node.instant(at: begin), leaseUntil: process.control.leaseUntil)
     }
 
     /// Calls a worker's data plane in its present turn.
@@ -301,10 +304,10 @@ package final class World {
 
     private func wake(_ process: Process, _ thread: SimulatedThread) {
         thread.wakeAt = nil
-        if thread.index == 0 {
-            refreshClients(process)
-        } else {
-            work(process, thread) { $0.advance(&$1) }
+        switch thread.role {
+        case .control: refreshClients(process)
+        case .worker: work(process, thread) { $0.advance(&$1) }
+        case .replication: break
         }
         connect(process, thread)
         finishTurn(process, thread)
@@ -313,7 +316,7 @@ package final class World {
     private func take(_ message: ThreadMessage, _ process: Process, _ thread: SimulatedThread) {
         switch message {
         case .topology(let topology):
-            work(process, thread) { $0.adopt(topology, &$1) }
+            if thread.role == .worker { work(process, thread) { $0.adopt(topology, &$1) } }
             adopt(topology, process, thread)
         case .complete(let completions):
             for completion in completions { work(process, thread) { $0.complete(completion, &$1) } }
@@ -327,14 +330,20 @@ package final class World {
             tell(process) { $0.interruption(from: peer, &$1) }
         case .drainClients:
             closeIdleClients(process, thread)
+        case .command(let command):
+            thread.turn.context = context(process, at: time)
+            process.replication.carryOut(command, &thread.turn)
         }
         finishTurn(process, thread)
     }
 
     private func post(_ message: ThreadMessage, to thread: Int, of process: Process) {
-        let delay =
+        var delay =
             UInt64.random(in: 0..<100, using: &random) == 0
             ? UInt64.random(in: 100_000...3_000_000, using: &random) : UInt64.random(in: 2000...60_000, using: &random)
+        if process.threads[thread].role == .replication, options.load.lagMillisecondsMax > 0 {
+            delay += UInt64.random(in: 0...(options.load.lagMillisecondsMax * 1_000_000), using: &random)
+        }
         let at = max(time + delay, process.threads[thread].lastPost)
         process.threads[thread].lastPost = at
         queue.schedule(.post(process, thread: thread, message), at: at)
@@ -345,12 +354,16 @@ package final class World {
         if thread.index == 0 {
             tell(process) { _, _ in }
             if process.control.mayAdvance(to: now(process).instant) {
-                thread.turn.backlog = backlog(process, thread)
                 tell(process) { $0.advance(&$1) }
             }
             deliverControl(process, thread)
+        } else if thread.role == .replication {
+            advanceReplication(process, thread)
         } else {
             deliverWorker(process, thread)
+            let wasIdle = process.replication.isIdle
+            process.replication.noteWorkers(activeAt: process.node.instant(at: time))
+            if wasIdle { schedule(process, process.replicationThread) }
             // A worker that suspects a pause wakes the control thread.
             if process.node.now(at: time).origin > process.clockSetting.wallOriginMax {
                 process.threads[0].wakeAt = time + 1000
@@ -367,13 +380,15 @@ package final class World {
         if thread.index == 0 {
             next = process.node.time(of: process.control.nextDeadline)
             if !process.isOpen { next = min(next, time + 20_000_000) }
+        } else if thread.role == .replication {
+            next = process.node.time(of: process.replication.nextDeadline)
         } else {
             next = process.node.time(of: process.workers[thread.index - 1].plane.nextDeadline)
         }
         next = min(next, process.node.time(of: thread.rules.nextDeadline), thread.patientUntil, thread.corkedUntil)
         guard next != .max else { return }
         // An event loop cannot turn in no time, and not before its last turn is over.
-        next = max(next, time + 1000, thread.index > 0 ? process.workersTurn.upperBound : 0)
+        next = max(next, time + 1000, thread.role == .worker ? process.workersTurn.upperBound : 0)
         if let wakeAt = thread.wakeAt, wakeAt <= next { return }
         thread.wakeAt = next
         queue.schedule(.wake(process, thread: thread.index), at: next)
@@ -391,6 +406,21 @@ package final class World {
                 tell(process) { $0.receive(signal, &$1) }
             }
         }
+    }
+
+    private func advanceReplication(_ process: Process, _ thread: SimulatedThread) {
+        thread.turn.context = context(process, at: time)
+        if process.replication.nextDeadline <= thread.turn.context.now.instant {
+            thread.turn.backlog = backlog(process, thread)
+        }
+        let workers = process.workers
+        process.replication.advance(
+            latencies: { workers.reduce(into: Latencies()) { $0.add($1.plane.latencyFigures) } },
+            &thread.turn
+        )
+        let (completions, signals) = send(process, thread)
+        if !signals.isEmpty { post(.signals(signals), to: 0, of: process) }
+        post(completions, from: 0, process)
     }
 
     private func deliverWorker(_ process: Process, _ thread: SimulatedThread) {
@@ -416,7 +446,7 @@ package final class World {
     private func send(
         _ process: Process,
         _ thread: SimulatedThread
-    ) -> (completions: [Turn.Completion], signals: [Turn.Signal]) {
+    ) -> (completions: [Turn.Completion], signals: [ReplicationSignal]) {
         for send in thread.turn.sends {
             let connection: Connection?
             switch send.target {
@@ -473,7 +503,8 @@ package final class World {
             )
         case .publish(let topology):
             adopt(topology, process, thread)
-            for index in process.workers.indices { post(.topology(topology), to: index + 1, of: process) }
+            for index in 1..<process.threads.count { post(.topology(topology), to: index, of: process) }
+        case .command(let command): post(.command(command), to: process.replicationThread.index, of: process)
         case .lease: break
         case .adjustClock(let setting): process.clockSetting = setting
         case .log(let event):

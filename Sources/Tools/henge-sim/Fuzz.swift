@@ -151,6 +151,9 @@ private struct FrameFuzzer {
         case .accesses:
             let frame = try AccessesFrame(body)
             for index in 0..<frame.count { _ = frame[index] }
+        case .evictions:
+            let frame = try EvictionsFrame(body)
+            for index in 0..<frame.count { _ = frame[index] }
         case .entry:
             let entry = try EntryFrame(body)
             var reader = ByteReader(entry.payload)
@@ -159,10 +162,11 @@ private struct FrameFuzzer {
             case .altered:
                 _ = try reader.version()
                 _ = try WireItem(&reader)
+            case .part: _ = try ResyncPart(&reader)
             case .snapshotEnd: _ = try SliceMarks(&reader)
             default: break
             }
-        case .offer, .learn, .refusal, .end: _ = try SliceMessage(kind, body)
+        case .offer, .learn, .pull, .refusal, .end: _ = try SliceMessage(kind, body)
         case .exchange, .exchangeReply: break
         default:
             guard case .log(let message, let stamp) = try ControlMessage(kind, body) else { return }

@@ -20,6 +20,7 @@ package import PeerProtocol
 package struct LinkRules: Sendable {
     /// How long after the end of a connection, or of an attempt, a member is called again.
     package static let retryMilliseconds: UInt64 = 50
+    static let announcementMilliseconds: UInt64 = 5
     /// How long an attempt may take to reach the member's machine. A write waits a third of that for a copy, so nobody who
     /// is further away could be one. The kernel by itself would call again after one second, three and seven, and find the
     /// way open long after a cut was over.
@@ -264,6 +265,13 @@ package struct LinkRules: Sendable {
 
     /// Connections on which this thread asks, to be closed where it is to say who it is anew.
     package var outgoingLinks: [UInt32] { outgoing.values.sorted() }
+
+    /// After `outgoingLinks` were closed: calls again as soon as gossip has had time to announce the new generation.
+    package mutating func callSoon(now: Instant) {
+        let soon = now.advanced(byMilliseconds: Self.announcementMilliseconds)
+        retryAt = retryAt.mapValues { min($0, soon) }
+        refreshDeadline()
+    }
 
     /// The connection on which frames for a member leave; nil where none works.
     package func link(to peer: PeerNumber) -> UInt32? {

@@ -16,7 +16,7 @@ import PeerProtocol
 /// Sends a shard's reads to the other nodes that have its slices, and applies theirs.
 struct AccessReports: ~Copyable {
     /// Hashes after which they are told at once, and not only when `accessesMilliseconds` have passed. Each time
-    /// wakes the control thread of every copy, while the longer a copy waits the more it evicts that is read.
+    /// wakes the replication thread of every copy, while the longer a copy waits the more it evicts that is read.
     static let accessesBatch = 128
     /// For how many milliseconds fewer hashes may wait. Longer: fuller frames, and copies that lag more.
     static let accessesMilliseconds: UInt64 = 50
@@ -46,6 +46,20 @@ struct AccessReports: ~Copyable {
     /// Whether the reads of any slice are reported.
     @inline(__always)
     var hasListeners: Bool { copiedCount > 0 }
+
+    /// The primary whose stream this node follows; nobody if there is none.
+    func source(_ local: Int) -> PeerNumber { PeerNumber(sources[local]) }
+
+    /// Visits the nodes that hear of a slice's reads.
+    @inline(__always)
+    func forEachListener(_ local: Int, _ states: UnsafePointer<SliceState>, _ visit: (PeerNumber) -> Void) {
+        // Most slices have one copy: what else is known of them is not looked at.
+        switch listeners[local] {
+        case .none: break
+        case Self.severalPeers: for stream in states[local].streams.all where stream.isFlowing { visit(stream.peer) }
+        case let peer: visit(peer)
+        }
+    }
 
     /// The listener of a slice that this node serves.
     static func listener(of streams: OutStreams) -> PeerNumber {
@@ -93,16 +107,7 @@ struct AccessReports: ~Copyable {
                 batches.append((peer, [hash]))
             }
         }
-        for hash in hashes {
-            let local = Slice.index(of: hash) - firstSlice
-            // Most slices have one copy: what else is known of them is not looked at.
-            switch listeners[local] {
-            case .none: continue
-            case Self.severalPeers:
-                for stream in states[local].streams.all where stream.isFlowing { note(hash, for: stream.peer) }
-            case let peer: note(hash, for: peer)
-            }
-        }
+        for hash in hashes { forEachListener(Slice.index(of: hash) - firstSlice, states) { note(hash, for: $0) } }
         for batch in batches { Self.tell(batch.peer, batch.hashes, peers, &counters, &turn) }
     }
 

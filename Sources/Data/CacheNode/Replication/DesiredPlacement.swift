@@ -22,6 +22,9 @@ struct DesiredPlacement {
     /// Hands off every slice from now on.
     mutating func stop() { isStopping = true }
 
+    /// Whether the ring gives each slice more than one node.
+    var wantsReplicas: Bool { (wish?.copies ?? 1) > 1 }
+
     /// Whether the ring puts the slice on this node; true while there is no ring.
     func isOwner(_ slice: Int) -> Bool {
         guard let wish else { return true }

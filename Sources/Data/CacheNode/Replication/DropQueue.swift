@@ -3,22 +3,30 @@ import CacheStore
 /// Slices whose content nobody may see again and which are emptied step by step.
 struct DropQueue {
     /// The most items that one step removes; it bounds how long the shard's lock is held.
-    static let stepItemsMax = 512
+    static let stepItemsMax = 2048
 
-    private var slices: [Int] = []
+    /// In the order of their arrival. It may still list slices that were cancelled.
+    private var order: [Int] = []
+    private var slices: Set<Int> = []
 
     var isEmpty: Bool { slices.isEmpty }
 
-    func contains(_ slice: Int) -> Bool { slices.contains(slice) }
-
-    mutating func add(_ slice: Int) { slices.append(slice) }
+    mutating func add(_ slice: Int) { if slices.insert(slice).inserted { order.append(slice) } }
 
     /// Keeps what is left of the slice.
-    mutating func cancel(_ slice: Int) { slices.removeAll { $0 == slice } }
+    mutating func cancel(_ slice: Int) { if !isEmpty { slices.remove(slice) } }
 
-    /// Removes some items of the slice that was added last.
+    /// Removes some items of the slices that were added last.
     mutating func advance(_ store: inout Shard) {
-        guard let slice = slices.last else { return }
-        if store.drop(slice: slice, limit: Self.stepItemsMax) { slices.removeLast() }
+        var left = Self.stepItemsMax
+        while left > 0, let slice = order.last {
+            if slices.contains(slice) {
+                let count = Int(store.row(slice).pointee.count) + Int(store.row(slice).pointee.tombstones)
+                guard store.drop(slice: slice, limit: left) else { return }
+                left -= count + 1
+                slices.remove(slice)
+            }
+            order.removeLast()
+        }
     }
 }

@@ -10,6 +10,8 @@ struct OutStream {
         case offered(SliceMark, since: Instant)
         /// Sending the content.
         case copying(ResyncSender)
+        /// The replica asks for the content part by part.
+        case pulled
         /// All content is sent.
         case finishing
         /// The other has all that was there before the stream.
@@ -95,6 +97,16 @@ struct OutStreams {
     /// Starts the resync of a stream, or stores its progress.
     mutating func setResync(_ resync: ResyncSender, at index: Int) { all[index].state = .copying(resync) }
 
+    /// A replica has asked for a part, which starts its stream. Returns false if the resync is over or not pulled.
+    mutating func acceptPull(at index: Int) -> Bool {
+        switch all[index].state {
+        case .offered, .pulled:
+            all[index].state = .pulled
+            return true
+        case .copying, .finishing, .following: return false
+        }
+    }
+
     /// Records that the whole content has been sent.
     mutating func finishResync(at index: Int) { all[index].state = .finishing }
 
@@ -112,7 +124,7 @@ struct OutStreams {
             all[index].state = .following
         case .copying(let resync): if resync.isReady(acknowledged: acknowledgement.sequence) { return .needsBatch }
         case .finishing: if acknowledgement.position != nil { all[index].state = .following }
-        case .following: break
+        case .pulled, .following: break
         }
         return .acknowledged
     }

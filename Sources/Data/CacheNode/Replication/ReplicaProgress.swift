@@ -22,7 +22,7 @@ package struct ReplicaProgress: Sendable {
     }
 }
 
-// The workers record progress in the first shard, and the control plane passes it to the others with each tick.
+// The workers record progress in the first shard, and the replication plane passes it to the others with each tick.
 extension ShardTable {
     package var replicaProgress: ReplicaProgress { withShard(0) { $0.peers.progress } }
 

@@ -2,7 +2,7 @@ import CacheStore
 import ClusterCore
 import PeerProtocol
 
-/// The primary's side of one resync: it walks through a slice, one batch for each acknowledgement.
+/// The primary's side of one resync at cluster version 1: it walks through a slice, one batch for each acknowledgement.
 struct ResyncSender {
     private var cursor: UInt64 = 0
     /// The versions that the replica has, by hash.

@@ -2,7 +2,7 @@
 struct ResyncSlots: ~Copyable {
     private var counts: SliceColumn<UInt8>
     private var total = 0
-    private let totalMax: Int
+    var totalMax: Int
 
     init(slices: Int, totalMax: Int) {
         counts = SliceColumn(repeating: 0, count: slices)

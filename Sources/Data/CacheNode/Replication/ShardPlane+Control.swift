@@ -3,7 +3,7 @@ package import ClusterCore
 import PeerProtocol
 package import SliceTable
 
-// What the control plane tells a shard and asks of it.
+// What the replication plane tells a shard and asks of it.
 
 extension ShardPlane {
     // MARK: - Members
@@ -37,7 +37,7 @@ extension ShardPlane {
     /// A connection with a member ended: what was on its way to it or from it may be lost, so all streams begin anew.
     package mutating func interrupt(_ peer: PeerNumber, _ turn: inout Turn) {
         guard let node = peers[peer]?.life.node else { return }
-        for local in 0..<slices.count {
+        for local in 0..<slices.count where roles.leads(local) || accesses.source(local) == peer {
             let state = states + local
             let slice = slices.lowerBound + local
             if state.pointee.source?.peer == peer { state.pointee.keeper.noteBreak(of: node, now: turn.now.instant) }
@@ -65,7 +65,8 @@ extension ShardPlane {
     package mutating func takeWantsLease() -> Bool { peers.takeWantsLease() }
 
     /// Visits each slice with the version of its newest write, and whether a write still waits for replicas.
-    package func newestWrites(_ visit: (_ slice: Int, _ version: UInt64, _ isPending: Bool) -> Void) {
+    @inline(__always)
+    func newestWrites(_ visit: (_ slice: Int, _ version: UInt64, _ isPending: Bool) -> Void) {
         for slice in slices {
             visit(slice, store.row(slice).pointee.newest, replies.oldestVersion(slice - slices.lowerBound) != .max)
         }
@@ -100,7 +101,7 @@ extension ShardPlane {
     // MARK: - What operators see
 
     /// Counts of this shard's slices and items.
-    package struct Census: Counts {
+    package struct Census: Counts, Equatable {
         package var held = 0
         package var copies = 0
         package var settled = 0
@@ -118,18 +119,15 @@ extension ShardPlane {
     func takeCensus(_ topology: Topology, _ copiesWanted: Int) -> Census {
         var census = Census()
         for local in 0..<slices.count {
-            let view = states[local].view
-            guard let own = view.own else { continue }
-            let hasCopy = view.row.copies.contains(own)
-            if hasCopy || view.isPrevious { census.engaged += 1 }
-            if hasCopy { census.copies += 1 }
+            if roles.isEngaged(local) { census.engaged += 1 }
+            if roles.isReplica(local) { census.copies += 1 }
             guard services.epoch(local) > 0 else { continue }
             census.held += 1
-            if view.row.copies.count < copiesWanted { census.short += 1 }
-            let isFirst = topology.wantedOwners(of: slices.lowerBound + local).first == topology.own
-            if resyncs.isResyncing(local) || !isFirst || !view.isHolder {
+            if roles.copyCount(local) < copiesWanted { census.short += 1 }
+            let isFirst = topology.wanted[(slices.lowerBound + local) * topology.copies] == topology.own
+            if resyncs.isResyncing(local) || !isFirst || !roles.isPrimary(local) {
                 census.moving += 1
-            } else if view.row.copies.count >= copiesWanted {
+            } else if roles.copyCount(local) >= copiesWanted {
                 census.settled += 1
             }
         }

@@ -3,8 +3,8 @@ import ClusterCore
 import PeerProtocol
 import SliceTable
 
-// The resync of a slice. The replica sends an inventory, the primary sends the content in batches while new writes keep
-// flowing, and a last entry carries the slice's marks and its recorded requests.
+// The resync of a slice at cluster version 1: the replica sends an inventory, and the primary pushes the content in batches
+// while new writes keep flowing. At every version, a last entry carries the slice's marks and its recorded requests.
 
 extension ShardPlane {
     // MARK: - The primary's side
@@ -23,6 +23,11 @@ extension ShardPlane {
             state.pointee.streams.setResync(resync, at: index)
             return
         }
+        sendResyncEnd(slice, stream: index, &turn)
+    }
+
+    mutating func sendResyncEnd(_ slice: Int, stream index: Int, _ turn: inout Turn) {
+        let state = states + (slice - slices.lowerBound)
         let marks = marks(of: slice)
         let deadline = store.row(slice).pointee.flushDeadline
         if marks.flushAt != 0, deadline < marks.flushAt {

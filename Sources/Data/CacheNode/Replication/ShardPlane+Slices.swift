@@ -41,7 +41,7 @@ extension ShardPlane {
         if store.row(slice).pointee.count > 0 { counters.emptied += 1 }
         while !store.drop(slice: slice, limit: 4096) {}
         store.scheduleFlush(slice: slice, atUnixMilliseconds: 0)
-        drops.cancel(slice)
+        keepItems(of: slice)
     }
 
     /// The slice is another's without this node's doing: the fate of what waits is unknown.
@@ -75,7 +75,7 @@ extension ShardPlane {
             }
         } else if store.row(slice).pointee.count > 0, view.own != nil, state.pointee.source == nil, !isWanted(slice) {
             state.pointee.keeper.stopCounting(as: life)
-            if !drops.contains(slice) { drops.add(slice) }
+            dropItems(of: slice)
         }
         refreshService(local)
         if state.pointee.awaitsReaders { waiting = .time }
@@ -177,8 +177,11 @@ extension ShardPlane {
             state.pointee.streams.open(follower.stream, to: follower.copy, peer: peer, at: mark, now: now)
             // Counts towards the learners at once.
             refreshService(slice - slices.lowerBound)
+            let row = store.row(slice).pointee
+            let size = pullsResyncs ? SliceSize(items: row.count, bytes: row.bytes) : nil
             turn.send(to: .peer(peer)) {
-                SliceMessage.offer(slice: slice, epoch: epoch, stream: follower.stream, mark: mark).append(to: &$0)
+                SliceMessage.offer(slice: slice, epoch: epoch, stream: follower.stream, mark: mark, size: size)
+                    .append(to: &$0)
             }
         case .close(let follower):
             guard
@@ -197,7 +200,8 @@ extension ShardPlane {
             }
         case .serve:
             reordering.replace(&state.pointee.source, with: nil)
-            drops.cancel(slice)
+            pulls.remove(slice)
+            keepItems(of: slice)
             // What a delayed flush has taken at an earlier holder is not to be seen again.
             store.settle(slice: slice, now: turn.now)
             state.pointee.servingSince = turn.now.instant
@@ -214,7 +218,7 @@ extension ShardPlane {
             }
             state.pointee.streams.removeAll()
             counters.handedOver += 1
-        case .propose: turn.signals.append(.proposes(slice: slice))
+        case .propose(let proposal): turn.signals.append(.proposes(proposal, slice: slice, logNumber: logNumber))
         }
     }
 
@@ -230,8 +234,8 @@ extension ShardPlane {
         let slice = message.slice
         let state = states + (slice - slices.lowerBound)
         switch message {
-        case .offer(_, let epoch, let stream, let mark):
-            let offer = EarlyOffer(peer: peer, epoch: epoch, stream: stream, mark: mark)
+        case .offer(_, let epoch, let stream, let mark, let size):
+            let offer = EarlyOffer(peer: peer, epoch: epoch, stream: stream, mark: mark, size: size)
             if epoch > state.pointee.view.row.epoch {
                 state.pointee.earlyOffer = offer
             } else {
@@ -248,6 +252,13 @@ extension ShardPlane {
             state.pointee.streams.setResync(ResyncSender(inventory: inventory), at: index)
             sendSnapshot(slice, stream: index, &turn)
             refreshService(slice - slices.lowerBound)
+        case .pull(_, let stream, let request):
+            guard let index = state.pointee.streams.index(of: stream, to: peer) else {
+                turn.send(to: target) { SliceMessage.end(slice: slice, stream: stream).append(to: &$0) }
+                return
+            }
+            answer(request, slice, stream: index, &turn)
+            refreshService(slice - slices.lowerBound)
         case .refusal(_, let stream):
             guard let index = state.pointee.streams.index(of: stream, to: peer) else {
                 return
@@ -259,6 +270,7 @@ extension ShardPlane {
             settle(slice, &turn)
         case .end(_, let stream):
             guard state.pointee.source?.id == stream, state.pointee.source?.peer == peer else { return }
+            state.pointee.keeper.leaveStream()
             leaveStream(slice)
             settle(slice, &turn)
         }
@@ -267,6 +279,7 @@ extension ShardPlane {
     private mutating func take(_ offer: EarlyOffer, _ slice: Int, target: Turn.Target, _ turn: inout Turn) {
         let state = states + (slice - slices.lowerBound)
         guard let peer = peers[offer.peer] else { return }
+        let base = store.row(slice).pointee.count > 0 ? state.pointee.keeper.mark : nil
         let answer = state.pointee.keeper.offer(
             offer.stream,
             of: offer.epoch,
@@ -279,11 +292,17 @@ extension ShardPlane {
             refuse(slice, offer.stream, target, &turn)
             return
         }
-        drops.cancel(slice)
+        keepItems(of: slice)
         let (isEqual, now) = (answer == .equal, turn.now)
-        let source = InStream(peer: offer.peer, id: offer.stream, resync: isEqual ? nil : ResyncReceiver())
-        reordering.replace(&state.pointee.source, with: source)
+        let progress = offer.size.map { PullProgress(own: base, offered: offer.mark, size: $0) }
+        let resync = isEqual ? nil : ResyncReceiver(progress: progress)
+        reordering.replace(&state.pointee.source, with: InStream(peer: offer.peer, id: offer.stream, resync: resync))
+        pulls.remove(slice)
         refreshService(slice - slices.lowerBound)
+        if !isEqual, progress != nil {
+            beginPulls(PullQueue.Resync(slice: slice, stream: offer.stream), target: target, &turn)
+            return
+        }
         turn.send(to: target) { buffer in
             if isEqual {
                 AcknowledgementFrame(slice: slice, stream: offer.stream, sequence: 0, position: offer.mark.position)

@@ -31,6 +31,7 @@ extension ShardPlane {
             answerer: services.answerer(slice - slices.lowerBound),
             &turn
         ) { write(store, &$0) }
+        recordChange(hash, at: mark, state)
         state.pointee.keeper.write(
             EntryFrame.digest(hash: hash, version: version),
             isAnsweredByCopy: asker != nil && configuration.rules.countsReplicaReplies
@@ -155,6 +156,8 @@ extension ShardPlane {
         }
         guard state.pointee.source?.id == entry.stream, let sequence = state.pointee.source?.applied else { return }
         let isComplete = state.pointee.source?.resync == nil
+        // The next pull says all that an acknowledgement would.
+        if !isComplete, state.pointee.source?.resync?.progress != nil { return }
         let position = isComplete ? state.pointee.keeper.mark.position : nil
         // Who asked has been told already.
         turn.send(to: target, isUrgent: entry.asker == nil) {
@@ -171,7 +174,7 @@ extension ShardPlane {
     private mutating func refuseMismatch(_ slice: Int, _ stream: UInt64, _ target: Turn.Target, _ turn: inout Turn) {
         counters.sumMismatches += 1
         leaveStream(slice)
-        drops.add(slice)
+        dropItems(of: slice)
         refuse(slice, stream, target, &turn)
     }
 
@@ -181,6 +184,7 @@ extension ShardPlane {
         guard states[local].source != nil else { return }
         reordering.replace(&states[local].source, with: nil)
         states[local].keeper.abandonStream()
+        pulls.remove(slice)
         refreshService(local)
     }
 
@@ -243,6 +247,7 @@ extension ShardPlane {
             store.scheduleFlush(slice: slice, atUnixMilliseconds: due, deadline: deadline)
             written = (0, due)
         case .snapshot: try applySnapshot(&reader, slice, now: turn.now)
+        case .part: try applyPart(&reader, slice, now: turn.now)
         case .snapshotEnd: try finishResync(&reader, slice, at: entry.mark, now: turn.now)
         case .handOver:
             let epoch = try reader.epoch()

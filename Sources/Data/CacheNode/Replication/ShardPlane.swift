@@ -31,6 +31,7 @@ package struct ShardPlane: ~Copyable {
     private(set) var services: SliceServices
     private(set) var accesses: AccessReports
     private(set) var resyncs: ResyncSlots
+    private(set) var roles: SliceRoles
     /// Nil after any change that a census would show.
     private var lastCensus: (topology: UInt64, copiesWanted: Int, census: Census)?
 
@@ -46,12 +47,19 @@ package struct ShardPlane: ~Copyable {
     private(set) var life = Life(node: NodeID(high: 0, low: 0), generation: 0)
     /// The node has applied the log up to here.
     private(set) var appliedIndex: UInt64 = 0
+    /// Which of the node's logs that index refers to.
+    private(set) var logNumber = 0
+    /// Whether the cluster version has pulled resyncs, changed keys and shared evictions.
+    private(set) var pullsResyncs = false
+    private(set) var areClientsSlow = false
     private(set) var placement: DesiredPlacement
     /// What became of writes that other nodes asked for.
     var requests: RequestMemory
     var replies: PendingReplies
     var reordering: ReorderBuffer
-    var drops = DropQueue()
+    private var drops = DropQueue()
+    private(set) var changes: ChangedKeys
+    var pulls = PullQueue()
     package var counters = Counters()
 
     package struct Counters: Counts {
@@ -62,6 +70,9 @@ package struct ShardPlane: ~Copyable {
         /// Slices whose items were thrown away, since the log had them begin with nothing.
         package var emptied: UInt64 = 0
         package var learned: UInt64 = 0
+        /// Of those, slices of which only the changed keys were fetched; and attempts that needed an inventory instead.
+        package var repaired: UInt64 = 0
+        package var repairsUnavailable: UInt64 = 0
         package var snapshotBytes: UInt64 = 0
         package var refusals: UInt64 = 0
         /// Streams that this node refused since it had applied other writes than the holder had sent.
@@ -81,6 +92,12 @@ package struct ShardPlane: ~Copyable {
         /// Reads that a copy was not told of: it could not be reached, or too much waited on the way to it. The store
         /// counts those of which nobody was told.
         package var accessesDropped: UInt64 = 0
+        /// Evictions that were reported to another node, and reports or items that could not be sent.
+        package var evictionsSent: UInt64 = 0
+        package var evictionsDropped: UInt64 = 0
+        /// Another node's evictions that this node repeated, and those that it answered with the item.
+        package var evictionsFollowed: UInt64 = 0
+        package var evictionsOverruled: UInt64 = 0
 
         package init() {}
     }
@@ -97,6 +114,13 @@ package struct ShardPlane: ~Copyable {
         services = SliceServices(slices: slices.count)
         accesses = AccessReports(slices: slices)
         resyncs = ResyncSlots(slices: slices.count, totalMax: configuration.learnersMax)
+        roles = SliceRoles(slices: slices.count)
+        // The list takes at most a sixteenth as much memory as the items.
+        let changesMax = store.memoryBytes / 16 / ChangedKeys.entryBytes
+        changes = ChangedKeys(
+            countMax: min(configuration.changedKeysMax * slices.count / Slice.count, changesMax),
+            rules: configuration.rules
+        )
         schedule = SliceSchedule(slices: slices.count)
         peers = PeerDirectory(configuration)
         reading = CopyReading(slices: slices.count, configuration)
@@ -122,11 +146,25 @@ package struct ShardPlane: ~Copyable {
     /// The ring has changed.
     package mutating func follow(_ topology: Topology) {
         placement.follow(own: topology.own, copies: topology.copies, owners: topology.wanted)
+        store.recordsEvictions = pullsResyncs && configuration.rules.sharesEvictions && placement.wantsReplicas
         schedule.markAllDue()
     }
 
     /// The node has applied the log up to here; views follow.
-    package mutating func noteApplied(_ index: UInt64) { appliedIndex = index }
+    package mutating func noteApplied(_ index: UInt64, logNumber: Int = 0) {
+        (appliedIndex, self.logNumber) = (index, logNumber)
+    }
+
+    /// Uses the frames of a cluster version from now on.
+    package mutating func adopt(_ version: ClusterVersion) {
+        pullsResyncs = version > .first
+        resyncs.totalMax = pullsResyncs ? configuration.pulledResyncsMax : configuration.learnersMax
+        store.recordsEvictions = pullsResyncs && configuration.rules.sharesEvictions && placement.wantsReplicas
+        schedule.markAllDue()
+    }
+
+    /// Replicas that resync from this node are told so, and slow down.
+    mutating func setClientsSlow(_ areSlow: Bool) { areClientsSlow = areSlow }
 
     /// Begins to give away what it has, and takes nothing more.
     package mutating func stop() {
@@ -135,12 +173,29 @@ package struct ShardPlane: ~Copyable {
         for local in 0..<slices.count { refreshCopy(local) }
     }
 
+    // MARK: - Content
+
+    /// Removes a slice's items step by step, until `keepItems` is called.
+    mutating func dropItems(of slice: Int) { drops.add(slice) }
+
+    mutating func keepItems(of slice: Int) { drops.cancel(slice) }
+
+    /// Records a write to a slice that was at `mark`.
+    @inline(__always)
+    mutating func recordChange(_ hash: UInt64, at mark: SliceMark, _ state: UnsafeMutablePointer<SliceState>) {
+        changes.record(hash, at: mark, &state.pointee.changes)
+    }
+
     // MARK: - Derived state
 
     /// Derives from a slice's state how it is served, and what else is kept beside it.
     mutating func refreshService(_ local: Int) {
         let state = states + local
-        if services.refresh(local, &state.pointee, peers, life: life) { invalidateCensus() }
+        let expectsReplicas = pullsResyncs && placement.wantsReplicas
+        if services.refresh(local, &state.pointee, peers, life: life, expectsReplicas: expectsReplicas) {
+            invalidateCensus()
+        }
+        roles.refresh(local, state)
         if resyncs.update(local, count: state.pointee.streams.resyncCount) { invalidateCensus() }
         let holder = refreshCopy(local)
         let listener = services.epoch(local) > 0 ? AccessReports.listener(of: state.pointee.streams) : holder
@@ -171,7 +226,7 @@ package struct ShardPlane: ~Copyable {
         advanceReplies(late: &late, &turn)
         if peers.refreshLateness(turn.context) { schedule.markAllDue() }
         if schedule.beginTick(hasLease: turn.mayServe) {
-            for slice in slices { settle(slice, &turn) }
+            for slice in slices where mayHaveWork(slice) { settle(slice, &turn) }
         } else {
             var start = 0
             while let local = schedule.nextDue(from: start, mayResync: resyncs.hasRoom) {
@@ -182,10 +237,27 @@ package struct ShardPlane: ~Copyable {
         if !readers.isEmpty { readers.advance(to: now) }
         drops.advance(&store)
         accesses.send(from: &store, states, peers, &counters, &turn)
+        sendEvictions(&turn)
+        expirePulls(now: now)
         // As much a second, however often it comes.
         let turns = Int(clamping: now.milliseconds(since: min(advancedAt, now)) / 10)
         advancedAt = now
-        store.advance(now: turn.now, budget: 256 * max(1, min(turns, 8)))
+        store.advance(now: turn.now, budget: 256 * max(1, min(turns, 24)))
+    }
+
+    /// False where `settle` would do nothing, whatever the members and the ring are. It does not read the slice's state.
+    private func mayHaveWork(_ slice: Int) -> Bool {
+        let local = slice - slices.lowerBound
+        if roles.leads(local) { return true }
+        return accesses.source(local) == .none ? store.row(slice).pointee.count > 0 : configuration.reads == .nearest
+    }
+
+    /// Gives free resync slots to the slices that wait for one.
+    mutating func startResyncs(_ turn: inout Turn) {
+        for _ in 0..<schedule.queuedCount {
+            guard resyncs.hasRoom, let local = schedule.nextQueued() else { return }
+            settle(slices.lowerBound + local, &turn)
+        }
     }
 
     private mutating func advanceReplies(late: inout Set<PeerNumber>, _ turn: inout Turn) {
@@ -229,7 +301,7 @@ package struct ShardPlane: ~Copyable {
     }
 
     /// Whether nothing waits for the clock but housekeeping.
-    package var isQuiet: Bool { replies.waiting.isEmpty && schedule.isIdle && drops.isEmpty }
+    package var isQuiet: Bool { replies.waiting.isEmpty && schedule.isIdle && drops.isEmpty && pulls.isIdle }
 
     private mutating func lookAgain(_ slice: Int, _ turn: inout Turn) {
         let state = states + (slice - slices.lowerBound)

@@ -2,7 +2,7 @@ package import ClusterCore
 package import PeerProtocol
 
 extension ShardTable {
-    /// Frames about slices, which may come on any link: offers and their answers, entries, acknowledgements, access hints.
+    /// Frames about slices, which may come on any link: offers and their answers, entries, acknowledgements, hints.
     /// Returns false for a frame of another family.
     package func receive(
         _ kind: Frame.Kind,
@@ -24,14 +24,18 @@ extension ShardTable {
             let shard = lock(index)
             defer { unlock(index) }
             shard.pointee.receive(acknowledgement, from: peer, &turn)
-        case .offer, .learn, .refusal, .end:
+        case .offer, .learn, .pull, .refusal, .end:
             guard let message = try SliceMessage(kind, body) else { throw MalformedBytes() }
             let index = index(of: message.slice)
             let shard = lock(index)
             defer { unlock(index) }
             shard.pointee.receive(message, from: peer, target: .link(link), &turn)
         case .accesses:
-            receive(try AccessesFrame(body), from: peer)
+            let frame = try AccessesFrame(body)
+            inRuns(count: frame.count, hash: { frame[$0] }, { $0.receive(frame, $1, from: peer) })
+        case .evictions:
+            let frame = try EvictionsFrame(body)
+            inRuns(count: frame.count, hash: { frame[$0].hash }, { $0.receive(frame, $1, from: peer, &turn) })
         default:
             return false
         }
@@ -39,16 +43,14 @@ extension ShardTable {
     }
 
     /// Hands hints to their shards, in runs, so that no lock is held for long.
-    private func receive(_ accesses: AccessesFrame, from peer: PeerNumber) {
+    private func inRuns(count: Int, hash: (Int) -> UInt64, _ body: (inout ShardPlane, Range<Int>) -> Void) {
         var start = 0
-        while start < accesses.count {
-            let index = index(of: Slice.index(of: accesses[start]))
-            let most = min(accesses.count, start + AccessReports.accessesRunMax)
+        while start < count {
+            let index = index(of: Slice.index(of: hash(start)))
+            let most = min(count, start + AccessReports.accessesRunMax)
             var end = start + 1
-            while end < most, self.index(of: Slice.index(of: accesses[end])) == index { end += 1 }
-            let shard = lock(index)
-            shard.pointee.receive(accesses, start..<end, from: peer)
-            unlock(index)
+            while end < most, self.index(of: Slice.index(of: hash(end))) == index { end += 1 }
+            withShard(index) { body(&$0, start..<end) }
             start = end
         }
     }

@@ -11,6 +11,9 @@ struct SliceSchedule: ~Copyable {
     /// For each slice its `Waiting`, and for how many there is some.
     private var due: SliceColumn<Waiting>
     private var dueCount = 0
+    /// How many wait for a resync slot, and where the search for the next one starts.
+    private(set) var queuedCount = 0
+    private var queueCursor = 0
     /// The clock's next turn looks at all slices: the ring, a member or the node itself changed.
     private var areAllDue = false
     /// Whether the node had a lease whenever a slice was looked at since the clock's last turn.
@@ -26,6 +29,7 @@ struct SliceSchedule: ~Copyable {
         get { due[local] }
         set {
             dueCount += (newValue == .nothing ? 0 : 1) - (due[local] == .nothing ? 0 : 1)
+            queuedCount += (newValue == .place ? 1 : 0) - (due[local] == .place ? 1 : 0)
             due[local] = newValue
         }
     }
@@ -39,6 +43,13 @@ struct SliceSchedule: ~Copyable {
     mutating func beginTick(hasLease: Bool) -> Bool {
         defer { (areAllDue, couldServe) = (false, hasLease) }
         return areAllDue || hasLease != couldServe
+    }
+
+    /// The next slice that waits for a resync slot, going round the shard.
+    mutating func nextQueued() -> Int? {
+        guard queuedCount > 0 else { return nil }
+        repeat { queueCursor = queueCursor + 1 == due.count ? 0 : queueCursor + 1 } while due[queueCursor] != .place
+        return queueCursor
     }
 
     /// The first slice from `start` on that waits for time or, if `mayResync`, for a resync slot.

@@ -47,7 +47,15 @@ struct SliceServices: ~Copyable {
     /// Derives a slice's service from its state. Returns whether its level or epoch has changed.
     ///
     /// Writes at the level `alone` bypass the keeper, so its mark is invalidated when the slice reaches that level.
-    mutating func refresh(_ local: Int, _ state: inout SliceState, _ peers: PeerDirectory, life: Life) -> Bool {
+    ///
+    /// - Parameter expectsReplicas: writes are counted even without a stream, for a replica that returns.
+    mutating func refresh(
+        _ local: Int,
+        _ state: inout SliceState,
+        _ peers: PeerDirectory,
+        life: Life,
+        expectsReplicas: Bool = false
+    ) -> Bool {
         let epoch = state.keeper.servingEpoch
         var level = Level.none
         if epoch > 0 {
@@ -57,12 +65,14 @@ struct SliceServices: ~Copyable {
             if !state.view.isHolder || !areAllFlowing {
                 level = .reads
             } else {
-                let isAlone = awaited.isEmpty && state.streams.all.isEmpty && !state.awaitsReaders
+                let isAlone = awaited.isEmpty && state.streams.all.isEmpty && !state.awaitsReaders && !expectsReplicas
                 level = isAlone ? .alone : .replicated
             }
         }
         answerers[local] = level == .replicated ? Self.answerer(state, peers) : 0
         if level == .alone, levels[local] != .alone { state.keeper.stopCounting(as: life) }
+        // At these levels the mark changes without a recorded write.
+        if level == .alone || level == .none { state.changes = ChangedKeys.Head() }
         let isChanged = level != levels[local] || epoch != epochs[local]
         levels[local] = level
         epochs[local] = epoch

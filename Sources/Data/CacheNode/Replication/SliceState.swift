@@ -1,4 +1,5 @@
 import ClusterCore
+import PeerProtocol
 import SliceTable
 
 /// The stream that a node follows.
@@ -19,6 +20,7 @@ struct EarlyOffer {
     var epoch: UInt32
     var stream: UInt64
     var mark: SliceMark
+    var size: SliceSize?
 }
 
 /// A slice at a node. `keeper` says what is to be done; the rest is what does it.
@@ -28,6 +30,7 @@ struct SliceState {
     var view = SliceView()
     /// One for each of the keeper's followers.
     var streams = OutStreams()
+    var changes = ChangedKeys.Head()
     var answers = PendingReplies.Queue()
     var source: InStream?
     var earlyOffer: EarlyOffer?

@@ -1,0 +1,56 @@
+package import CacheNode
+import ClusterCore
+import ClusterLog
+import PeerProtocol
+import SliceTable
+
+// What the shards and the replication plane report.
+
+extension ControlPlane {
+    package mutating func receive(_ signal: ReplicationSignal, _ call: inout ControlCall) {
+        let now = call.now.instant
+        switch signal {
+        case .proposes(let proposal, let slice, let logNumber):
+            guard logNumber == localLog.number else { return }
+            if mayDefer(proposal, of: slice) {
+                localLog.deferred.add(proposal, of: slice, now: now)
+            } else {
+                localLog.note(proposal, of: slice, now: now)
+            }
+        case .late(let peer):
+            localLog.deferred.hasten(now: now)
+            if peers.noteLate(peer, now: now) { call.effects.append(.log(.late(name: peers[peer].name))) }
+        case .wantsLease: localLog.log.renewLease()
+        case .summary(let summary): note(summary)
+        case .readRequest(let request, let slot): send(request, to: slot, &call.turn)
+        case .readPermit(let permit, let peer): call.turn.send(.readPermit(permit), to: peer)
+        case .answer(let question, let slices, let logNumber):
+            if logNumber == localLog.number { receive(slices, for: question, &call) }
+        case .confirmed(let number): noteConfirmed(number, &call)
+        }
+    }
+
+    /// Whether it adds a replica, or removes one that works and that the ring no longer wants.
+    private func mayDefer(_ proposal: SliceTenure.Proposal, of slice: Int) -> Bool {
+        guard proposal.kind == .drop else { return proposal.kind == .add }
+        guard !localLog.isBeingReplaced, log.table[slice].copies.contains(proposal.copy),
+            let number = peers.number(of: log.table.life(in: proposal.copy))
+        else { return false }
+        return peers.isReachable(Int(number.value)) && !ring.owners(of: slice).contains(number)
+    }
+
+    private mutating func receive(_ slices: [Range<Int>], for question: SliceQuestion, _ call: inout ControlCall) {
+        switch question {
+        case .doubtful:
+            guard localLog.leaseUntil <= call.now.instant else { return }
+            count(.separated, &call)
+            replaceLog(log.separated(emptied: slices, now: call.now.instant), nil, &call)
+        case .written(let shared, let other?):
+            let written = slices.reduce(0) { $0 + $1.count }
+            withLog(&call) { $0.weigh(against: other, after: shared, written: written, now: $1, effects: &$2) }
+        case .written(_, nil):
+            localLog.noteWritten(slices)
+            finishReplacement(&call)
+        }
+    }
+}

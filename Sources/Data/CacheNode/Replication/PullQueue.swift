@@ -1,0 +1,79 @@
+import ClusterCore
+
+/// The slices of a shard that wait to ask for their next part, and the requests that have no reply yet.
+struct PullQueue {
+    /// One resync: a slice, and the stream that it follows.
+    struct Resync: Hashable {
+        var slice: Int
+        var stream: UInt64
+    }
+
+    /// What has arrived since the last `takeArrivals`.
+    struct Arrivals {
+        var bytes = 0
+        /// Whether a primary has reported slow clients.
+        var isCongested = false
+    }
+
+    private struct Request {
+        var resync: Resync
+        var bytes: Int
+        var sentAt: Instant
+    }
+
+    /// Each slice is in at most one of these, once.
+    private var waiting: [Resync] = []
+    private var urgent: [Resync] = []
+    private var requests: [Request] = []
+    private var arrivals = Arrivals()
+
+    var isIdle: Bool { waiting.isEmpty && urgent.isEmpty && requests.isEmpty }
+    var waitingCount: Int { waiting.count + urgent.count }
+    var requestedBytes: Int { requests.reduce(0) { $0 + $1.bytes } }
+
+    /// Queues a resync behind the others, in place of any earlier one of its slice.
+    mutating func append(_ resync: Resync) {
+        remove(resync.slice)
+        waiting.append(resync)
+    }
+
+    /// Queues a resync that has begun. It goes first, so that slices are finished one after the other.
+    ///
+    /// - Parameter isUrgent: writes wait for this replica, so it does not wait for the window.
+    mutating func resume(_ resync: Resync, isUrgent: Bool) {
+        remove(resync.slice)
+        if isUrgent { urgent.append(resync) } else { waiting.insert(resync, at: 0) }
+    }
+
+    mutating func remove(_ slice: Int) {
+        guard !isIdle else { return }
+        waiting.removeAll { $0.slice == slice }
+        urgent.removeAll { $0.slice == slice }
+        requests.removeAll { $0.resync.slice == slice }
+    }
+
+    mutating func takeNext(hasRoom: Bool) -> Resync? {
+        if !urgent.isEmpty { return urgent.removeFirst() }
+        return hasRoom && !waiting.isEmpty ? waiting.removeFirst() : nil
+    }
+
+    mutating func noteRequest(_ resync: Resync, bytes: Int, now: Instant) {
+        requests.append(Request(resync: resync, bytes: bytes, sentAt: now))
+    }
+
+    /// Queues again the resyncs whose requests are older than `milliseconds`, or whose primary is `isLost`.
+    mutating func expire(after milliseconds: UInt64, now: Instant, isLost: (Resync) -> Bool) {
+        func isOver(_ request: Request) -> Bool {
+            now.milliseconds(since: request.sentAt) >= milliseconds || isLost(request.resync)
+        }
+        waiting += requests.filter(isOver).map(\.resync)
+        requests.removeAll(where: isOver)
+    }
+
+    mutating func noteArrival(bytes: Int, isCongested: Bool) {
+        arrivals.bytes += bytes
+        arrivals.isCongested = arrivals.isCongested || isCongested
+    }
+
+    mutating func takeArrivals() -> Arrivals { exchange(&arrivals, with: Arrivals()) }
+}

@@ -1,0 +1,98 @@
+package import ClusterCore
+package import PeerProtocol
+package import SliceTable
+
+/// What the control plane tells the replication plane. Commands are carried out in order, some time later.
+package enum ReplicationCommand: Sendable {
+    /// The arguments of `ShardPlane.setPeer`.
+    package struct Peer: Sendable {
+        var number: PeerNumber
+        var life: Life
+        var slot: NodeSlot?
+        var isReachable: Bool
+        var isStopping: Bool
+        var readsCopies: Bool
+
+        package init(
+            number: PeerNumber,
+            life: Life,
+            slot: NodeSlot?,
+            isReachable: Bool,
+            isStopping: Bool,
+            readsCopies: Bool
+        ) {
+            self.number = number
+            self.life = life
+            self.slot = slot
+            self.isReachable = isReachable
+            self.isStopping = isStopping
+            self.readsCopies = readsCopies
+        }
+    }
+
+    /// This node has a new generation.
+    case begin(Life)
+    case peer(Peer)
+    /// That generation of a member has ended.
+    case forget(PeerNumber)
+    /// A connection with a member has ended, so its streams start again.
+    case interrupt(PeerNumber)
+    /// The desired placement has changed.
+    case ring(Topology)
+    case version(ClusterVersion)
+    /// Entries of the log were applied. `slices` are those that changed, in order; nil stands for all.
+    case table(SliceTable, slices: [Int]?, logNumber: Int)
+    case leaseGained
+    /// Hand off all slices.
+    case stop
+    /// The node leaves its log, and has no role in any slice.
+    case forgetSlices
+    /// Forget under which entries the slices were written.
+    case forgetWrites
+    case voidReadPermits(at: Instant)
+    case moveFlushDeadlines(backByMilliseconds: UInt64)
+    case discardItems(expiringFrom: UInt32)
+    case readRequest(ReadRequest, from: PeerNumber, slot: NodeSlot)
+    case readPermit(ReadPermit, from: NodeSlot)
+    /// The limit on received resync data; 0 is none.
+    case rebalanceRate(bytesPerSecond: Int)
+    /// Reply with `answer`.
+    case ask(SliceQuestion, logNumber: Int)
+    /// Reply with `confirmed`.
+    case confirm(UInt64)
+}
+
+/// A request for a list of slices.
+package enum SliceQuestion: Hashable, Sendable {
+    /// Where this node's replica may lack acknowledged writes.
+    case doubtful
+    /// What this node wrote after an index of the log. `weighedAgainst` is returned as it came.
+    case written(after: UInt64, weighedAgainst: UInt64?)
+}
+
+/// What the control plane knows of the shards.
+package struct ShardSummary: Equatable, Sendable {
+    /// How many `table` commands it includes.
+    package var tables: UInt64 = 0
+    package var census = ShardPlane.Census()
+    package var items = 0
+    package var bytes = 0
+
+    package init() {}
+}
+
+/// What the replication plane, or a shard on any thread, tells the control plane.
+package enum ReplicationSignal: Sendable {
+    /// A slice wants something recorded. Signals of different threads may overtake each other.
+    case proposes(SliceTenure.Proposal, slice: Int, logNumber: Int)
+    /// A reply has waited too long for a replica on that member.
+    case late(PeerNumber)
+    /// Something waits for the next renewal of the lease.
+    case wantsLease
+    case summary(ShardSummary)
+    /// To be sent on the control lane.
+    case readRequest(ReadRequest, to: NodeSlot)
+    case readPermit(ReadPermit, to: PeerNumber)
+    case answer(SliceQuestion, [Range<Int>], logNumber: Int)
+    case confirmed(UInt64)
+}

@@ -1,0 +1,283 @@
+import CacheStore
+package import ClusterCore
+import PeerProtocol
+import SliceTable
+
+// Everything that is done to the shards other than clients' requests: one thread, one value.
+//
+//   control plane ──commands──▶ replication plane ──▶ shards: the log, the ring, members, timers, resyncs
+//                 ◀──signals───
+//
+// This work grows with the data and takes the shards' locks, so it is kept from the thread that renews the lease. To the
+// cluster, a replication plane that is behind looks like a node that has not received the latest entries of the log.
+
+package struct ReplicationPlane: ~Copyable {
+    /// How often deadlines are checked: while something waits, while clients are active, and otherwise.
+    static let busyMilliseconds: UInt64 = 10
+    static let activeMilliseconds: UInt64 = 60
+    static let idleMilliseconds: UInt64 = 240
+    /// How often a summary is sent if only the items have changed.
+    private static let summaryMilliseconds: UInt64 = 50
+
+    private let shards: ShardTable
+    private let configuration: ReplicationConfiguration
+    private var life: Life
+    private var ring: Topology
+    /// How far the shards have applied the log, and on which fork.
+    private var applied: (index: UInt64, branch: UInt64) = (0, 0)
+    private var tableCount: UInt64 = 0
+    private var writes = WriteHistory()
+    private var isStopping = false
+    private var pacer: ResyncPacer
+    private var latency = LatencyWatch()
+    private var summary = ShardSummary()
+    /// The shard that asks for parts first next time.
+    private var firstShard = 0
+
+    private var isBusy = true
+    private var tickedAt = Instant(nanoseconds: 0)
+    private var workersActiveAt = Instant(nanoseconds: 0)
+    private var due = (
+        latency: Instant(nanoseconds: 0), summary: Instant(nanoseconds: 0), reads: Instant(nanoseconds: 0)
+    )
+
+    package init(shards: ShardTable, life: Life, topology: Topology, configuration: ReplicationConfiguration) {
+        self.shards = shards
+        self.life = life
+        self.configuration = configuration
+        ring = topology
+        pacer = ResyncPacer(windowBytes: configuration.resyncWindowBytes)
+        shards.withEach {
+            $0.begin(life)
+            $0.adopt(topology.clusterVersion)
+        }
+    }
+
+    package var resyncWindowBytes: Int { pacer.windowBytes }
+    package var resyncBackoffCount: UInt64 { pacer.backoffCount }
+
+    // MARK: - Commands
+
+    package mutating func carryOut(_ command: ReplicationCommand, _ turn: inout Turn) {
+        let now = turn.now.instant
+        switch command {
+        case .begin(let life):
+            self.life = life
+            shards.withEach { $0.begin(life) }
+        case .peer(let peer):
+            shards.withEach {
+                $0.setPeer(
+                    peer.number,
+                    peer.life,
+                    slot: peer.slot,
+                    isReachable: peer.isReachable,
+                    isStopping: peer.isStopping,
+                    readsCopies: peer.readsCopies,
+                    now: now
+                )
+            }
+        case .forget(let peer): shards.withEach { $0.forgetPeer(peer, &turn) }
+        case .interrupt(let peer): shards.withEach { $0.interrupt(peer, &turn) }
+        case .ring(let topology):
+            ring = topology
+            shards.withEach { $0.follow(topology) }
+        case .version(let version): shards.withEach { $0.adopt(version) }
+        case .table(let table, let slices, let logNumber): follow(table, slices, logNumber: logNumber, &turn)
+        case .leaseGained: break
+        case .stop:
+            isStopping = true
+            shards.withEach { $0.stop() }
+        case .forgetSlices: shards.withEach { $0.forgetSlices(&turn) }
+        case .forgetWrites:
+            sampleWrites()
+            writes.reset()
+        case .voidReadPermits(let instant): shards.withEach { $0.voidReadPermits(now: instant) }
+        case .moveFlushDeadlines(let milliseconds):
+            shards.withEach { $0.moveFlushDeadlines(backByMilliseconds: milliseconds) }
+        case .discardItems(let seconds):
+            for slice in 0..<Slice.count {
+                shards.withShard(shards.index(of: slice)) { $0.discardItems(of: slice, expiringFrom: seconds) }
+            }
+        case .readRequest(let request, let peer, let slot): return receive(request, from: peer, in: slot, &turn)
+        case .readPermit(let permit, let primary): return shards.withEach { $0.take(permit, from: primary) }
+        case .rebalanceRate(let bytesPerSecond): pacer.bytesPerSecond = bytesPerSecond
+        case .ask(let question, let logNumber):
+            turn.signals.append(.answer(question, answer(question, now: now), logNumber: logNumber))
+        case .confirm(let number): turn.signals.append(.confirmed(number))
+        }
+        isBusy = true
+    }
+
+    private mutating func follow(_ table: SliceTable, _ changed: [Int]?, logNumber: Int, _ turn: inout Turn) {
+        sampleWrites()
+        writes.advance(to: table.appliedIndex)
+        applied = (table.appliedIndex, table.branches.mark)
+        tableCount += 1
+        let own = table.slot(of: life)
+        var rest = (changed ?? Array(0..<Slice.count))[...]
+        // The primaries of slices of which this node was a replica.
+        var left: Set<NodeSlot> = []
+        while let first = rest.first {
+            let index = shards.index(of: first)
+            let slices = rest.prefix { shards.index(of: $0) == index }
+            rest = rest.dropFirst(slices.count)
+            // One hold of the lock, so that no proposal claims the new index with an old view.
+            shards.withShard(index) { shard in
+                shard.noteApplied(table.appliedIndex, logNumber: logNumber)
+                for slice in slices {
+                    let view = table.view(of: slice, in: own)
+                    if shard.isLeaving(slice, view), let primary = view.row.holder { left.insert(primary) }
+                    shard.apply(view, to: slice, &turn)
+                    // A new log knows none of the open proposals.
+                    guard changed == nil, shard.roles.leads(slice - shard.slices.lowerBound),
+                        let proposal = shard.proposal(of: slice)
+                    else { continue }
+                    turn.signals.append(.proposes(proposal, slice: slice, logNumber: logNumber))
+                }
+            }
+        }
+        // They need not wait until this node's read permit has expired.
+        for primary in left.sorted() { reportApplied(to: primary, askedAt: nil, &turn) }
+    }
+
+    private mutating func sampleWrites() {
+        shards.withEach { shard in shard.newestWrites { writes.note($0, newest: $1, isPending: $2) } }
+    }
+
+    private mutating func answer(_ question: SliceQuestion, now: Instant) -> [Range<Int>] {
+        switch question {
+        case .doubtful:
+            var slices: [Range<Int>] = []
+            shards.withEach { shard in shard.doubtful(now) { slices.add($0) } }
+            return slices
+        case .written(let index, _):
+            sampleWrites()
+            return writes.slices(writtenAfter: index)
+        }
+    }
+
+    // MARK: - Read permits
+
+    private func requestReads(_ turn: inout Turn) {
+        let now = turn.now.instant
+        var primaries: Set<NodeSlot> = []
+        shards.withEach { primaries.formUnion($0.beginReadRequest(now: now)) }
+        for primary in primaries.sorted() { reportApplied(to: primary, askedAt: now, &turn) }
+    }
+
+    private func reportApplied(to primary: NodeSlot, askedAt: Instant?, _ turn: inout Turn) {
+        let request = ReadRequest(askedAt: askedAt, appliedIndex: applied.index, branch: applied.branch)
+        turn.signals.append(.readRequest(request, to: primary))
+    }
+
+    private func receive(_ request: ReadRequest, from peer: PeerNumber, in slot: NodeSlot, _ turn: inout Turn) {
+        shards.withEach { $0.noteReader(slot, appliedIndex: request.appliedIndex, &turn) }
+        guard let askedAt = request.askedAt, turn.mayServe, !isStopping else { return }
+        let now = turn.now
+        var settled = UInt64.max
+        for index in 0..<shards.count {
+            let version = shards.withShard(index) { $0.permitReads(at: slot, appliedIndex: request.appliedIndex, now) }
+            guard let version else { return }
+            settled = min(settled, version)
+        }
+        let permit = ReadPermit(askedAt: askedAt, settledVersion: settled, unixMilliseconds: now.unixMilliseconds)
+        turn.signals.append(.readPermit(permit, to: peer))
+    }
+
+    // MARK: - Time
+
+    /// Whether the next tick is far away. A worker that has work must then wake this thread.
+    package var isIdle: Bool {
+        !isBusy && workersActiveAt.advanced(byMilliseconds: Self.activeMilliseconds) <= tickedAt
+    }
+
+    /// Takes the time of the workers' last event-loop iteration.
+    package mutating func noteWorkers(activeAt instant: Instant) { workersActiveAt = max(workersActiveAt, instant) }
+
+    package var nextDeadline: Instant {
+        let interval = isBusy ? Self.busyMilliseconds : isIdle ? Self.idleMilliseconds : Self.activeMilliseconds
+        return tickedAt.advanced(byMilliseconds: interval)
+    }
+
+    /// The shell calls it in every event-loop iteration, after the commands and frames.
+    ///
+    /// - Parameter latencies: of all client requests so far; evaluated a few times a second.
+    package mutating func advance(latencies: () -> Latencies, _ turn: inout Turn) {
+        let now = turn.now.instant
+        if nextDeadline <= now {
+            if due.latency <= now { note(latencies(), now: now) }
+            tick(&turn)
+        }
+        moveSlices(&turn)
+    }
+
+    private mutating func note(_ latencies: Latencies, now: Instant) {
+        due.latency = now.advanced(byMilliseconds: LatencyWatch.intervalMilliseconds)
+        var all = LatencyHistogram()
+        for kind in Latencies.Kind.allCases { all.add(latencies[kind]) }
+        latency.note(count: all.count, nanoseconds: all.nanoseconds)
+    }
+
+    private mutating func tick(_ turn: inout Turn) {
+        let now = turn.now.instant
+        tickedAt = now
+        var late: Set<PeerNumber> = []
+        var (wantsLease, isQuiet) = (false, true)
+        var fresh = ShardSummary()
+        fresh.tables = tableCount
+        let (progress, areClientsSlow, ring) = (shards.replicaProgress, latency.areClientsSlow, ring)
+        shards.withEach { shard in
+            shard.adopt(progress)
+            shard.setClientsSlow(areClientsSlow)
+            shard.advance(late: &late, &turn)
+            wantsLease = shard.takeWantsLease() || wantsLease
+            isQuiet = isQuiet && shard.isQuiet
+            shard.count(topology: ring, copiesWanted: ring.copies, into: &fresh.census)
+            let statistics = shard.store.statistics
+            fresh.items += statistics.items
+            fresh.bytes += statistics.bytes
+        }
+        for peer in late.sorted() {
+            shards.withEach { $0.noteLate(peer, now: now) }
+            turn.signals.append(.late(peer))
+        }
+        if wantsLease { turn.signals.append(.wantsLease) }
+        // Slices that change now will probably change again in a moment.
+        let isMoving = fresh.tables != summary.tables || fresh.census != summary.census
+        isBusy = !isQuiet || isMoving
+        if isMoving || (fresh != summary && due.summary <= now) {
+            summary = fresh
+            due.summary = now.advanced(byMilliseconds: Self.summaryMilliseconds)
+            turn.signals.append(.summary(fresh))
+        }
+        if configuration.reads == .nearest, !isStopping, due.reads <= now {
+            due.reads = now.advanced(byMilliseconds: configuration.readRequestMilliseconds)
+            requestReads(&turn)
+        }
+    }
+
+    /// Offers slices for which a slot has become free, and asks for as many parts as the window allows.
+    private mutating func moveSlices(_ turn: inout Turn) {
+        let now = turn.now.instant
+        var (requestedBytes, waitingCount, receivedBytes, isCongested) = (0, 0, 0, latency.areClientsSlow)
+        shards.withEach { shard in
+            shard.startResyncs(&turn)
+            requestedBytes += shard.pulls.requestedBytes
+            waitingCount += shard.pulls.waitingCount
+            let arrivals = shard.pulls.takeArrivals()
+            receivedBytes += arrivals.bytes
+            isCongested = isCongested || arrivals.isCongested
+        }
+        pacer.noteReceived(bytes: receivedBytes, isCongested: isCongested, now: now)
+        guard waitingCount > 0 else { return }
+        isBusy = true
+        var allowance = pacer.allowance(requestedBytes: requestedBytes, now: now)
+        if !configuration.rules.resyncsWithinWindow { allowance = .max }
+        let first = firstShard
+        for offset in 0..<shards.count {
+            let index = (first + offset) % shards.count
+            if allowance > 0 { firstShard = index + 1 }
+            shards.withShard(index) { $0.pullParts(allowance: &allowance, &turn) }
+        }
+    }
+}

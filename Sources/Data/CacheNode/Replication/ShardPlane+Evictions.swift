@@ -1,0 +1,88 @@
+import CacheStore
+import ClusterCore
+import PeerProtocol
+import SliceTable
+
+// Shared evictions, from cluster version 2 on.
+//
+// A node's store holds primaries and replicas together and evicts by itself, so the nodes of a slice would drift apart,
+// and each handoff would lose the items that only the old primary had. They therefore report their evictions to each
+// other, and evict together. The primary overrules a replica for an item that clients read, and sends it again.
+//
+// Reports are best effort. They remove only the exact version that they name, and a miss is always safe.
+
+extension ShardPlane {
+    /// Reports the evictions since the last call.
+    mutating func sendEvictions(_ turn: inout Turn) {
+        var batches: [(peer: PeerNumber, items: [InventoryEntry])] = []
+        func note(_ eviction: Eviction, for peer: PeerNumber) {
+            let item = InventoryEntry(hash: eviction.hash, version: eviction.version)
+            if let index = batches.firstIndex(where: { $0.peer == peer }) {
+                batches[index].items.append(item)
+            } else {
+                batches.append((peer, [item]))
+            }
+        }
+        for eviction in store.takeEvictions() {
+            let local = Slice.index(of: eviction.hash) - slices.lowerBound
+            if services.epoch(local) > 0 {
+                accesses.forEachListener(local, states) { note(eviction, for: $0) }
+            } else if roles.isInSync(local) {
+                note(eviction, for: accesses.source(local))
+            }
+        }
+        for (peer, items) in batches {
+            guard peers[peer]?.isReachable == true, turn.backlog.bytes(for: peer) <= AccessReports.backlogBytesMax
+            else {
+                counters.evictionsDropped += UInt64(items.count)
+                continue
+            }
+            counters.evictionsSent += UInt64(items.count)
+            for start in stride(from: 0, to: items.count, by: EvictionsFrame.countMax) {
+                turn.send(to: .peer(peer)) {
+                    EvictionsFrame.append(items[start...].prefix(EvictionsFrame.countMax), to: &$0)
+                }
+            }
+        }
+    }
+
+    /// Another node's evictions, all in this shard's slices.
+    mutating func receive(_ frame: EvictionsFrame, _ range: Range<Int>, from peer: PeerNumber, _ turn: inout Turn) {
+        for index in range { store.prefetchPage(hash: frame[index].hash) }
+        for index in range { store.prefetchIndex(hash: frame[index].hash) }
+        for index in range { store.prefetchItem(hash: frame[index].hash) }
+        for index in range {
+            let eviction = Eviction(hash: frame[index].hash, version: frame[index].version)
+            let local = Slice.index(of: eviction.hash) - slices.lowerBound
+            var (isReplica, hasOthers) = (false, false)
+            if services.epoch(local) > 0 {
+                accesses.forEachListener(local, states) { if $0 == peer { isReplica = true } else { hasOthers = true } }
+            }
+            guard isReplica || accesses.source(local) == peer else { continue }
+            switch store.evict(eviction, keepsRead: isReplica, isRecorded: hasOthers, now: turn.now) {
+            case .absent: break
+            case .evicted: counters.evictionsFollowed += 1
+            case .kept: restore(eviction.hash, at: peer, &turn)
+            }
+        }
+    }
+
+    /// Sends an item again to the replica that has evicted it.
+    private mutating func restore(_ hash: UInt64, at peer: PeerNumber, _ turn: inout Turn) {
+        let (slice, now) = (Slice.index(of: hash), turn.now)
+        let local = slice - slices.lowerBound
+        guard !turn.isCongested(peer, limit: AccessReports.backlogBytesMax),
+            let stream = states[local].streams.all.firstIndex(where: { $0.peer == peer && !$0.isLearning })
+        else {
+            counters.evictionsDropped += 1
+            return
+        }
+        counters.evictionsOverruled += 1
+        emit(slice, stream: stream, kind: .snapshot, &turn) { buffer in
+            store.visit(hash: hash, now: now) { item in
+                buffer.append(0)
+                item.append(to: &buffer)
+            }
+        }
+    }
+}

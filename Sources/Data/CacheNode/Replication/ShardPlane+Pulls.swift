@@ -1,0 +1,121 @@
+import CacheStore
+import ClusterCore
+import PeerProtocol
+import SliceTable
+
+// The resync of a slice from cluster version 2 on. The replica pulls one part at a time, so it sets the pace, and new
+// writes keep flowing on the same stream. A part is an entry of that stream: it is true at its place among the writes.
+
+extension ShardPlane {
+    // MARK: - The primary's side
+
+    mutating func answer(_ request: PullRequest, _ slice: Int, stream index: Int, _ turn: inout Turn) {
+        let state = states + (slice - slices.lowerBound)
+        guard state.pointee.streams.acceptPull(at: index), request.bytesMax > 0 else { return }
+        var request = request
+        request.bytesMax = min(request.bytesMax, UInt32(clamping: configuration.snapshotBytesMax))
+        let hashes = request.base.flatMap {
+            changes.hashes(since: $0, until: state.pointee.keeper.mark, state.pointee.changes)
+        }
+        let method: ResyncPart.Method = request.base == nil ? .inventory : hashes == nil ? .unavailable : .changedKeys
+        let (now, start) = (turn.now, turn.bytes.count)
+        var result: PartWriter.Result = ([], 0)
+        emit(slice, stream: index, kind: .part, &turn) { buffer in
+            ResyncPart.append(method, isCongested: areClientsSlow, to: &buffer) { buffer in
+                if let hashes {
+                    result = PartWriter.replace(hashes, request, in: store, now: now, to: &buffer)
+                } else if method == .inventory {
+                    result = PartWriter.compare(request, of: slice, in: store, now: now, to: &buffer)
+                }
+                return result
+            }
+        }
+        counters.snapshotBytes += UInt64(turn.bytes.count - start)
+        peers.recordResync(bytes: turn.bytes.count - start, to: state.pointee.streams.all[index].copy)
+        if result.next == PullRequest.end { sendResyncEnd(slice, stream: index, &turn) }
+    }
+
+    // MARK: - The replica's side
+
+    /// Accepts an offer. If writes wait for this replica, the first part is requested at once.
+    mutating func beginPulls(_ resync: PullQueue.Resync, target: Turn.Target, _ turn: inout Turn) {
+        if roles.isReplica(resync.slice - slices.lowerBound) {
+            pull(resync, target: target, &turn)
+            return
+        }
+        pulls.append(resync)
+        turn.send(to: target) {
+            SliceMessage.pull(slice: resync.slice, stream: resync.stream, PullRequest(bytesMax: 0)).append(to: &$0)
+        }
+    }
+
+    /// Asks for parts while `allowance` is positive, and subtracts their bytes from it.
+    mutating func pullParts(allowance: inout Int, _ turn: inout Turn) {
+        for _ in 0..<pulls.waitingCount {
+            guard let resync = pulls.takeNext(hasRoom: allowance > 0) else { return }
+            guard let source = states[resync.slice - slices.lowerBound].source?.peer, let peer = peers[source] else {
+                continue
+            }
+            if peer.isReachable {
+                allowance -= pull(resync, target: .peer(source), &turn)
+            } else {
+                pulls.append(resync)
+            }
+        }
+    }
+
+    /// Frees the window of requests that will get no reply.
+    mutating func expirePulls(now: Instant) {
+        guard !pulls.isIdle else { return }
+        let (states, first, peers) = (states, slices.lowerBound, peers)
+        pulls.expire(after: configuration.pullMilliseconds, now: now) {
+            states[$0.slice - first].source.flatMap { peers[$0.peer] }?.isReachable != true
+        }
+    }
+
+    /// Returns the bytes that were asked for.
+    @discardableResult
+    private mutating func pull(_ resync: PullQueue.Resync, target: Turn.Target, _ turn: inout Turn) -> Int {
+        let (slice, state) = (resync.slice, states + (resync.slice - slices.lowerBound))
+        guard state.pointee.source?.id == resync.stream, let progress = state.pointee.source?.resync?.progress else {
+            return 0
+        }
+        // The inventory leaves out what a due flush has taken, so that must never return.
+        store.settle(slice: slice, now: turn.now)
+        let bytes = progress.bytesWanted(atMost: configuration.snapshotBytesMax)
+        let inventoryMax = configuration.inventoryMax
+        let request = progress.request(of: slice, in: store, bytesMax: bytes, inventoryMax: inventoryMax, now: turn.now)
+        turn.send(to: target) { SliceMessage.pull(slice: slice, stream: resync.stream, request).append(to: &$0) }
+        pulls.noteRequest(resync, bytes: bytes, now: turn.now.instant)
+        return bytes
+    }
+
+    /// Removes before it stores, and compacts before it evicts, so that a full replica loses nothing that fits.
+    mutating func applyPart(_ reader: inout ByteReader, _ slice: Int, now: Now) throws(MalformedBytes) {
+        let (local, bytes) = (slice - slices.lowerBound, reader.remaining)
+        let part = try ResyncPart(&reader)
+        guard let stream = states[local].source?.id, var progress = states[local].source?.resync?.progress else {
+            throw MalformedBytes()
+        }
+        var removals = ByteReader(part.removals)
+        while removals.remaining > 0 {
+            let hash = try removals.integer(UInt64.self)
+            guard Slice.index(of: hash) == slice else { throw MalformedBytes() }
+            if configuration.rules.resyncDropsSurplus { store.remove(hash: hash) }
+        }
+        store.prefersCompaction = true
+        defer { store.prefersCompaction = false }
+        var items = ByteReader(part.items)
+        while items.remaining > 0 { _ = put(try WireItem(&items), slice: slice, now: now) }
+        progress.advance(part.method, to: part.next)
+        states[local].source?.resync?.progress = progress
+        pulls.noteArrival(bytes: bytes, isCongested: part.isCongested)
+        if part.method == .unavailable { counters.repairsUnavailable += 1 }
+        if progress.isDone {
+            pulls.remove(slice)
+            if progress.usesChangedKeys { counters.repaired += 1 }
+        } else {
+            pulls.resume(PullQueue.Resync(slice: slice, stream: stream), isUrgent: roles.isReplica(local))
+        }
+    }
+}

@@ -1,0 +1,49 @@
+import ClusterCore
+import SliceTable
+
+/// This node's part in each slice of a shard. Passes over all slices read it instead of the slices' states.
+struct SliceRoles: ~Copyable {
+    private static let leads: UInt8 = 1
+    private static let replica: UInt8 = 2
+    private static let previous: UInt8 = 4
+    private static let complete: UInt8 = 8
+    private static let primary: UInt8 = 16
+
+    private var roles: SliceColumn<UInt8>
+    private var copyCounts: SliceColumn<UInt8>
+
+    init(slices: Int) {
+        roles = SliceColumn(repeating: 0, count: slices)
+        copyCounts = SliceColumn(repeating: 0, count: slices)
+    }
+
+    /// How many nodes have the slice by the log, the primary included.
+    func copyCount(_ local: Int) -> Int { Int(copyCounts[local]) }
+
+    /// Whether the log names the node as the primary.
+    func isPrimary(_ local: Int) -> Bool { roles[local] & Self.primary != 0 }
+
+    /// Whether the node serves the slice, is about to, or has not finished with it.
+    func leads(_ local: Int) -> Bool { roles[local] & Self.leads != 0 }
+
+    /// Whether the log lists the node among those that have the slice, as the primary or otherwise.
+    func isReplica(_ local: Int) -> Bool { roles[local] & Self.replica != 0 }
+
+    /// Whether the log names the node in any way.
+    func isEngaged(_ local: Int) -> Bool { roles[local] & (Self.replica | Self.previous) != 0 }
+
+    /// Whether the log lists the node, and it follows a stream without a resync.
+    func isInSync(_ local: Int) -> Bool { ~roles[local] & (Self.replica | Self.complete) == 0 }
+
+    mutating func refresh(_ local: Int, _ state: UnsafePointer<SliceState>) {
+        let view = state.pointee.view
+        let leads = view.isHolder || view.isPrevious || state.pointee.keeper.servingEpoch > 0
+        var bits: UInt8 = leads || state.pointee.awaitsReaders ? Self.leads : 0
+        if let own = view.own, view.row.copies.contains(own) { bits |= Self.replica }
+        if view.isPrevious { bits |= Self.previous }
+        if state.pointee.source != nil, state.pointee.source?.resync == nil { bits |= Self.complete }
+        if view.isHolder { bits |= Self.primary }
+        roles[local] = bits
+        copyCounts[local] = UInt8(view.row.copies.count)
+    }
+}

@@ -1,0 +1,129 @@
+import CacheNode
+import ClusterCore
+import Membership
+import PeerProtocol
+import Reactor
+import Synchronization
+
+/// The replication thread: runs the replication plane, with its own connection to every member.
+final class ReplicationLoop: LinkOwner {
+    let loop: EventLoop
+    let shared: SharedState
+    private(set) var hello: Hello
+    private var plane: ReplicationPlane
+    private var turn: Turn
+    private lazy var links = LinkTable(owner: self)
+    private var messages: [ReplicationPort.Message] = []
+
+    init(loop: EventLoop, shared: SharedState, plane: consuming ReplicationPlane) {
+        self.loop = loop
+        self.shared = shared
+        self.plane = plane
+        turn = Turn(Context(now: loop.now, leaseUntil: Instant(nanoseconds: 0)))
+        let configuration = shared.configuration
+        hello = Hello(
+            clusterName: configuration.clusterName,
+            node: configuration.own.id,
+            generation: configuration.own.generation,
+            lane: .data,
+            worker: Hello.replicationWorker
+        )
+    }
+
+    /// Runs until told to stop.
+    func run() {
+        loop.run { _ in self.advance() }
+        links.flush()
+        links.closeAll()
+    }
+
+    /// Reads the clocks and the lease. A command or a batch of frames may take long, so each gets a new reading.
+    private func refreshContext() {
+        let leaseUntil = Instant(nanoseconds: shared.leaseUntil.load(ordering: .acquiring))
+        let (setting, reading) = (shared.clock.load(), loop.readClock())
+        var clock = WorkerClock(setting)
+        clock.check(reading, setting)
+        turn.context = clock.context(at: reading.instant, leaseUntil: leaseUntil)
+    }
+
+    private func advance() -> Instant {
+        let port = shared.replication
+        port.mailbox.drain(into: &messages)
+        for message in messages { take(message) }
+        messages.removeAll(keepingCapacity: true)
+        links.connect(loop.now.instant)
+        noteWorkers()
+        refreshContext()
+        plane.advance(latencies: { [shared] in shared.latencies }, &turn)
+        deliver()
+        links.flush()
+        port.windowBytes.store(plane.resyncWindowBytes, ordering: .relaxed)
+        port.backoffCount.store(plane.resyncBackoffCount, ordering: .relaxed)
+        port.turnedAt.store(loop.now.instant.nanoseconds, ordering: .relaxed)
+        port.isIdle.store(plane.isIdle, ordering: .sequentiallyConsistent)
+        // A worker may have run just before it could see the flag.
+        noteWorkers()
+        return min(plane.nextDeadline, links.nextDeadline)
+    }
+
+    private func noteWorkers() {
+        for worker in shared.workers {
+            plane.noteWorkers(activeAt: Instant(nanoseconds: worker.turnedAt.load(ordering: .relaxed)))
+        }
+    }
+
+    private func take(_ message: ReplicationPort.Message) {
+        switch message {
+        case .command(let command):
+            refreshContext()
+            plane.carryOut(command, &turn)
+            deliver()
+            if case .begin(let life) = command {
+                hello.generation = life.generation
+                links.callAgain()
+            }
+        case .link(let descriptor, let peer, let caller, let bytes, let seal):
+            // What is meant for a connection that this one displaces is lost with that.
+            deliver()
+            links.accept(descriptor, peer: peer, hello: caller, bytes: bytes, seal: seal)
+        case .keys(let ring): links.adopt(ring)
+        case .topology(let topology): links.adopt(topology)
+        case .stop: loop.stop()
+        }
+    }
+
+    private func deliver() {
+        guard !turn.isEmpty else { return }
+        links.send(turn)
+        if !turn.signals.isEmpty { shared.control.post(.signals(turn.signals)) }
+        post(turn.completions, from: .max, to: shared)
+        turn.removeAll()
+    }
+
+    // MARK: - Links
+
+    func expect(_ frames: UnsafeRawBufferPointer) -> Int {
+        refreshContext()
+        return frames.count
+    }
+
+    func receive(
+        _ kind: Frame.Kind,
+        _ body: UnsafeRawBufferPointer,
+        from peer: PeerNumber,
+        link: UInt32
+    ) throws(MalformedBytes) {
+        guard try shared.shards.receive(kind, body, from: peer, link: link, &turn) else { throw MalformedBytes() }
+    }
+
+    func linkChanged(to peer: PeerNumber, isUp: Bool) {
+        shared.control.post(.connection(peer: peer, worker: Hello.replicationWorker, isUp: isUp))
+    }
+
+    /// A member's replication thread says nothing about its workers, which apply the writes.
+    func noteProgress(of peer: PeerNumber) {}
+
+    func backlogChanged(by bytes: Int, for peer: PeerNumber) { turn.backlog.add(bytes, for: peer) }
+
+    func linkInterrupted(from peer: PeerNumber) { shared.control.post(.interruption(from: peer)) }
+}

@@ -1,0 +1,64 @@
+import CacheNode
+import CacheStore
+import ClusterControl
+import ClusterCore
+
+// Checks of how slices move, and of what full replicas keep.
+
+extension World {
+    /// Runs for so long. Fails if more resync data waits for a node than its window allows.
+    func watchResync(milliseconds: UInt64) {
+        var peakBytes = 0
+        _ = run(atMostMilliseconds: milliseconds) {
+            for process in runningMembers { peakBytes = max(peakBytes, queuedResyncBytes(for: process)) }
+            return false
+        }
+        log("at most \(peakBytes) bytes of resync data were queued for a node")
+        let window = runningMembers.map { $0.control.configuration.replication.resyncWindowBytes.upperBound }.max() ?? 0
+        // The last part may exceed the window, and offers are outside it.
+        if peakBytes > 2 * window { fail("BACKLOG: \(peakBytes) bytes of resync data, with a window of \(window)") }
+    }
+
+    private func queuedResyncBytes(for process: Process) -> Int {
+        let thread = process.replicationThread
+        return thread.links.values.reduce(0) {
+            $0 + unsentBytes(toward: isOpener($1, process, thread) ? $1.atOpener : $1.atAcceptor)
+        }
+    }
+
+    /// Lets the clients pause. Fails if the replicas lack more than a hundredth of their primaries' items then.
+    func compareReplicas() {
+        finishWorkload()
+        run(milliseconds: 500)
+        var (total, missing) = (0, 0)
+        for process in runningMembers {
+            var served: [(slice: Int, replicas: [PeerNumber])] = []
+            process.shards.withEach { shard in
+                shard.holdings { slice, _ in served.append((slice, shard.copies(of: slice) ?? [])) }
+            }
+            for (slice, replicas) in served {
+                let items = hashes(of: slice, at: process)
+                for replica in replicas {
+                    let id = process.control.topology.peer(replica)?.life.node
+                    guard let other = runningMembers.first(where: { $0.node.id == id }) else { continue }
+                    total += items.count
+                    missing += items.subtracting(hashes(of: slice, at: other)).count
+                }
+            }
+        }
+        log("the replicas lack \(missing) of \(total) items")
+        if missing * 100 > total { fail("UNEQUAL REPLICAS: they lack \(missing) of \(total) items") }
+        startWorkload()
+    }
+
+    private func hashes(of slice: Int, at process: Process) -> Set<UInt64> {
+        var hashes: Set<UInt64> = []
+        process.shards.withShard(process.shards.index(of: slice)) { shard in
+            _ = shard.store.scan(slice: slice, from: 0, now: now(process)) { item in
+                if !item.isTombstone { hashes.insert(item.hash) }
+                return true
+            }
+        }
+        return hashes
+    }
+}

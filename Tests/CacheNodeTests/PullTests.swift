@@ -1,0 +1,131 @@
+import CacheStore
+import ClusterCore
+import PeerProtocol
+import SliceTable
+import Testing
+
+@testable import CacheNode
+
+extension TestCluster {
+    /// Two nodes of the newest cluster version; the first serves the slice, and the second is its replica.
+    static func pulling(_ configuration: ReplicationConfiguration = ReplicationConfiguration()) throws -> TestCluster {
+        let cluster = TestCluster(2, configuration: configuration)
+        for index in 0..<2 { cluster.change(index) { shard, _ in shard.adopt(.newest) } }
+        cluster.want([0, 1])
+        cluster.start([0, 1])
+        try cluster.run()
+        try #require(cluster.isInSync(1))
+        return cluster
+    }
+
+    /// Lets the second node ask for one part, and delivers everything. Returns whether it asked.
+    @discardableResult
+    func pullOnce() throws -> Bool {
+        var allowance = 1
+        change(1) { $0.pullParts(allowance: &allowance, &$1) }
+        try run()
+        return allowance != 1
+    }
+}
+
+@Suite struct PullTests {
+    private let keys = Keys.all
+
+    /// Fills the slice, and fences the replica, which keeps its items.
+    private func abandoned(_ configuration: ReplicationConfiguration = .init()) throws -> TestCluster {
+        let cluster = try TestCluster.pulling(configuration)
+        for key in keys { cluster.request(0, .set, key, String(repeating: "v", count: 1000)) }
+        try cluster.run()
+        cluster.setPeer(cluster.nodes[0], cluster.nodes[1], isReachable: false)
+        cluster.record(.end(cluster.nodes[1].life, isOver: true, heirs: []))
+        cluster.change(0) { $0.interrupt(cluster.nodes[1].number, &$1) }
+        try cluster.run()
+        return cluster
+    }
+
+    private func offerAgain(_ cluster: TestCluster) throws {
+        cluster.begin(1, generation: 2)
+        cluster.setPeer(cluster.nodes[0], cluster.nodes[1], isReachable: true)
+        cluster.advance(0)
+        try cluster.run()
+    }
+
+    /// Returns the number of parts.
+    private func finish(_ cluster: TestCluster) throws -> Int {
+        var parts = 0
+        while parts < 100, try cluster.pullOnce() { parts += 1 }
+        #expect(cluster.recordProposals())
+        #expect(cluster.isInSync(1))
+        #expect(cluster.content(1) == cluster.content(0))
+        return parts
+    }
+
+    @Test func `a slice that was not written needs no resync`() throws {
+        let cluster = try abandoned()
+        try offerAgain(cluster)
+        #expect(try finish(cluster) == 0)
+    }
+
+    @Test func `a replica fetches only the changed keys, and counts only once the log has added it`() throws {
+        let cluster = try abandoned()
+        cluster.request(0, .set, keys[0], "new")
+        cluster.request(0, .delete, keys[1])
+        try offerAgain(cluster)
+        #expect(!cluster.isInSync(1))
+        #expect(try finish(cluster) == 1)
+        #expect(cluster.content(1).count == keys.count - 1)
+        #expect(cluster.look(1) { $0.counters.repaired } == 1)
+        #expect(cluster.look(0) { $0.counters.snapshotBytes } < 500)
+    }
+
+    @Test func `after an overflow the inventory goes in parts, and only differences travel`() throws {
+        var configuration = ReplicationConfiguration()
+        (configuration.changedKeysMax, configuration.inventoryMax) = (2, 3)
+        let cluster = try abandoned(configuration)
+        for key in keys.prefix(2) { cluster.request(0, .delete, key) }
+        cluster.request(0, .set, keys[2], "new")
+        // Evicted on the primary, so that no tombstone tells of it.
+        cluster.change(0) { shard, _ in shard.store.remove(hash: KeyHash.hash(keys[0])) }
+        try offerAgain(cluster)
+        #expect(try finish(cluster) >= 1 + keys.count / 3)
+        #expect(cluster.look(1) { [$0.counters.repaired, $0.counters.repairsUnavailable] } == [0, 1])
+        #expect(cluster.look(0) { $0.counters.snapshotBytes } < 1000)
+    }
+
+    @Test func `a flush voids the changed keys`() throws {
+        let cluster = try abandoned()
+        cluster.request(0, .flush, [])
+        cluster.request(0, .set, keys[0], "new")
+        try offerAgain(cluster)
+        _ = try finish(cluster)
+        #expect(cluster.content(1).count == 1)
+        #expect(cluster.look(1) { $0.counters.repairsUnavailable } == 1)
+    }
+
+    @Test func `writes between the parts reach the replica`() throws {
+        var configuration = ReplicationConfiguration()
+        configuration.snapshotBytesMax = 1
+        let cluster = try abandoned(configuration)
+        for key in keys { cluster.request(0, .set, key, "second") }
+        try offerAgain(cluster)
+        for (index, key) in keys.prefix(6).enumerated() {
+            #expect(try cluster.pullOnce())
+            cluster.request(0, index.isMultiple(of: 2) ? .delete : .append, key, "+")
+        }
+        _ = try finish(cluster)
+    }
+
+    @Test func `a request without a reply frees the window and is repeated`() throws {
+        let cluster = try abandoned()
+        cluster.request(0, .set, keys[0], "new")
+        try offerAgain(cluster)
+        var allowance = 1
+        cluster.change(1) { $0.pullParts(allowance: &allowance, &$1) }
+        #expect(cluster.take(to: 0).map(\.kind) == [.pull])
+        #expect(cluster.look(1) { $0.pulls.requestedBytes } > 0)
+        cluster.pass(ReplicationConfiguration().pullMilliseconds)
+        cluster.advance(1)
+        #expect(cluster.look(1) { $0.pulls.requestedBytes } == 0)
+        #expect(try finish(cluster) == 1)
+    }
+}

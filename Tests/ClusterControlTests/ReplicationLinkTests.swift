@@ -1,0 +1,43 @@
+import CacheNode
+import Testing
+
+@testable import ClusterControl
+
+@Suite struct ReplicationLinkTests {
+    @Test func `a lease after a gap waits for a confirmation, and its renewals do not`() {
+        var link = ReplicationLink()
+        #expect(link.checkLease(isGranted: true, isPublished: false) == .confirm(1))
+        #expect(link.checkLease(isGranted: true, isPublished: false) == .withhold)
+        _ = link.noteConfirmed(1)
+        #expect(link.checkLease(isGranted: true, isPublished: false) == .publish)
+        #expect(link.checkLease(isGranted: true, isPublished: true) == .publish)
+        #expect(link.checkLease(isGranted: true, isPublished: false) == .confirm(2))
+    }
+
+    @Test(arguments: [false, true])
+    func `a confirmation from before another gap or another log does not count`(isGap: Bool) {
+        var link = ReplicationLink()
+        _ = link.checkLease(isGranted: true, isPublished: false)
+        if isGap { _ = link.checkLease(isGranted: false, isPublished: false) } else { link.closeGate() }
+        #expect(link.checkLease(isGranted: true, isPublished: false) == .confirm(2))
+        _ = link.noteConfirmed(1)
+        #expect(link.checkLease(isGranted: true, isPublished: false) == .withhold)
+    }
+
+    @Test func `the clock is held until its last step is confirmed`() {
+        var link = ReplicationLink()
+        let (first, second) = (link.holdClock(), link.holdClock())
+        #expect([link.noteConfirmed(first), link.isClockHeld] == [false, true])
+        #expect([link.noteConfirmed(second), link.isClockHeld] == [true, false])
+    }
+
+    @Test func `a summary is current once it includes the last table`() {
+        var link = ReplicationLink()
+        link.noteTableSent()
+        #expect(!link.isSummaryCurrent)
+        var summary = ShardSummary()
+        summary.tables = 1
+        link.note(summary)
+        #expect(link.isSummaryCurrent)
+    }
+}
