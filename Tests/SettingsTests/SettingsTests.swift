@@ -393,6 +393,13 @@ private func expectOthers(_ settings: NodeSettings) {
         #expect(error.contains("a duration such as 1500ms or 2s, from 600ms to 10s"), "\(error)")
     }
 
+    @Test func `a rebalance rate is 0 or at least a mebibyte`() {
+        let errors = ["0", "1MiB", "50"].map { text in
+            message { _ = try resolve(flags: [flag("cluster.rebalance-rate", text)]) }
+        }
+        #expect(errors.map { $0.contains("a size from") } == [false, false, true])
+    }
+
     @Test func `times and decimals`() {
         #expect(Units.seconds("30") == 30 && Units.seconds("30s") == 30 && Units.seconds("5m") == 300)
         #expect(Units.seconds("2h") == 7200 && Units.seconds("2d") == nil)

@@ -346,7 +346,9 @@ package enum SettingsTable {
                 """,
             show: { quoted($0.rebalanceBytesPerSecond == 0 ? "0" : Units.text(bytes: $0.rebalanceBytesPerSecond)) },
             apply: { value, settings throws(SettingsError) in
-                settings.rebalanceBytesPerSecond = try value.asBytes(in: 0...(1 << 40))
+                // A few bytes a second is a forgotten unit, and no rebalance would ever end.
+                let isUnlimited = (try? value.asBytes(in: 0...0)) != nil
+                settings.rebalanceBytesPerSecond = isUnlimited ? 0 : try value.asBytes(in: (1 << 20)...(1 << 40))
             }
         ),
         Setting(
