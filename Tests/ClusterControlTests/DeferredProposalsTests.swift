@@ -10,9 +10,10 @@ import Testing
     @Test func `batches get longer while a rebalance lasts, and short again after it`() {
         var deferred = DeferredProposals()
         var batches: [Int] = []
-        for milliseconds in Array(1000..<5000) + Array(9000..<9030) {
+        for milliseconds in 1000..<9030 {
             let due = deferred.takeDue(now: .at(UInt64(milliseconds)))
             if !due.isEmpty { batches.append(due.count) }
+            if (5000..<9000).contains(milliseconds) { continue }
             deferred.add(proposal, of: 0, now: .at(UInt64(milliseconds)))
         }
         #expect(batches.first == 20 && batches.max() == 250 && batches.last == 20)
