@@ -183,7 +183,7 @@ package struct ReplicationControl: Sendable {
             "leaseAwaitsShards",
             NodeRules(.without(\.leaseAwaitsShards)),
             breaks: .oneHolder,
-            in: "nodes=3 replicas=1 lag=400; pause n1; run 2500; resume n1; run 1000"
+            in: "nodes=3 replicas=1 lag=400; pause n3; run 2500; resume n3; run 1000"
         ),
         ReplicationControl(
             "changedKeysAreComplete",
