@@ -147,6 +147,20 @@ import Testing
         }
     }
 
+    @Test func `a backlog of repeated pulls gets one snapshot for each node`() throws {
+        let own = Life(node: NodeID(high: 0, low: 1), generation: 1)
+        let start = Instant(nanoseconds: 0)
+        var log = try ClusterLog(life: own, stored: ClusterLog.founding([own.node]), now: start, randomSeed: 1)
+        var effects: [ClusterLogEffect] = []
+        for milliseconds in [0, 60] as [UInt64] {
+            for number in 0..<200 as Range<UInt64> {
+                let (node, now) = (NodeID(high: 0, low: 2 + number % 2), start.advanced(byMilliseconds: milliseconds))
+                log.answerPull(after: 0, snapshotIndex: 0, 0, from: node, now, &effects)
+            }
+        }
+        #expect(effects.count == 4)
+    }
+
     /// Two that lost their votes while they were cut off answer each other, and nobody else answers them.
     @Test(arguments: [false, true])
     func `a node without a lease asks silent voters too, and stays with who knows more`(isSnapshot: Bool) throws {

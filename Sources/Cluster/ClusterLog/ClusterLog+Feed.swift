@@ -95,6 +95,8 @@ extension ClusterLog {
             if !voters.isEmpty { send(.voters(voters), to: node, &effects) }
             return
         }
+        let pull = PullFilter.Pull(after: index, snapshotIndex: snapshotIndex, snapshotBytes: snapshotBytes)
+        if index < raft.commitIndex, !pullFilter.admits(pull, from: node, now: now) { return }
         if let segment = raft.committedEntries(after: index) {
             send(.entries(segment), to: node, &effects)
         } else if index < raft.commitIndex {

@@ -111,6 +111,7 @@ package struct ClusterLog: ~Copyable, Sendable {
     private var leaderByHearsay: NodeID?
     var feed: Feed
     var waiters: [Waiter] = []
+    var pullFilter = PullFilter()
 
     /// The members by gossip, this node among them, sorted by id; empty: not known yet.
     package internal(set) var members: [LogMember] = []
