@@ -17,6 +17,8 @@ SCREENS = {"phone": (360, "light"), "dark": (1280, "dark"), "light": (1280, "lig
 HEIGHT = 900
 PATIENCE_SECONDS = 60
 TABS_MAX = 80
+# Chromium aborts its pending connections with this error when the machine's addresses or its own TLS settings change.
+NETWORK_CHANGED = "ERR_NETWORK_CHANGED"
 # As WebDriver names them.
 TAB, ENTER, ESCAPE, HOME, LEFT, RIGHT = "\ue004", "\ue007", "\ue00c", "\ue011", "\ue012", "\ue014"
 
@@ -51,6 +53,7 @@ def _start_chromium():
         options.add_argument(f"--{flag}")
     for flag in ("hide-scrollbars", "disable-lcd-text", "force-prefers-reduced-motion"):  # for still, small pictures
         options.add_argument(f"--{flag}")
+    options.add_argument("--disable-component-update")  # components change the TLS settings
     options.accept_insecure_certs = True
     options.set_capability("goog:loggingPrefs", {"browser": "ALL", "performance": "ALL"})
     return webdriver.Chrome(options=options, service=Service(shutil.which("chromedriver")))
@@ -65,10 +68,23 @@ class Browser:
         self.driver = _start_chromium()
         test.addCleanup(self.driver.quit)
         self._requests: list[str] = []
+        self._messages: list[str] = []
         if made_up:
             self.driver.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": _MADE_UP_STREAM})
         self._use_screen("light")
+        self.wait("the page loads", self._load)
+
+    def _load(self) -> bool:
+        """False if a network change aborted the request for the page or for one of its files."""
         self.driver.get(self.address)
+        self._messages = [entry["message"] for entry in self.driver.get_log("browser")]
+        return not any(NETWORK_CHANGED in text for text in (self.text("body"), *self._messages))
+
+    def _console(self) -> list[str]:
+        """The messages since the last call. The page repeats a request that a network change aborted."""
+        messages = self._messages + [entry["message"] for entry in self.driver.get_log("browser")]
+        self._messages = []
+        return [text for text in messages if NETWORK_CHANGED not in text]
 
     def run(self, script: str, *arguments: object) -> Any:
         return self.driver.execute_script(script, *arguments)
@@ -99,7 +115,7 @@ class Browser:
         try:
             return nodes.poll(what, time.monotonic() + PATIENCE_SECONDS, check, 0.1)
         except nodes.ClusterError as problem:
-            self.test.fail(f"{problem}; the page has:\n{self.text('body')}\n{self.driver.get_log('browser')}")
+            self.test.fail(f"{problem}; the page has:\n{self.text('body')}\n{self._console()}")
 
     def shows(self, selector: str, words: str = "") -> None:
         self.wait(f"'{words}' in {selector}", lambda: any(words in text for text in self.texts(selector)))
@@ -163,8 +179,7 @@ class Browser:
             self.test.assertEqual(self.run(_OVERFLOWING), [], f"too wide: {title}, {screen}")
         self.test.assertIn(self.address + "page.js", self.requests())
         self.test.assertEqual([asked for asked in self.requests() if not asked.startswith(self.address)], [], title)
-        messages = [entry["message"] for entry in self.driver.get_log("browser")]
-        self.test.assertEqual([text for text in messages if not (unanswered and "net::ERR_" in text)], [], title)
+        self.test.assertEqual([text for text in self._console() if not (unanswered and "net::ERR_" in text)], [], title)
 
     def _use_screen(self, screen: str, height: int = HEIGHT) -> None:
         width, scheme = SCREENS[screen]
