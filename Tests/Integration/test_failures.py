@@ -106,6 +106,7 @@ class FailureTest(ClusterTest):
         self.assertEqual(last.errors, 0)
         self.assert_true_to(checker, cluster)
 
+    @support.long
     def test_writes_wait_for_a_node_that_is_gone_once(self) -> None:
         """Those of its own slices until another serves them, those of others until they go on without its copy. Who led
         the log is marked: nobody is recorded as gone until there is another leader."""

@@ -106,6 +106,7 @@ class KeysTest(ClusterTest):
             seen[name] = (status["ring"]["hash"], members, len(events))
         return seen
 
+    @support.long
     def test_a_rotation_over_five_nodes_under_load(self) -> None:
         cluster = self.sealed(5)
         keys = [f"rotation:{index}" for index in range(10_000)]

@@ -108,6 +108,7 @@ class PackageTest(ClusterTest):
         script.chmod(0o755)
         return tree
 
+    @support.long
     def test_package_is_small_and_needs_little_and_lintian_finds_no_error(self) -> None:
         package = self.packages[0]
         needed = {part.split()[0] for part in self.field(package, "Depends").split(",")}
@@ -191,6 +192,7 @@ class PackageTest(ClusterTest):
         names = self.shell(machine, "henge status --names -n unix:/run/henge/n3/admin.sock")
         self.assertEqual(sorted(names.split()), ["n1", "n2", "n3"])
 
+    @support.long
     def test_package_makes_three_machines_a_cluster_that_restarts_and_upgrades_without_a_miss(self) -> None:
         machines = self.machines("n1", "n2", "n3")
         wire = Wire(machines)

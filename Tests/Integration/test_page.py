@@ -176,6 +176,7 @@ class PageTest(Visits):
         page.press("[data-do=sign-out]")
         page.lacks("#found pre, [data-do=value], [data-do=act]")
 
+    @support.long
     def test_page_forgets_flushes_and_forces_by_keyboard_alone(self) -> None:
         token = self.token("admin")
         cluster = self.cluster(arguments=(*self.tokens_file(), "--cluster-name", "shop"))
@@ -250,6 +251,7 @@ class PageTest(Visits):
 class RemotePageTest(Visits, NetworkTest):
     """The browser is on another machine than the nodes."""
 
+    @support.long
     def test_page_begins_shows_and_cancels_a_drain(self) -> None:
         token = self.token("operate")
         cluster = self.cluster(4, arguments=self.tokens_file())
@@ -333,6 +335,7 @@ class MadeUpPageTest(Visits):
         policy = self.page.run("return fetch('.').then(answer => answer.headers.get('content-security-policy'))")
         self.assertRegex(policy, "^default-src 'self';")
 
+    @support.long
     def test_page_has_room_for_100_nodes(self) -> None:
         page, status = self.page, self.overview["status"]
         names = [f"cache-{index}.eu-west.example.com" for index in range(100)]
@@ -356,6 +359,7 @@ class MadeUpPageTest(Visits):
         page.click("#nodes [data-do=more]")
         self.assertEqual(page.count("#nodes .name"), 100)
 
+    @support.long
     def test_page_shows_gaps_and_a_moment_in_all_charts(self) -> None:
         page, start = self.page, self.NOW - 3600
         samples = [
@@ -382,6 +386,7 @@ class MadeUpPageTest(Visits):
         self.assertIn("only 2 of 3 nodes · no events", page.text("#moment"))
         page.check("history")
 
+    @support.long
     def test_page_keeps_focus_and_selection_while_rows_change_places(self) -> None:
         page = self.page
 

@@ -76,6 +76,7 @@ class StatesTest(WatchedTest, NetworkTest):
         self.watch(1)
         self.assert_state("one node alone", "no replicas")
 
+    @support.long
     def test_states_of_three_nodes_from_their_start_to_a_lost_majority(self) -> None:
         cluster = self.watch(3, start=False)
         self.prometheus.wait_for("up")

@@ -22,6 +22,7 @@ class StreamsTest(NetworkTest):
     def types(self, cluster: NetworkCluster, name: str) -> list[str]:
         return [event["type"] for event in cluster.events(name)]
 
+    @support.long
     def test_a_node_whose_udp_is_closed_stays_a_member_and_hears_the_news(self) -> None:
         cluster = self.cluster(5)
         others = ["n1", "n2", "n4", "n5"]
@@ -79,6 +80,7 @@ class StreamsTest(NetworkTest):
 
 
 class TCPAloneTest(ClusterTest):
+    @support.long
     def test_a_cluster_that_gossips_over_tcp_alone(self) -> None:
         directory = self.enterContext(tempfile.TemporaryDirectory(prefix="henge-key-"))
         for sealed in (False, True):

@@ -127,6 +127,7 @@ class TerminalTest(ClusterTest):
                 self.assertEqual(terminal.finish(), (code, ""))
                 self.assertEqual(terminal.modes(), before)
 
+    @support.long
     def test_terminal_with_top_follows_keys_its_size_and_the_loss_of_nodes(self) -> None:
         cluster = self.cluster()
         checker, keys = self.filled(cluster, 20)
