@@ -101,6 +101,18 @@ class EvictionCheckerTest(unittest.TestCase):
         self.read(None, GIVEN_UP_SECONDS + 0.5)
         self.assert_misses({Miss.FALSE: 1})
 
+    def test_a_read_that_was_given_up_behind_another_is_a_false_miss(self) -> None:
+        self.read(self.set())
+        self.read(None, 5.0)
+        self.read(None, 0.5)
+        self.assert_misses({Miss.FALSE: 2})
+
+    def test_a_slow_miss_does_not_hide_a_loss(self) -> None:
+        self.read(self.set())
+        self.read(None, 0.8)
+        self.read(None)
+        self.assert_misses({Miss.FALSE: 1, Miss.LOST: 1})
+
     def test_a_miss_after_a_delete_or_a_failed_write_is_not_counted(self) -> None:
         self.read(self.set())
         self.checker.failed("k", self.checker.begin_write("k"))

@@ -7,7 +7,8 @@ Stale and wrong values are judged as `Checker` does. The first miss of an acknow
 - *evicted* otherwise. A lost item that nobody had read lately is counted here too.
 
 It counts as a *false miss* instead if a later read returns the value after all, or if the read took so long that the
-server gave up on it. It does not count at all while a write of the key has an unknown outcome.
+server may have given up on it; the next read then decides. It does not count at all while a write of the key has an
+unknown outcome.
 """
 
 from __future__ import annotations
@@ -22,8 +23,8 @@ from collections.abc import Callable
 from .checker import Checker, Known, Verdict
 
 RECENT_SECONDS = 10.0
-# Henge answers a read with a miss when it has waited 5 s for a primary.
-GIVEN_UP_SECONDS = 4.5
+# Henge answers a read with a miss when it has waited 5 s for a primary, or 0.5 s directly after such a timeout.
+GIVEN_UP_SECONDS = 0.45
 
 
 class Miss(enum.Enum):
