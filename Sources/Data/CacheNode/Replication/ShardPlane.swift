@@ -146,7 +146,7 @@ package struct ShardPlane: ~Copyable {
     /// The ring has changed.
     package mutating func follow(_ topology: Topology) {
         placement.follow(own: topology.own, copies: topology.copies, owners: topology.wanted)
-        store.recordsEvictions = pullsResyncs && configuration.rules.sharesEvictions && placement.wantsReplicas
+        store.recordsEvictions = sharesEvictions
         schedule.markAllDue()
     }
 
@@ -159,8 +159,12 @@ package struct ShardPlane: ~Copyable {
     package mutating func adopt(_ version: ClusterVersion) {
         pullsResyncs = version > .first
         resyncs.totalMax = pullsResyncs ? configuration.pulledResyncsMax : configuration.learnersMax
-        store.recordsEvictions = pullsResyncs && configuration.rules.sharesEvictions && placement.wantsReplicas
+        store.recordsEvictions = sharesEvictions
         schedule.markAllDue()
+    }
+
+    private var sharesEvictions: Bool {
+        pullsResyncs && configuration.rules.sharesEvictions && placement.wantsReplicas
     }
 
     /// Replicas that resync from this node are told so, and slow down.
