@@ -261,6 +261,42 @@ import Testing
         #expect(log.leaseUntil > now)
     }
 
+    @Test func `a cluster that one node has already left still reports only its writes to the older one`() throws {
+        let lives = (1...3 as ClosedRange<UInt64>).map { Life(node: NodeID(high: 0, low: $0), generation: 1) }
+        let (own, first, stranger) = (lives[0], lives[1], lives[2])
+        let configuration = ClusterLogConfiguration()
+        func makeLog(_ life: Life, bootstrapTime: UInt64) throws -> ClusterLog {
+            let settings = ClusterSettings(replicas: 1, partitionCode: 1, fenceDelayMilliseconds: 600)
+            let stored = ClusterLog.founding([life.node], configuration, start: (.newest, settings, bootstrapTime))
+            let now = Instant(nanoseconds: 0)
+            return try ClusterLog(life: life, stored: stored, configuration: configuration, now: now, randomSeed: 1)
+        }
+        var log = try makeLog(own, bootstrapTime: 1_800_000_900_000)
+        var now = Instant(nanoseconds: 0)
+        var effects: [ClusterLogEffect] = []
+        log.update(members: [LogMember(life: own)], wish: .none, now: now)
+        for step in 0..<400 {
+            now = now.advanced(byMilliseconds: 10)
+            // It leads the log by then.
+            if step == 300 {
+                log.propose([.begin(first), .end(first, isOver: true, heirs: [])], now: now, effects: &effects)
+            }
+            log.advance(to: now, effects: &effects)
+            while !effects.isEmpty {
+                if case .store = effects.removeFirst() { log.stored(now: now, effects: &effects) }
+            }
+        }
+        try #require(log.table.hasEnded(first) && log.leaseUntil > now)
+
+        let older = try makeLog(stranger, bootstrapTime: 1_800_000_000_000)
+        let lineage = Lineage(number: 0, branches: older.table.branches.all, isLed: true, weight: nil)
+        log.receive(lineage, from: stranger, stamp: nil, now, &effects)
+        let departures = effects.compactMap { effect -> Departure? in
+            if case .leave(let departure) = effect { departure } else { nil }
+        }
+        #expect(departures.map(\.cause) == [.otherCluster] && departures.map(\.writes) == [.after(0)])
+    }
+
     /// `SliceSearch` has all rules; these are noticed soon here too. By which seed changes with every message more.
     @Test(arguments: [SliceRules.without(\.awaitsRecordedDrop), .without(\.awaitsExpiredLeases)])
     func `without a rule there is harm`(rule: SliceRules) throws {

@@ -191,7 +191,7 @@ import Testing
             for life in lives { course.apply(.end(life, isOver: true, heirs: [])) }
         }
         func losses(after index: UInt64 = 1, there: Life...) -> [SliceLoss] {
-            course.table.losses(after: index, isThere: there.contains)
+            course.table.losses(after: index, isThere: there.contains).unreported(to: SliceTable())
         }
         course.apply(.drop(life(3)), by: life(1), slices)
         // Of the first ten slices there is nobody left, of the others somebody who cannot be asked.
@@ -211,6 +211,24 @@ import Testing
         let lost = [SliceLoss([0..<3], of: [life(2)]), SliceLoss([3..<5], of: [life(4)]), SliceLoss([5..<6], of: [])]
         #expect(other.apply(.comeBack(life(1, 2), emptied: [8..<9], lost: lost)) > 0)
         #expect((0..<10).filter { other.table[$0].emptyIndex == other.table.appliedIndex } == [3, 4, 5, 8])
+    }
+
+    @Test func `a replica that has joined the other branch first has reported its slices itself`() {
+        var leaving = course()
+        leaving.apply(.drop(life(3)), by: life(1), 0..<10)
+        let losses = leaving.table.losses(after: 1) { $0 == life(3) }
+        func unreported(_ losses: BranchLosses, afterReturnOf returned: Life) -> [Range<Int>] {
+            var other = course()
+            other.apply(.comeBack(returned, emptied: [], lost: []))
+            return losses.unreported(to: other.table).flatMap(\.slices)
+        }
+        #expect(unreported(losses, afterReturnOf: life(2)).isEmpty)
+        #expect(unreported(losses, afterReturnOf: life(3)) == [0..<10])
+        #expect(unreported(losses, afterReturnOf: life(2, 2)) == [0..<10], "it was restarted before it joined")
+
+        // The table does not record which generation of the last replica had the writes.
+        for life in [life(1), life(2)] { leaving.apply(.end(life, isOver: true, heirs: [])) }
+        #expect(unreported(leaving.table.losses(after: 1) { $0 == life(3) }, afterReturnOf: life(2)) == [0..<10])
     }
 
     @Test func `a copy of the table keeps what it had`() {

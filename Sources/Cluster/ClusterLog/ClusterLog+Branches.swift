@@ -57,13 +57,12 @@ package struct Arrival: Sendable {
     /// Slices that were written in the branch that the node comes from; nil where it was in none.
     package var emptied: [Range<Int>]?
     /// Slices that the branch lost.
-    package var lost: [SliceLoss]
+    package var lost = BranchLosses()
 
-    package init(contact: NodeID, branch: UInt64, emptied: [Range<Int>]?, lost: [SliceLoss] = []) {
+    package init(contact: NodeID, branch: UInt64, emptied: [Range<Int>]?) {
         self.contact = contact
         self.branch = branch
         self.emptied = emptied
-        self.lost = lost
     }
 }
 
@@ -267,8 +266,8 @@ extension ClusterLog {
         if shared == 0, !mayHaveServed(beside: stamp) {
             departure.writes = .nothing
         } else if appliedIndex > shared {
-            // The table knows which writers are gone only for its last branch. Another cluster has none of them.
-            let isKnown = table.branches.all.last?.sharedIndex ?? 0 <= shared && (shared > 0 || !table.hasEnds)
+            // The table knows which writers are gone only for its last branch.
+            let isKnown = table.branches.all.last?.sharedIndex ?? 0 <= shared
             departure.writes = isKnown ? .after(shared) : .all
         }
         leave(departure, &effects)

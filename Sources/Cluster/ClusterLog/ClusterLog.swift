@@ -722,7 +722,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         guard appliedIndex > 0, nextOwnProposal <= now else { return }
         if let arrival, let emptied = arrival.emptied, !table.branches.hasReturned(life) {
             nextOwnProposal = now.advanced(byMilliseconds: configuration.retryMilliseconds)
-            _ = record([.comeBack(life, emptied: emptied, lost: arrival.lost)], now, &effects)
+            _ = record([.comeBack(life, emptied: emptied, lost: arrival.lost.unreported(to: table))], now, &effects)
             return
         }
         // A life that no majority answers would be ended again, and so would the one after it.

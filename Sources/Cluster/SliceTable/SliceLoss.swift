@@ -13,29 +13,53 @@ package struct SliceLoss: Hashable, Sendable {
     }
 }
 
+/// The slices for which the nodes of a branch that ends may not be able to report whether they were written.
+package struct BranchLosses: Hashable, Sendable {
+    /// Slices whose last replica has ended.
+    package var ended: [SliceLoss] = []
+    /// Slices whose replicas are all out of reach. They may have crashed, or have left for the other branch.
+    package var unreachable: [SliceLoss] = []
+
+    package init() {}
+
+    /// What the branch with that table has to empty. A replica that has already joined it has reported its own writes.
+    package func unreported(to table: SliceTable) -> [SliceLoss] {
+        // A later generation does not count: a process that was restarted does not know what it wrote.
+        ended + unreachable.filter { !$0.lives.contains(where: table.branches.returned.contains) }
+    }
+}
+
 extension SliceTable {
     /// What this branch lost after an entry, for another branch to which its nodes come.
     ///
     /// - Parameter isThere: whether a life can be asked, or ask itself, what was written.
-    package func losses(after index: UInt64, isThere: (Life) -> Bool) -> [SliceLoss] {
+    package func losses(after index: UInt64, isThere: (Life) -> Bool) -> BranchLosses {
         // With the beginning of a branch end the lives that go on elsewhere.
         let beginnings = branches.all.map { $0.sharedIndex + 1 }
         let areThere = lives.nodes.indices.map { isThere(life(in: NodeSlot($0))) }
-        var losses: [(owners: CopySet, slices: [Range<Int>])] = []
-        for slice in 0..<sliceCount {
-            let row = self[slice]
-            var owners = row.copies
-            if row.lostIndex > index, !beginnings.contains(row.lostIndex) {
-                // Where that was not the first time, the last who had it does not know what there was before.
-                let isFirst = row.emptyIndex <= index || row.emptyIndex > row.lostIndex
-                owners = isFirst ? CopySet([row.lostSlot]) : CopySet()
-            } else if owners.isEmpty || owners.contains(where: { areThere[Int($0)] }) {
-                continue
-            }
-            let place = losses.firstIndex { $0.owners == owners } ?? losses.count
-            if place == losses.count { losses.append((owners, [])) }
-            losses[place].slices.add(slice)
+        func isLost(_ row: SliceRow) -> Bool { row.lostIndex > index && !beginnings.contains(row.lostIndex) }
+        var losses = BranchLosses()
+        losses.ended = groupSlices { row in
+            guard isLost(row) else { return nil }
+            // Where that was not the first time, the last who had it does not know what there was before.
+            let isFirst = row.emptyIndex <= index || row.emptyIndex > row.lostIndex
+            return isFirst ? CopySet([row.lostSlot]) : CopySet()
         }
-        return losses.map { loss in SliceLoss(loss.slices, of: loss.owners.map(life)) }
+        losses.unreachable = groupSlices { row in
+            isLost(row) || row.copies.isEmpty || row.copies.contains { areThere[Int($0)] } ? nil : row.copies
+        }
+        return losses
+    }
+
+    /// Groups the slices by their result of `owners`, and leaves out those for which it is nil.
+    private func groupSlices(by owners: (SliceRow) -> CopySet?) -> [SliceLoss] {
+        var groups: [(owners: CopySet, slices: [Range<Int>])] = []
+        for slice in 0..<sliceCount {
+            guard let owners = owners(self[slice]) else { continue }
+            let place = groups.firstIndex { $0.owners == owners } ?? groups.count
+            if place == groups.count { groups.append((owners, [])) }
+            groups[place].slices.add(slice)
+        }
+        return groups.map { group in SliceLoss(group.slices, of: group.owners.map(life)) }
     }
 }

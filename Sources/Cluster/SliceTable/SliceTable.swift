@@ -83,9 +83,6 @@ package struct SliceTable: Hashable, Sendable {
     /// The newest generation of a node that any entry has named; 0 if none has. It never falls along one log.
     package func newestGeneration(of node: NodeID) -> UInt64 { slot(of: node).map { life(in: $0).generation } ?? 0 }
 
-    /// Whether any generation of any node has ended.
-    package var hasEnds: Bool { lives.endCount > 0 }
-
     /// How the slices' rows name a life; nil where it has ended or no entry has named it.
     package func slot(of life: Life) -> NodeSlot? { lives.slot(of: life) }
 

@@ -296,7 +296,7 @@ package final class LogWorld {
         case .all: arrival.emptied = [0..<sliceCount]
         case .after(let index):
             arrival.emptied = (0..<sliceCount).filter { node.slices[$0].writtenAt > index }.map { $0..<($0 + 1) }
-            arrival.lost = node.log?.table.losses(after: index) { isThere($0, for: node) } ?? []
+            arrival.lost = node.log?.table.losses(after: index) { isThere($0, for: node) } ?? BranchLosses()
         }
         tell("n\(node.index) leaves its branch; written there: \(arrival.emptied ?? []), lost: \(arrival.lost)")
         // What it has from there is worthless, and its epochs mean nothing elsewhere.
