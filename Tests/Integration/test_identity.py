@@ -289,10 +289,11 @@ class SecondClusterTest(RecipeTest, NetworkTest):
         cluster.network.heal()
         healed = time.monotonic()
         # Only reads until the clusters have merged: a write would empty another slice.
+        # A node forwards requests as soon as it knows the older cluster, but is ready only once it has joined.
         self.wait(
             cluster,
-            "the older cluster's keys at the younger's nodes",
-            lambda: all(recipes.try_read(node, KEYS[40:60]) for node in younger),
+            "the younger's nodes ready, with the older cluster's keys",
+            lambda: all(recipes.try_read(node, KEYS[40:60]) and recipes.is_ready(node) for node in younger),
         )
         self.assert_service(cluster, "two clusters meet", since=healed)
         for node in cluster.nodes:
