@@ -31,6 +31,21 @@ import Testing
         memory.remember([]) { $0.low == 3 }
         #expect(memory.members?.map(\.label) == ["n3"])
     }
+
+    @Test func `a voter that was replaced while the lease lasted is not waited for`() {
+        let own = NodeID(high: 0, low: 1)
+        var replaced = ClusterMemory()
+        replaced.remember([record(2, "n2", at: 2), record(3, "n3", at: 3)]) { _ in true }
+        var moved = replaced
+
+        let withNewNode = [record(3, "n3", at: 3), record(7, "other", at: 2)]
+        replaced.remember(withNewNode) { _ in true }
+        #expect(replaced.missing(from: withNewNode, own: own).isEmpty)
+
+        // A member that moves to the voter's address says nothing about the voter.
+        moved.remember([record(3, "n3", at: 2)]) { _ in true }
+        #expect(moved.missing(from: [record(3, "n3", at: 2)], own: own).map(\.label) == ["n2"])
+    }
 }
 
 @Suite struct UpgradeWatchTests {

@@ -46,10 +46,13 @@ package struct ClusterMemory: Hashable, Sendable {
     }
 
     /// Remembers the present members. Call it only with a lease: without one, gossip may know just a part of the cluster.
-    /// A member that has left gossip is kept for as long as it is a voter.
+    /// A member that has left gossip is kept for as long as it is a voter, unless a new node has its address. That node is
+    /// remembered in its place, and would no longer count as new.
     mutating func remember(_ others: [MemberRecord], isVoter: (NodeID) -> Bool) {
+        let known = Set((members ?? []).compactMap(\.id))
         let absentVoters = (members ?? []).filter { member in
-            member.id.map { id in isVoter(id) && !others.contains { $0.id == id } } ?? false
+            guard let id = member.id, isVoter(id), !others.contains(where: { $0.id == id }) else { return false }
+            return !member.isAccounted(for: others) { !known.contains($0.id) }
         }
         members = others.map { RememberedMember(id: $0.id, name: $0.name, endpoint: $0.cluster) } + absentVoters
     }
