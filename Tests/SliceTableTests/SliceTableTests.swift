@@ -191,7 +191,8 @@ import Testing
             for life in lives { course.apply(.end(life, isOver: true, heirs: [])) }
         }
         func losses(after index: UInt64 = 1, there: Life...) -> [SliceLoss] {
-            course.table.losses(after: index, isThere: there.contains).unreported(to: SliceTable())
+            let losses = course.table.losses(after: index, isThere: there.contains)
+            return losses.ended + losses.unreachable
         }
         course.apply(.drop(life(3)), by: life(1), slices)
         // Of the first ten slices there is nobody left, of the others somebody who cannot be asked.
@@ -217,14 +218,16 @@ import Testing
         var leaving = course()
         leaving.apply(.drop(life(3)), by: life(1), 0..<10)
         let losses = leaving.table.losses(after: 1) { $0 == life(3) }
-        func unreported(_ losses: BranchLosses, afterReturnOf returned: Life) -> [Range<Int>] {
+        func unreported(_ losses: BranchLosses, afterReturnOf returned: Life) -> [Range<Int>]? {
             var other = course()
             other.apply(.comeBack(returned, emptied: [], lost: []))
-            return losses.unreported(to: other.table).flatMap(\.slices)
+            return losses.report(to: other.table, waitedMilliseconds: .max)?.flatMap(\.slices)
         }
-        #expect(unreported(losses, afterReturnOf: life(2)).isEmpty)
+        #expect(unreported(losses, afterReturnOf: life(2)) == [])
         #expect(unreported(losses, afterReturnOf: life(3)) == [0..<10])
         #expect(unreported(losses, afterReturnOf: life(2, 2)) == [0..<10], "it was restarted before it joined")
+        #expect(losses.report(to: SliceTable(), waitedMilliseconds: 0) == nil, "its report may be in a later entry")
+        #expect(losses.report(to: SliceTable(), waitedMilliseconds: BranchLosses.patienceMilliseconds)?.count == 1)
 
         // The table does not record which generation of the last replica had the writes.
         for life in [life(1), life(2)] { leaving.apply(.end(life, isOver: true, heirs: [])) }

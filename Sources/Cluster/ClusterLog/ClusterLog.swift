@@ -721,8 +721,10 @@ package struct ClusterLog: ~Copyable, Sendable {
     private mutating func lookAfterOwnLife(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
         guard appliedIndex > 0, nextOwnProposal <= now else { return }
         if let arrival, let emptied = arrival.emptied, !table.branches.hasReturned(life) {
+            let waited = now.milliseconds(since: started)
+            guard let lost = arrival.lost.report(to: table, waitedMilliseconds: waited) else { return }
             nextOwnProposal = now.advanced(byMilliseconds: configuration.retryMilliseconds)
-            _ = record([.comeBack(life, emptied: emptied, lost: arrival.lost.unreported(to: table))], now, &effects)
+            _ = record([.comeBack(life, emptied: emptied, lost: lost)], now, &effects)
             return
         }
         // A life that no majority answers would be ended again, and so would the one after it.

@@ -15,6 +15,9 @@ package struct SliceLoss: Hashable, Sendable {
 
 /// The slices for which the nodes of a branch that ends may not be able to report whether they were written.
 package struct BranchLosses: Hashable, Sendable {
+    /// How long a node waits for the reports of unreachable replicas. It may not have received the whole log yet.
+    package static let patienceMilliseconds: UInt64 = 700
+
     /// Slices whose last replica has ended.
     package var ended: [SliceLoss] = []
     /// Slices whose replicas are all out of reach. They may have crashed, or have left for the other branch.
@@ -23,9 +26,14 @@ package struct BranchLosses: Hashable, Sendable {
     package init() {}
 
     /// What the branch with that table has to empty. A replica that has already joined it has reported its own writes.
-    package func unreported(to table: SliceTable) -> [SliceLoss] {
+    ///
+    /// - Returns: nil while it is worth waiting for more entries of the log.
+    package func report(to table: SliceTable, waitedMilliseconds: UInt64) -> [SliceLoss]? {
         // A later generation does not count: a process that was restarted does not know what it wrote.
-        ended + unreachable.filter { !$0.lives.contains(where: table.branches.returned.contains) }
+        let unreported = unreachable.filter { !$0.lives.contains(where: table.branches.returned.contains) }
+        // Replicas that are members of that branch have nothing to report.
+        let isAwaited = unreported.contains { $0.lives.allSatisfy { table.slot(of: $0) == nil } }
+        return isAwaited && waitedMilliseconds < Self.patienceMilliseconds ? nil : ended + unreported
     }
 }
 
