@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import pathlib
 import time
 
@@ -116,6 +117,12 @@ class ClockTest(RecipeTest):
 
 
 class LeaseTest(RecipeTest, NetworkTest):
+    def assert_replies_not_stale(self, node: Node, client: recipes.Client, count: int) -> None:
+        """A node without a lease closes the connection instead if an event-loop iteration takes long."""
+        with contextlib.suppress(ConnectionError):
+            for key, value in client.values(count):
+                self.assert_not_stale(node, {key: value})
+
     def pause_with_frozen_clock(self, fault: str, *, receives: bool) -> None:
         """The wall clock goes on during the pause. With `receives`, packets from peers wait for the node afterwards."""
         cluster = self.cluster(own_clocks=True)
@@ -140,7 +147,7 @@ class LeaseTest(RecipeTest, NetworkTest):
         self.assert_not_stale(paused, recipes.try_read(paused, keys))
         cluster.network.heal()
         healed = time.monotonic()
-        self.assert_not_stale(paused, dict(client.values(len(keys))))
+        self.assert_replies_not_stale(paused, client, len(keys))
         self.assert_service(cluster, fault, since=healed)
         self.assert_nothing_lost(cluster)
 
@@ -165,7 +172,7 @@ class LeaseTest(RecipeTest, NetworkTest):
         # Acknowledged as soon as the voters consider the lease over. The old primary must do so too.
         self.delete(other, keys)
         client.send(f"get {key}" for key in keys)
-        self.assert_not_stale(slow, dict(client.values(len(keys))))
+        self.assert_replies_not_stale(slow, client, len(keys))
         cluster.network.heal()
         self.assert_service(cluster, "partition with a slewed clock")
         self.assert_nothing_lost(cluster)
