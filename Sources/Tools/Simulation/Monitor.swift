@@ -3,6 +3,7 @@ import ClusterControl
 import ClusterCore
 import Membership
 import PeerProtocol
+import SliceTable
 
 /// What is counted in a run, and what the faults so far excuse.
 struct Monitor {
@@ -296,7 +297,20 @@ extension World {
             held += census.held
         }
         if held != Slice.count { return "\(held) slices are held" }
-        return disagreement(alive) ?? missingCopy(alive)
+        return disagreement(alive) ?? missingCopy(alive) ?? alive.lazy.compactMap(pendingRemoval).first
+    }
+
+    /// The removal of a late replica that is proposed but not applied yet. Its slice is about to be under-replicated.
+    private func pendingRemoval(at process: Process) -> String? {
+        let wanted = process.control.topology.copies
+        var found: Int?
+        process.shards.withEach { shard in
+            shard.holdings { slice, _ in
+                guard shard.proposal(of: slice)?.kind == .drop, let replicas = shard.copies(of: slice) else { return }
+                if replicas.count < wanted { found = slice }
+            }
+        }
+        return found.map { "\(process.node.name) is removing a replica that slice \($0) needs" }
     }
 
     /// A copy that the log names and that lacks something.
