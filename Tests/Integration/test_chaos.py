@@ -59,7 +59,7 @@ class EvictionCheckerTest(unittest.TestCase):
         self.now += 0.001
         before = self.checker.before_read("k")
         self.now += seconds
-        return self.checker.read("k", before, data, "n1")
+        return self.checker.read("k", before, data, "n1 (multi-get)")
 
     def assert_misses(self, expected: dict[Miss, int]) -> None:
         self.assertEqual(dict(+self.checker.misses), expected)
@@ -97,17 +97,26 @@ class EvictionCheckerTest(unittest.TestCase):
         self.assert_misses({Miss.LOST: 1})
 
     def test_a_read_that_the_server_gave_up_is_a_false_miss(self) -> None:
+        self.checker.cut_off = "n1"
         self.read(self.set())
         self.read(None, GIVEN_UP_SECONDS + 0.5)
         self.assert_misses({Miss.FALSE: 1})
 
     def test_a_read_that_was_given_up_behind_another_is_a_false_miss(self) -> None:
+        self.checker.cut_off = "n1"
         self.read(self.set())
         self.read(None, 5.0)
         self.read(None, 0.5)
         self.assert_misses({Miss.FALSE: 2})
 
+    def test_a_slow_miss_at_a_node_that_is_not_cut_off_is_a_loss(self) -> None:
+        self.checker.cut_off = "n2"
+        self.read(self.set())
+        self.read(None, 0.8)
+        self.assert_misses({Miss.LOST: 1})
+
     def test_a_slow_miss_does_not_hide_a_loss(self) -> None:
+        self.checker.cut_off = "n1"
         self.read(self.set())
         self.read(None, 0.8)
         self.read(None)

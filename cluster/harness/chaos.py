@@ -24,7 +24,7 @@ from .chaos_checker import EvictionChecker, Miss
 from .chaos_henge import henge_target
 from .chaos_proxy import proxy_target
 from .chaos_record import Event, Record, Sample
-from .chaos_series import NODES, series
+from .chaos_series import NODES, Kind, series
 from .chaos_target import Target
 from .full_cache import FullCache
 from .generator import Generator
@@ -79,6 +79,7 @@ class Run:
             total = self._record.samples[-1]
             counts = f"{total.reads:,} reads, {total.stale + total.wrong:,} stale, {total.lost:,} lost"
             print(f"{chaos_timeline.clock(began):>6}  {fault!s:24} so far {counts}", flush=True)
+            self._checker.cut_off = fault.node if fault.kind is Kind.PARTITION else None
             try:
                 chaos_target.apply(fault, self._target, self._generator, self._record.seed)
                 self._target.wait_recovered()

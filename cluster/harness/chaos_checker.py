@@ -6,9 +6,9 @@ Stale and wrong values are judged as `Checker` does. The first miss of an acknow
   write as much as a node holds, so neither LRU nor S3-FIFO has a reason to evict such an item;
 - *evicted* otherwise. A lost item that nobody had read lately is counted here too.
 
-It counts as a *false miss* instead if a later read returns the value after all, or if the read took so long that the
-server may have given up on it; the next read then decides. It does not count at all while a write of the key has an
-unknown outcome.
+It counts as a *false miss* instead if a later read returns the value after all, or if a node that is cut off took so
+long that it may have given up on the read; the next read then decides. It does not count at all while a write of the
+key has an unknown outcome.
 """
 
 from __future__ import annotations
@@ -53,6 +53,8 @@ class EvictionChecker(Checker):
         super().__init__(keys)
         self.reads = self.hits = self.acknowledgements = 0
         self.misses: collections.Counter[Miss] = collections.Counter()
+        # The node that the latest fault has cut off from the others.
+        self.cut_off: str | None = None
         self._clock = clock
         self._histories = {key: _History(0) for key in keys}
         self._counting = threading.Lock()
@@ -81,7 +83,7 @@ class EvictionChecker(Checker):
             if history.number == before.number and verdict is Verdict.HIT:
                 self._hit(history, before.began)
             elif history.number == before.number and verdict is Verdict.MISS:
-                self._miss(history, before.began)
+                self._miss(history, before.began, node=where.partition(" ")[0])
         return verdict
 
     def _hit(self, history: _History, began: float) -> None:
@@ -91,11 +93,11 @@ class EvictionChecker(Checker):
             self.misses[Miss.FALSE] += 1
             history.miss = None
 
-    def _miss(self, history: _History, began: float) -> None:
+    def _miss(self, history: _History, began: float, node: str) -> None:
         if history.miss:
             return
         now = self._clock()
-        if now - began >= GIVEN_UP_SECONDS:
+        if node == self.cut_off and now - began >= GIVEN_UP_SECONDS:
             self.misses[Miss.FALSE] += 1
             return
         history.miss = Miss.LOST if now - history.last_hit <= RECENT_SECONDS else Miss.EVICTED
