@@ -58,6 +58,34 @@ import Testing
         #expect(most <= Shard.cleanedInVainMax + 2 * segment, "\(most) records for one store")
     }
 
+    /// As on a node of a cluster, which has only some of the slices.
+    @Test(arguments: [2, 8, 64] as [UInt64])
+    func `items of a few slices lie near their buckets`(oneSliceIn: UInt64) {
+        let hash: @Sendable (UnsafeRawBufferPointer) -> UInt64 = { key in
+            let hash = KeyHash.hash(key)
+            return (hash % (256 / oneSliceIn) * oneSliceIn) << 50 | KeyHash.mix(hash) >> 14
+        }
+        var shard = Shard(slices: 0..<256, configuration: StoreConfiguration(memoryBytes: 8 << 20), hash: hash)
+        let count = 200 * 256 / Int(oneSliceIn)
+        for number in 0..<count {
+            let entry = Entry(key: Array("k\(number)".utf8), version: 1)
+            _ = put(entry, into: &shard, hash: entry.key.withUnsafeBytes(hash), now: at(1_000_000))
+        }
+        let index = shard.index
+        var distance = 0
+        for page in (0..<index.pageCount).map({ index.page(UInt32($0)) }) {
+            let buckets = page.pointee.bucketCount
+            for bucket in 0..<buckets {
+                let slots = UnsafeBufferPointer(start: index.bucket(bucket, of: page), count: HashIndex.bucketSlots)
+                for slot in slots where slot != 0 {
+                    distance += (bucket - index.bucketIndex(slot >> Slot.tagShift, in: page) + buckets) % buckets
+                }
+            }
+        }
+        #expect(shard.statistics.items == count)
+        #expect(distance < count / 2, "\(count) items are \(distance) buckets away in all")
+    }
+
     @Test func `housekeeping looks at no more than its budget`() {
         var bench = Bench(configuration: StoreConfiguration(memoryBytes: 8 << 20))
         for number in 0..<30_000 { _ = bench.run(Request(.set, "k\(number)", "value", expiry: 1060)) }

@@ -12,16 +12,18 @@ import Glibc
 // The idea used. The circle of hashes is cut into *pages*, contiguous ranges, found by the top bits of the hash in a
 // directory as in extendible hashing (Fagin and others, 1979). A page has one to seven *extents* of 1 KiB, sixteen
 // buckets of eight slots each, and grows by one extent at a time; at seven it becomes two pages of four. A bucket is
-// one cache line. Within a page buckets lie in the order of the hash, so that a slice is a run of buckets, whatever the
-// size of the page. A full bucket spills into the next one of the page, and its bit says so: a miss stops at the first
+// one cache line. A full bucket spills into the next one of the page, and its bit says so: a miss stops at the first
 // bucket whose bit is not set.
+//
+// Within a page, buckets are not in hash order. A node of a cluster has only some of a page's slices, and a resync
+// inserts in hash order; in both cases the items would crowd into a few buckets. Listing a slice reads its whole pages.
 //
 // A slot holds enough of the hash to be moved without a look at its item:
 //
 //     63 … 38 tag    37 36 frequency    35 34 kind    33 … 0 location, in units of four bytes
 //
-// The tag is a fixed window of the hash, so that growing and splitting read slots only. Its upper bits name the page
-// and the bucket; at least 13 bits are left to tell the items of a bucket apart before their keys are compared.
+// The tag is a fixed window of the hash, so that growing and splitting read slots only. Its upper bits name the page,
+// and all of them the bucket; at least 13 bits are left to tell the items of a bucket apart before their keys are compared.
 
 /// A range of the circle: where its slots are.
 struct Page {
@@ -216,16 +218,12 @@ struct HashIndex {
         page(directory[Int(truncatingIfNeeded: position &>> UInt64(64 &- depth))])
     }
 
-    /// The bucket where a tag belongs, of that many.
-    @inline(__always)
-    func bucketIndex(_ tag: UInt64, depth: UInt8, bucketCount: Int) -> Int {
-        let inPage = tag &<< (UInt64(depth) &- initialDepth) & Self.tagMask
-        return Int(truncatingIfNeeded: (inPage &* UInt64(bucketCount)) &>> Self.tagBits)
-    }
-
+    /// The bucket where a tag belongs.
     @inline(__always)
     func bucketIndex(_ tag: UInt64, in page: PagePointer) -> Int {
-        bucketIndex(tag, depth: page.pointee.depth, bucketCount: page.pointee.bucketCount)
+        // Fibonacci hashing, which spreads any range of tags evenly.
+        let spread = UInt32(truncatingIfNeeded: tag) &* 0x9E37_79B1
+        return Int(truncatingIfNeeded: (UInt64(spread) &* UInt64(truncatingIfNeeded: page.pointee.bucketCount)) &>> 32)
     }
 
     @inline(__always)
@@ -593,22 +591,14 @@ struct HashIndex {
 
     /// Collects the slots of a page whose tags are in a range, in no order.
     func forEachSlot(of page: PagePointer, tags: ClosedRange<UInt64>, _ body: (SlotPointer) -> Void) {
-        let bucketCount = page.pointee.bucketCount
-        if bucketCount == 0 { return }
-        var index = bucketIndex(tags.lowerBound, in: page)
-        let last = bucketIndex(tags.upperBound, in: page)
-        var isBehind = false
-        for _ in 0..<bucketCount {
+        let (first, width) = (tags.lowerBound, tags.upperBound &- tags.lowerBound)
+        for index in 0..<page.pointee.bucketCount {
             let bucket = bucket(index, of: page)
             for slotIndex in 0..<Self.bucketSlots {
                 let slot = bucket[slotIndex]
-                if slot & Slot.kindMask != 0, tags.contains(slot &>> Slot.tagShift) { body(bucket + slotIndex) }
+                // One comparison, which rarely holds: the processor predicts it.
+                if slot &>> Slot.tagShift &- first <= width, slot != 0 { body(bucket + slotIndex) }
             }
-            // Behind the last bucket there may be what spilled out of it.
-            if index == last { isBehind = true }
-            if isBehind, !page.isSpilled(index) { return }
-            index += 1
-            if index == bucketCount { index = 0 }
         }
     }
 }

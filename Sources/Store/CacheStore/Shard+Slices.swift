@@ -22,13 +22,16 @@ struct SliceWalk {
         if page.pointee.count > 0 {
             let tags = index.tag(start)...index.tag(isLast ? last : end - 1)
             withUnsafeTemporaryAllocation(of: Entry.self, capacity: Int(page.pointee.count)) { buffer in
-                var count = 0
-                index.forEachSlot(of: page, tags: tags) {
-                    Prefetch.read(segments.record(Slot.location($0.pointee)).raw)
-                }
+                var (candidates, count) = (0, 0)
                 index.forEachSlot(of: page, tags: tags) { slot in
+                    Prefetch.read(segments.record(Slot.location(slot.pointee)).raw)
+                    buffer[candidates] = (0, slot)
+                    candidates += 1
+                }
+                for candidate in 0..<candidates {
+                    let slot = buffer[candidate].slot
                     let hash = hash(segments.record(Slot.location(slot.pointee)).key)
-                    guard Slice.index(of: hash) == slice, hash & (1 << Slice.placeBits - 1) >= cursor else { return }
+                    guard Slice.index(of: hash) == slice, hash & (1 << Slice.placeBits - 1) >= cursor else { continue }
                     buffer[count] = (hash, slot)
                     count += 1
                 }
@@ -56,6 +59,7 @@ extension Shard {
     /// same hash are visited together, even if the visitor returned false on the first of them.
     public func scan(slice: Int, from cursor: UInt64, now: Now, _ visit: (ItemView) -> Bool) -> UInt64? {
         let walk = walk(slice)
+        if row(slice).pointee.count == 0, row(slice).pointee.tombstones == 0 { return nil }
         var next = cursor < 1 << Slice.placeBits ? cursor : nil
         while let from = next {
             var stoppedAt: UInt64?
