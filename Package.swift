@@ -68,8 +68,15 @@ func library(_ place: String, pkgConfig: String, apt: String) -> Target {
     .systemLibrary(name: name(place), path: "Sources/\(place)", pkgConfig: pkgConfig, providers: [.apt([apt])])
 }
 
+/// Tests with long loops of their own. The others run hardly faster when optimized, and take twice as long to compile.
+let optimizedTests: Set = [
+    "CacheNodeTests", "CacheStoreTests", "ClusterCoreTests", "ClusterLogTests", "HashRingTests", "LeasesTests",
+    "LoadGeneratorTests", "MemcacheProtocolTests", "RaftTests", "SliceTableTests", "TidyTests",
+]
+
 func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
-    .testTarget(name: name, dependencies: dependencies, swiftSettings: settings)
+    let optimization: [SwiftSetting] = optimizedTests.contains(name) ? [] : [.unsafeFlags(["-Onone"])]
+    return .testTarget(name: name, dependencies: dependencies, swiftSettings: settings + optimization)
 }
 
 let package = Package(

@@ -78,6 +78,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         var until: Instant
     }
 
+    private let inPlace = InPlace()
     let configuration: ClusterLogConfiguration
     var random: Xoshiro256
     package internal(set) var life: Life
