@@ -4,6 +4,9 @@ import Sealing
 
 /// A connection between nodes that share a cluster key: what is read and written is sealed on the way.
 final class SealedConnection {
+    /// How much is encrypted before it is written. A small piece is still in the processor's cache when the kernel copies it.
+    static let pieceBytes = 2 * LinkSealer.recordBytesMax
+
     private var sealer: LinkSealer
     /// The sealer's, which is copied whenever it is asked.
     private var isEstablished = false
@@ -57,16 +60,23 @@ final class SealedConnection {
         return received
     }
 
-    /// Seals what waits in `plain`, once the handshake is done, and writes what is sealed. `all`: the kernel has taken
-    /// everything that could be sent so far.
+    /// Encrypts and writes what waits in `plain`, once the handshake is done. What the kernel has no room for stays there,
+    /// apart from one piece. `all`: the kernel has taken everything that could be sent so far.
     func send(_ descriptor: Int32, from plain: inout TransmitBuffer) -> Sent {
         if !isEstablished { isEstablished = sealer.isEstablished }
-        if isEstablished, !plain.isEmpty {
-            sealer.seal(plain.unsent, into: &output.buffer)
-            plain.removeAll()
-        }
-        let sent = Socket.send(descriptor, from: &output)
-        if case .all = sent { output.removeAll() }
+        let waiting = plain.unsent.prefix(isEstablished ? .max : 0)
+        var taken = 0
+        var sent = Sent.all
+        repeat {
+            if output.isEmpty {
+                let piece = UnsafeRawBufferPointer(rebasing: waiting.dropFirst(taken).prefix(Self.pieceBytes))
+                sealer.seal(piece, into: &output.buffer)
+                taken += piece.count
+            }
+            sent = Socket.send(descriptor, from: &output)
+        } while sent == .all && taken < waiting.count
+        if taken == plain.unsentBytes { plain.removeAll() } else { plain.consume(taken) }
+        if sent == .all { output.removeAll() }
         return sent
     }
 }
