@@ -124,9 +124,13 @@ public struct ByteBuffer: ~Copyable {
         source.withUnsafeBytes { append($0) }
     }
 
-    @inlinable
+    /// Always inlined: the length of a literal is known there, so the copy is one or two stores instead of a call.
+    @inlinable @inline(__always)
     public mutating func append(_ text: StaticString) {
-        append(UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
+        let added = text.utf8CodeUnitCount
+        if capacity &- count < added { grow(added) }
+        (base + count).copyMemory(from: text.utf8Start, byteCount: added)
+        used &+= added
     }
 
     /// UTF-8; for what is not on the hot path. A literal takes the overload above.
@@ -144,14 +148,14 @@ public struct ByteBuffer: ~Copyable {
     }
 
     /// Appends an unsigned number in decimal digits.
-    @inlinable
+    @inlinable @inline(__always)
     public mutating func appendDecimal(_ value: UInt64) {
+        if value < 10 { append(UInt8(truncatingIfNeeded: value) &+ 48) } else { appendDigits(value) }
+    }
+
+    @usableFromInline
+    mutating func appendDigits(_ value: UInt64) {
         if capacity &- count < 20 { grow(20) }
-        if value < 10 {
-            base.storeBytes(of: UInt8(truncatingIfNeeded: value) &+ 48, toByteOffset: count, as: UInt8.self)
-            used &+= 1
-            return
-        }
         var digits = 1
         var bound: UInt64 = 10
         while value >= bound {

@@ -42,13 +42,13 @@ package enum DumpWriter {
         expiry: UInt32?,
         to buffer: inout ByteBuffer
     ) {
-        buffer.appendLiteral("ITEM ")
+        buffer.append("ITEM ")
         buffer.append(key)
-        buffer.appendLiteral(" [")
+        buffer.append(" [")
         buffer.appendDecimal(UInt64(valueLength))
-        buffer.appendLiteral(" b; ")
+        buffer.append(" b; ")
         buffer.appendDecimal(UInt64(expiry ?? 0))
-        buffer.appendLiteral(" s]\r\n")
+        buffer.append(" s]\r\n")
     }
 
     /// `PREFIX name get n hit n set n del n`.
@@ -60,17 +60,17 @@ package enum DumpWriter {
         deletes: UInt64,
         to buffer: inout ByteBuffer
     ) {
-        buffer.appendLiteral("PREFIX ")
+        buffer.append("PREFIX ")
         buffer.append(name)
-        buffer.appendLiteral(" get ")
+        buffer.append(" get ")
         buffer.appendDecimal(gets)
-        buffer.appendLiteral(" hit ")
+        buffer.append(" hit ")
         buffer.appendDecimal(hits)
-        buffer.appendLiteral(" set ")
+        buffer.append(" set ")
         buffer.appendDecimal(sets)
-        buffer.appendLiteral(" del ")
+        buffer.append(" del ")
         buffer.appendDecimal(deletes)
-        buffer.appendLiteral("\r\n")
+        buffer.append("\r\n")
     }
 
     /// A line of metadump. It ends in a space and a bare newline, as memcached's does.
@@ -79,27 +79,27 @@ package enum DumpWriter {
         _ facts: ItemFacts,
         to buffer: inout ByteBuffer
     ) {
-        buffer.appendLiteral("key=")
+        buffer.append("key=")
         percentEncoded(key, to: &buffer)
-        buffer.appendLiteral(" exp=")
+        buffer.append(" exp=")
         if let expiry = facts.expiry {
             buffer.appendDecimal(UInt64(expiry))
         } else {
-            buffer.appendLiteral("-1")
+            buffer.append("-1")
         }
-        buffer.appendLiteral(" la=")
+        buffer.append(" la=")
         buffer.appendDecimal(UInt64(facts.lastAccess))
-        buffer.appendLiteral(" cas=")
+        buffer.append(" cas=")
         buffer.appendDecimal(facts.unique)
-        buffer.appendLiteral(" fetch=")
-        buffer.appendLiteral(facts.fetched ? "yes" : "no")
-        buffer.appendLiteral(" cls=")
+        buffer.append(" fetch=")
+        buffer.append(facts.fetched ? "yes" : "no")
+        buffer.append(" cls=")
         buffer.appendDecimal(UInt64(facts.classID))
-        buffer.appendLiteral(" size=")
+        buffer.append(" size=")
         buffer.appendDecimal(UInt64(facts.itemBytes))
-        buffer.appendLiteral(" flags=")
+        buffer.append(" flags=")
         buffer.appendDecimal(UInt64(facts.flags))
-        buffer.appendLiteral(" \n")
+        buffer.append(" \n")
     }
 
     /// A line of mgdump: `mg key`, or `mg base64 b` where the key came encoded or would break the line.
@@ -110,13 +110,13 @@ package enum DumpWriter {
         isEncoded: Bool = false,
         to buffer: inout ByteBuffer
     ) {
-        buffer.appendLiteral("mg ")
+        buffer.append("mg ")
         if isEncoded || Base64Key.breaksLine(key) {
             Base64Key.encode(key, to: &buffer)
-            buffer.appendLiteral(" b\r\n")
+            buffer.append(" b\r\n")
         } else {
             buffer.append(key)
-            buffer.appendLiteral("\r\n")
+            buffer.append("\r\n")
         }
     }
 

@@ -37,29 +37,29 @@ public enum MetaResponse {
     /// `VA length`, instead of a code where a value follows behind the line.
     @inlinable
     public static func valueCode(length: Int, to buffer: inout ByteBuffer) {
-        buffer.appendLiteral("VA ")
+        buffer.append("VA ")
         buffer.appendDecimal(UInt64(length))
     }
 
     @inlinable
     public static func lineEnd(to buffer: inout ByteBuffer) {
-        buffer.appendLiteral("\r\n")
+        buffer.append("\r\n")
     }
 
     /// ` Otoken`.
     @inlinable
     public static func opaque(_ token: UnsafeRawBufferPointer, to buffer: inout ByteBuffer) {
-        buffer.appendLiteral(" O")
+        buffer.append(" O")
         buffer.append(token)
     }
 
     /// ` kkey`, or ` kbase64 b` where the key came encoded or cannot stand in a line.
     @inlinable
     public static func key(_ key: UnsafeRawBufferPointer, isEncoded: Bool, to buffer: inout ByteBuffer) {
-        buffer.appendLiteral(" k")
+        buffer.append(" k")
         if isEncoded || Base64Key.breaksLine(key) {
             Base64Key.encode(key, to: &buffer)
-            buffer.appendLiteral(" b")
+            buffer.append(" b")
         } else {
             buffer.append(key)
         }
@@ -89,7 +89,7 @@ public enum MetaResponse {
         if let seconds {
             number("t", UInt64(seconds), to: &buffer)
         } else {
-            buffer.appendLiteral(" t-1")
+            buffer.append(" t-1")
         }
     }
 
@@ -108,9 +108,9 @@ public enum MetaResponse {
     /// ` Z`, ` X` and ` W`, in this order: somebody else won before, the value is stale, this reader has won.
     @inlinable
     public static func marks(_ marks: ItemMarks, isWinner: Bool, to buffer: inout ByteBuffer) {
-        if marks.contains(.won) { buffer.appendLiteral(" Z") }
-        if marks.contains(.stale) { buffer.appendLiteral(" X") }
-        if isWinner { buffer.appendLiteral(" W") }
+        if marks.contains(.won) { buffer.append(" Z") }
+        if marks.contains(.stale) { buffer.append(" X") }
+        if isWinner { buffer.append(" W") }
     }
 
     /// The whole answer to me. `secondsLeft` is nil for never.
@@ -125,29 +125,29 @@ public enum MetaResponse {
         itemBytes: Int,
         to buffer: inout ByteBuffer
     ) {
-        buffer.appendLiteral("ME ")
+        buffer.append("ME ")
         if isEncoded || Base64Key.breaksLine(key) {
             Base64Key.encode(key, to: &buffer)
         } else {
             buffer.append(key)
         }
-        buffer.appendLiteral(" exp=")
+        buffer.append(" exp=")
         if let secondsLeft {
             buffer.appendDecimal(UInt64(secondsLeft))
         } else {
-            buffer.appendLiteral("-1")
+            buffer.append("-1")
         }
-        buffer.appendLiteral(" la=")
+        buffer.append(" la=")
         buffer.appendDecimal(UInt64(idleSeconds))
-        buffer.appendLiteral(" cas=")
+        buffer.append(" cas=")
         buffer.appendDecimal(unique)
-        buffer.appendLiteral(" fetch=")
-        buffer.appendLiteral(isFetched ? "yes" : "no")
-        buffer.appendLiteral(" cls=")
+        buffer.append(" fetch=")
+        buffer.append(isFetched ? "yes" : "no")
+        buffer.append(" cls=")
         buffer.appendDecimal(UInt64(classID))
-        buffer.appendLiteral(" size=")
+        buffer.append(" size=")
         buffer.appendDecimal(UInt64(itemBytes))
-        buffer.appendLiteral("\r\n")
+        buffer.append("\r\n")
     }
 
     @inlinable

@@ -14,7 +14,7 @@ public enum StatusLine: UInt8, Sendable, CaseIterable {
     case version
 
     /// The line, line end included.
-    @inlinable
+    @inlinable @inline(__always)
     public var line: StaticString {
         switch self {
         case .stored: "STORED\r\n"
@@ -33,7 +33,7 @@ public enum StatusLine: UInt8, Sendable, CaseIterable {
 
 /// Writes answers to clients of classic text, each whole, line end included.
 public enum ResponseWriter {
-    @inlinable
+    @inlinable @inline(__always)
     public static func status(_ status: StatusLine, to buffer: inout ByteBuffer) {
         buffer.append(status.line)
     }
@@ -57,7 +57,7 @@ public enum ResponseWriter {
         _ = buffer.reserve(key.count &+ value.count &+ 64)
         valueHeader(key: key, flags: flags, valueLength: value.count, unique: unique, to: &buffer)
         buffer.append(value)
-        buffer.appendLiteral("\r\n")
+        buffer.append("\r\n")
     }
 
     /// The line before a value; the value and a line end follow, `END` after the last.
@@ -69,7 +69,7 @@ public enum ResponseWriter {
         unique: UInt64? = nil,
         to buffer: inout ByteBuffer
     ) {
-        buffer.appendLiteral("VALUE ")
+        buffer.append("VALUE ")
         buffer.append(key)
         buffer.append(0x20)
         buffer.appendDecimal(UInt64(flags))
@@ -79,35 +79,35 @@ public enum ResponseWriter {
             buffer.append(0x20)
             buffer.appendDecimal(unique)
         }
-        buffer.appendLiteral("\r\n")
+        buffer.append("\r\n")
     }
 
     /// What incr and decr answer: the number, without the spaces that pad it in the store.
     @inlinable
     public static func number(_ number: UInt64, to buffer: inout ByteBuffer) {
         buffer.appendDecimal(number)
-        buffer.appendLiteral("\r\n")
+        buffer.append("\r\n")
     }
 
     /// `SERVER_ERROR text`. Not for the two refusals of a store, whose words are in `ErrorReply`: clients match those.
     public static func serverError(_ text: StaticString, to buffer: inout ByteBuffer) {
-        buffer.appendLiteral("SERVER_ERROR ")
+        buffer.append("SERVER_ERROR ")
         buffer.append(text)
-        buffer.appendLiteral("\r\n")
+        buffer.append("\r\n")
     }
 
     /// What `config get cluster` answers: a list for clients that find the nodes by themselves.
     public static func configuration(_ list: String, to buffer: inout ByteBuffer) {
-        buffer.appendLiteral("CONFIG cluster 0 ")
+        buffer.append("CONFIG cluster 0 ")
         number(UInt64(list.utf8.count), to: &buffer)
         buffer.append(list)
-        buffer.appendLiteral("\r\n")
+        buffer.append("\r\n")
         status(.end, to: &buffer)
     }
 
     /// `STAT name value`; `END` after the last.
     public static func stat(_ name: StaticString, _ value: UInt64, to buffer: inout ByteBuffer) {
-        buffer.appendLiteral("STAT ")
+        buffer.append("STAT ")
         buffer.append(name)
         buffer.append(0x20)
         number(value, to: &buffer)
@@ -115,18 +115,10 @@ public enum ResponseWriter {
 
     /// `STAT name value`. Neither may hold a space or a line end: scrapers cut the line at spaces.
     public static func stat(_ name: String, _ value: String, to buffer: inout ByteBuffer) {
-        buffer.appendLiteral("STAT ")
+        buffer.append("STAT ")
         buffer.append(name)
         buffer.append(0x20)
         buffer.append(value)
-        buffer.appendLiteral("\r\n")
-    }
-}
-
-extension ByteBuffer {
-    /// Appends a constant. A literal given to `append` is taken for a `String`, which costs an array.
-    @inlinable @inline(__always)
-    mutating func appendLiteral(_ text: StaticString) {
-        append(UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
+        buffer.append("\r\n")
     }
 }

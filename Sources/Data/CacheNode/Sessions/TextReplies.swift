@@ -49,7 +49,7 @@ enum TextReplies {
     ) {
         _ = buffer.reserve(key.count &+ value.count &+ 64)
         ResponseWriter.valueHeader(key: key, flags: flags, valueLength: value.count, unique: unique, to: &buffer)
-        value.append(to: &buffer)
+        if let whole = value.whole { buffer.append(whole) } else { value.append(to: &buffer) }
         buffer.append("\r\n")
     }
 
