@@ -81,7 +81,7 @@ public struct ByteBuffer: ~Copyable {
     }
 
     /// Makes room for `additional` more bytes and returns where they go; `commit` says how many came.
-    @inlinable
+    @inlinable @inline(__always)
     public mutating func reserve(_ additional: Int) -> UnsafeMutableRawBufferPointer {
         if capacity &- count < additional { grow(additional) }
         return UnsafeMutableRawBufferPointer(start: base + count, count: capacity &- count)
@@ -94,14 +94,14 @@ public struct ByteBuffer: ~Copyable {
         used &+= additional
     }
 
-    @inlinable
+    @inlinable @inline(__always)
     public mutating func append(_ byte: UInt8) {
         if capacity &- count < 1 { grow(1) }
         base.storeBytes(of: byte, toByteOffset: count, as: UInt8.self)
         used &+= 1
     }
 
-    @inlinable
+    @inlinable @inline(__always)
     public mutating func append(_ source: UnsafeRawBufferPointer) {
         let added = source.count
         guard added > 0, let start = source.baseAddress else { return }
@@ -127,10 +127,7 @@ public struct ByteBuffer: ~Copyable {
     /// Always inlined: the length of a literal is known there, so the copy is one or two stores instead of a call.
     @inlinable @inline(__always)
     public mutating func append(_ text: StaticString) {
-        let added = text.utf8CodeUnitCount
-        if capacity &- count < added { grow(added) }
-        (base + count).copyMemory(from: text.utf8Start, byteCount: added)
-        used &+= added
+        append(UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
     }
 
     /// UTF-8; for what is not on the hot path. A literal takes the overload above.

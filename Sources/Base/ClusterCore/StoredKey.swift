@@ -36,7 +36,7 @@ public enum StoredKey {
     }
 
     /// The key as the client says it.
-    @inlinable
+    @inlinable @inline(__always)
     public static func shown(_ key: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
         hasPrefix(key) ? UnsafeRawBufferPointer(rebasing: key[prefixBytes...]) : key
     }

@@ -61,7 +61,7 @@ public enum ResponseWriter {
     }
 
     /// The line before a value; the value and a line end follow, `END` after the last.
-    @inlinable
+    @inlinable @inline(__always)
     public static func valueHeader(
         key: UnsafeRawBufferPointer,
         flags: UInt32,

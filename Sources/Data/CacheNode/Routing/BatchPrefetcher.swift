@@ -3,6 +3,11 @@ import ClusterCore
 
 /// Overlaps the cache misses of a batch of requests.
 struct BatchPrefetcher: ~Copyable {
+    /// What is prefetched for all keys in one pass. Closures in its place would not be inlined.
+    private enum Pass {
+        case pages, buckets, items
+    }
+
     private let shards: LocalShards?
     /// For each shard, the first key of the batch in it; -1 where there is none.
     private let heads: UnsafeMutablePointer<Int32>
@@ -38,28 +43,19 @@ struct BatchPrefetcher: ~Copyable {
             used |= 1 &<< UInt64(truncatingIfNeeded: shard)
         }
         guard used != 0, let shards else { return }
-        pass(keys, used, shards) {
-            $0.store.prefetchPage(hash: $1.pointee.hash)
-            $0.prefetchSlice(Int($1.pointee.slice), isWrite: !$1.pointee.isPlainRead)
-        }
-        pass(keys, used, shards) {
-            $0.store.prefetchIndex(hash: $1.pointee.hash)
-            if !$1.pointee.isPlainRead { $0.store.prefetchWrite(hash: $1.pointee.hash, words: $0.servedEpochs) }
-        }
-        pass(keys, used, shards) {
-            $0.store.prefetchItem(hash: $1.pointee.hash)
-            if !$1.pointee.isPlainRead { $0.prefetchStreams(Int($1.pointee.slice)) }
-        }
+        run(.pages, keys, used, shards)
+        run(.buckets, keys, used, shards)
+        run(.items, keys, used, shards)
         for index in 0..<count where keys[index].shard >= 0 { heads[Int(keys[index].shard)] = -1 }
     }
 
-    /// Calls `body` for each key of each of the used shards, under the shard's lock.
+    /// Makes a pass over the keys of each of the used shards, under the shard's lock.
     @inline(__always)
-    private func pass<Details>(
+    private func run<Details>(
+        _ pass: Pass,
         _ keys: UnsafeMutablePointer<RoutedRequest<Details>>,
         _ used: UInt64,
-        _ shards: LocalShards,
-        _ body: (inout ShardPlane, UnsafeMutablePointer<RoutedRequest<Details>>) -> Void
+        _ shards: LocalShards
     ) {
         // Shards beyond 64 share a bit; whoever has no keys is passed over.
         for shard in 0..<shards.count where used & (1 &<< UInt64(truncatingIfNeeded: shard)) != 0 {
@@ -67,8 +63,20 @@ struct BatchPrefetcher: ~Copyable {
             guard index >= 0 else { continue }
             let plane = shards.lock(shard)
             while index >= 0 {
-                body(&plane.pointee, keys + Int(index))
-                index = keys[Int(index)].next
+                let entry = keys + Int(index)
+                let (hash, slice, isWrite) = (entry.pointee.hash, Int(entry.pointee.slice), !entry.pointee.isPlainRead)
+                switch pass {
+                case .pages:
+                    plane.pointee.store.prefetchPage(hash: hash)
+                    plane.pointee.prefetchSlice(slice, isWrite: isWrite)
+                case .buckets:
+                    plane.pointee.store.prefetchIndex(hash: hash)
+                    if isWrite { plane.pointee.store.prefetchWrite(hash: hash, words: plane.pointee.servedEpochs) }
+                case .items:
+                    plane.pointee.store.prefetchItem(hash: hash)
+                    if isWrite { plane.pointee.prefetchStreams(slice) }
+                }
+                index = entry.pointee.next
             }
             shards.unlock(shard)
         }
