@@ -95,7 +95,8 @@ let package = Package(
     targets: [
         c("Base/CSlices"),
         c("Base/CFewSlices"),
-        pure("Base/ClusterCore", ["CSlices"]),
+        c("Base/CLargeBlocks"),
+        pure("Base/ClusterCore", ["CLargeBlocks", "CSlices"]),
         pure("Protocols/MemcacheProtocol", ["ClusterCore"]),
         c("Base/CPrefetch"),
         pure("Store/CacheStore", ["CPrefetch", "ClusterCore"]),

@@ -22,13 +22,13 @@ public struct ByteBuffer: ~Copyable {
     @inlinable
     public init(capacity: Int = 256) {
         precondition(capacity >= 0, "a buffer of \(capacity) bytes")
-        self.base = capacity > 0 ? .allocate(byteCount: capacity, alignment: 16) : Self.nowhere
+        self.base = capacity > 0 ? BufferMemory.allocate(capacity) : Self.nowhere
         self.capacity = capacity
         self.used = 0
     }
 
     deinit {
-        if capacity > 0 { base.deallocate() }
+        if capacity > 0 { BufferMemory.free(base, capacity) }
     }
 
     @inlinable
@@ -185,10 +185,9 @@ public struct ByteBuffer: ~Copyable {
 
     @usableFromInline
     mutating func reallocate(_ newCapacity: Int) {
-        let replacement =
-            newCapacity > 0 ? UnsafeMutableRawPointer.allocate(byteCount: newCapacity, alignment: 16) : Self.nowhere
+        let replacement = newCapacity > 0 ? BufferMemory.allocate(newCapacity) : Self.nowhere
         if count > 0 { replacement.copyMemory(from: base, byteCount: count) }
-        if capacity > 0 { base.deallocate() }
+        if capacity > 0 { BufferMemory.free(base, capacity) }
         base = replacement
         capacity = newCapacity
     }

@@ -1,4 +1,5 @@
 import CacheNode
+import ClusterCore
 
 extension Metrics.Page {
     /// Adds the use of `store.buffer-memory` and the effects of its limits.
@@ -17,6 +18,11 @@ extension Metrics.Page {
             "henge_link_backlog_bytes",
             "Bytes that this node's workers have queued for other nodes.",
             UInt64(buffers.linkBacklogBytes)
+        )
+        gauge(
+            "henge_buffer_cache_bytes",
+            "Freed large buffers that are kept for reuse; at most \(BufferMemory.cachedBytesMax >> 20) MiB.",
+            UInt64(BufferMemory.cachedBytes)
         )
         counter(
             "henge_deferred_reads_total",
