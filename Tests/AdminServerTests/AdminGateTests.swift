@@ -39,10 +39,10 @@ extension Role {
 private let loopback = AdminOrigin.address(.v4(127 << 24 | 1))
 private let elsewhere = AdminOrigin.address(.v4(10 << 24 | 9))
 private let changes = [
-    "drain", "undrain", "brake/release", "upgrade/hold", "upgrade/resume", "forget", "form", "upgrade/finalize",
-    "keyring/install", "keyring/use",
+    "drain", "undrain", "brake/release", "upgrade/hold", "upgrade/resume", "restart", "forget", "form",
+    "upgrade/finalize", "keyring/install", "keyring/use",
 ]
-private let operating = changes.prefix(5)
+private let operating = changes.prefix(6)
 
 @Suite struct AdminGateTests {
     @Test func `without a token loopback reads, others do nothing, and nobody changes anything`() async throws {

@@ -83,6 +83,15 @@ private func text(_ response: AdminResponse) -> String { String(decoding: respon
         }
     }
 
+    @Test func `a restart is for one node, for all, or a dry run`() async {
+        for body in ["{}", #"{"node":"n3"}"#, #"{"all":true}"#, #"{"dryRun":true,"force":true}"#] {
+            #expect(await ask("POST", "/v1/restart", type: "application/json", body: body).status == 202, "\(body)")
+        }
+        for body in [#"{"node":"n3","all":true}"#, #"{"all":true,"dryRun":true}"#, #"{"all":"yes"}"#] {
+            #expect(await ask("POST", "/v1/restart", type: "application/json", body: body).status == 400, "\(body)")
+        }
+    }
+
     @Test func `a drain begins, and errors are problem documents`() async throws {
         let body = "{\"node\":\"n3\",\"force\":false}"
         let json = "application/json; charset=utf-8"

@@ -63,6 +63,12 @@ struct FakeNode: NodeAdministration {
         return TaskReport(id: "8c1f", kind: "drain", node: node, state: .running, done: 0, total: 10, bytes: 0)
     }
 
+    func restart(_ request: RestartRequest) async throws(AdministrationError) -> TaskReport {
+        if let refusal, !request.isForced { throw refusal }
+        let node = request.isAll ? "all" : request.node ?? "n1"
+        return TaskReport(id: "51", kind: "restart", node: node, state: .running, done: 0, total: 1, bytes: 0)
+    }
+
     func undrain(node: String) async throws(AdministrationError) -> TaskReport {
         if let refusal { throw refusal }
         return TaskReport(id: "8c1f", kind: "drain", node: node, state: .cancelled, done: 0, total: 10, bytes: 0)

@@ -204,7 +204,12 @@ final class TestClient {
 
     /// Moves a client to another worker, as a restart would: only its state and its bytes are carried over.
     init?(_ worker: TestWorker, continuing client: TestClient) {
-        guard let state = client.session.exportState() else { return nil }
+        var buffer = ByteBuffer()
+        guard client.session.exportState()?.append(to: &buffer) != nil else { return nil }
+        let state = try? ByteReader.read(buffer.array()) { reader throws(MalformedBytes) in
+            try SessionState(&reader, itemBytesMax: worker.plane.configuration.itemBytesMax)
+        }
+        guard let state else { return nil }
         self.worker = worker
         session = worker.plane.restoreSession(state, token: 0)
         input = client.input

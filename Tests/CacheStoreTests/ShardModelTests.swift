@@ -91,7 +91,8 @@ import Testing
     func run(seed: UInt64, configuration: StoreConfiguration, keyCount: Int, valueBytesMax: Int, steps: Int) {
         var stream = Stream(seed: seed, keyCount: keyCount, valueBytesMax: valueBytesMax)
         let hasher = stream.hasher
-        var shard = makeShard(hasher, configuration)
+        var memory = CopiedMemory()
+        var shard = Shard(slices: hasher.slices, configuration: configuration, memory: memory) { hasher(Array($0)) }
         var model = StoreModel(hasher: hasher, itemBytesMax: configuration.itemBytesMax)
         var time: UInt64 = 1_000_000_000
         var lost: UInt64 = 0
@@ -208,6 +209,21 @@ import Testing
                 let evictions = Int(shard.statistics.evictions - before)
                 #expect(shard.statistics.items + evictions >= model.items.count, label)
                 for fault in shard.faults() { Issue.record("seed \(seed), step \(step): \(fault)") }
+            }
+            // With odd seeds the shard continues from a checkpoint again and again.
+            if seed % 2 == 1, step % 701 == 700 {
+                var checkpoint = ByteBuffer()
+                shard.appendCheckpoint(to: &checkpoint)
+                let counters = shard.counters
+                memory = CopiedMemory(Array(memory.region.prefix(shard.touchedBytes)))
+                shard = Shard(slices: hasher.slices, configuration: configuration, memory: memory, isBlank: false) {
+                    hasher(Array($0))
+                }
+                let restored: Void? = try? ByteReader.read(checkpoint.array()) { reader throws(MalformedBytes) in
+                    try shard.restore(from: &reader)
+                }
+                #expect(restored != nil, label)
+                shard.counters = counters
             }
         }
         let evictions = shard.statistics.evictions

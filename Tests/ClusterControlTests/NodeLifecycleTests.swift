@@ -7,14 +7,21 @@ import Testing
     private func ready() -> NodeLifecycle {
         var lifecycle = NodeLifecycle(ControlConfiguration())
         _ = lifecycle.becomeReady()
+        _ = lifecycle.advancePort(to: .at(0), canForward: false)
         return lifecycle
     }
+
+    private let nothing = NodeLifecycle.Progress()
+    private let handedOver = NodeLifecycle.Progress(isHandOverDone: true, canOnlyForward: true)
+    private let ended = NodeLifecycle.Progress(hasLifeEnded: true)
 
     @Test func `listeners open once`() {
         var lifecycle = NodeLifecycle(ControlConfiguration())
         #expect(lifecycle.needsPolling && !lifecycle.acceptsClients)
         let opens = [lifecycle.becomeReady(), lifecycle.becomeReady()]
         #expect(opens == [true, false])
+        let actions = [0, 1].map { lifecycle.advancePort(to: .at($0), canForward: false) }
+        #expect(actions == [.accept, nil])
         #expect(!lifecycle.needsPolling && lifecycle.acceptsClients)
     }
 
@@ -24,28 +31,28 @@ import Testing
         #expect(waited == [0, 250])
     }
 
-    @Test func `a stop hands over, disconnects clients, stops serving and finishes`() {
+    @Test func `a node that keeps slices disconnects its clients before it stops serving`() {
         var lifecycle = ready()
         #expect(lifecycle.stop(now: .at(0)) == .handOver)
         #expect(lifecycle.stop(now: .at(1)) == nil)
-        #expect(lifecycle.advance(to: .at(10), isHandOverDone: false) == nil)
+        #expect(lifecycle.advance(to: .at(10), nothing) == nil)
         #expect(lifecycle.isStopping && lifecycle.acceptsClients && !lifecycle.needsPolling)
-        #expect(lifecycle.advance(to: .at(20), isHandOverDone: true) == .closeClients)
+        #expect(lifecycle.advance(to: .at(20), .init(isHandOverDone: true)) == .closeClients)
         #expect(lifecycle.isDrainingClients && lifecycle.mayServe && !lifecycle.acceptsClients)
         #expect(lifecycle.clientsClosed(now: .at(30)) == .stopServing(isLeaving: false))
         #expect(!lifecycle.mayServe && !lifecycle.needsPolling)
-        #expect(lifecycle.advance(to: .at(229), isHandOverDone: false) == nil)
-        #expect(lifecycle.advance(to: .at(230), isHandOverDone: false) == .finish)
-        #expect(lifecycle.advance(to: .at(240), isHandOverDone: true) == nil)
+        #expect(lifecycle.advance(to: .at(229), nothing) == nil)
+        #expect(lifecycle.advance(to: .at(230), nothing) == .finish)
+        #expect(lifecycle.advance(to: .at(240), handedOver) == nil)
     }
 
     @Test func `deadlines end a hand-over and a wait for clients that make no progress`() {
         var lifecycle = ready()
         _ = lifecycle.stop(now: .at(0))
-        #expect(lifecycle.advance(to: .at(9999), isHandOverDone: false) == nil)
-        #expect(lifecycle.advance(to: .at(10_000), isHandOverDone: false) == .closeClients)
-        #expect(lifecycle.advance(to: .at(14_999), isHandOverDone: false) == nil)
-        #expect(lifecycle.advance(to: .at(15_000), isHandOverDone: false) == .stopServing(isLeaving: false))
+        #expect(lifecycle.advance(to: .at(9999), nothing) == nil)
+        #expect(lifecycle.advance(to: .at(10_000), nothing) == .closeClients)
+        #expect(lifecycle.advance(to: .at(14_999), nothing) == nil)
+        #expect(lifecycle.advance(to: .at(15_000), nothing) == .stopServing(isLeaving: false))
         #expect(lifecycle.isDrainingClients)
         #expect(lifecycle.clientsClosed(now: .at(15_100)) == nil)
         #expect(lifecycle.state == .farewell(until: .at(15_200), hasClients: false))
@@ -63,7 +70,71 @@ import Testing
         var lifecycle = NodeLifecycle(ControlConfiguration())
         _ = lifecycle.stop(now: .at(0))
         let opens = lifecycle.becomeReady()
-        #expect(!opens && !lifecycle.acceptsClients)
+        let action = lifecycle.advancePort(to: .at(1), canForward: true)
+        #expect(!opens && action == nil && !lifecycle.acceptsClients)
+    }
+
+    @Test func `a former member queues clients until it can forward, for two seconds at most`() {
+        var lifecycle = NodeLifecycle(ControlConfiguration())
+        lifecycle.queueClients(now: .at(0))
+        let waiting = [1999, 2000, 2001].map { lifecycle.advancePort(to: .at($0), canForward: false) }
+        #expect(waiting == [nil, .close, nil])
+        #expect(lifecycle.advancePort(to: .at(3000), canForward: true) == .accept)
+        #expect(lifecycle.isStarting && lifecycle.acceptsClients)
+    }
+
+    @Test func `a node that has handed over closes its port last`() {
+        var lifecycle = ready()
+        #expect(lifecycle.stop(now: .at(0), delayMilliseconds: 500) == nil)
+        #expect(lifecycle.advance(to: .at(499), handedOver) == nil)
+        #expect(lifecycle.advance(to: .at(500), nothing) == .handOver)
+        #expect(lifecycle.advance(to: .at(600), handedOver) == .stopServing(isLeaving: false))
+        #expect(lifecycle.advance(to: .at(610), ended) == .checkpoint)
+        #expect(lifecycle.checkpointed(now: .at(611)) == nil)
+        #expect(lifecycle.acceptsClients && !lifecycle.mayServe)
+        #expect(lifecycle.advance(to: .at(800), nothing) == .closeClients)
+        #expect(lifecycle.clientsClosed(now: .at(801)) == .finish)
+    }
+
+    @Test func `a restart makes its checkpoint after the log has ended its generation`() {
+        var lifecycle = ready()
+        #expect(lifecycle.restart(now: .at(0), keepsSlices: false) == .handOver)
+        #expect(lifecycle.advance(to: .at(100), handedOver) == .stepBack)
+        #expect(lifecycle.advance(to: .at(105), nothing) == nil)
+        #expect(lifecycle.advance(to: .at(110), ended) == .checkpoint)
+        #expect(lifecycle.checkpointed(now: .at(111)) == .pauseClients(closesStuck: false))
+        #expect(lifecycle.clientsPaused() == .restart)
+    }
+
+    @Test func `a node that keeps its slices pauses its clients before the checkpoint`() {
+        var lifecycle = ready()
+        #expect(lifecycle.restart(now: .at(0), keepsSlices: true) == .handOverLead)
+        #expect(lifecycle.advance(to: .at(1), .init(isHandOverDone: true)) == .pauseClients(closesStuck: false))
+        #expect(lifecycle.mayServe && !lifecycle.isDeparting)
+        #expect(lifecycle.clientsPaused() == .checkpoint)
+        #expect(lifecycle.checkpointed(now: .at(3)) == .restart)
+    }
+
+    @Test func `a busy client delays a restart, but pauses the others only briefly`() {
+        var lifecycle = ready()
+        _ = lifecycle.restart(now: .at(0), keepsSlices: true)
+        _ = lifecycle.advance(to: .at(0), .init(isHandOverDone: true))
+        #expect(lifecycle.advance(to: .at(20), nothing) == .resumeClients)
+        #expect(lifecycle.clientsPaused() == nil)
+        #expect(lifecycle.advance(to: .at(70), nothing) == .pauseClients(closesStuck: false))
+        #expect(lifecycle.advance(to: .at(4990), nothing) == .resumeClients)
+        #expect(lifecycle.advance(to: .at(5040), nothing) == .pauseClients(closesStuck: true))
+        #expect(lifecycle.advance(to: .at(5540), nothing) == .checkpoint)
+    }
+
+    @Test func `a stop signal turns a restart into a stop`() {
+        var lifecycle = ready()
+        lifecycle.setStopAction(.drain)
+        _ = lifecycle.restart(now: .at(0), keepsSlices: true)
+        _ = lifecycle.advance(to: .at(0), .init(isHandOverDone: true))
+        #expect(lifecycle.receiveStopSignal() == .begin(.handOver))
+        #expect(lifecycle.stop(now: .at(1)) == .resumeClients)
+        #expect(lifecycle.advance(to: .at(1), nothing) == .closeClients)
     }
 
     @Test func `the first signal begins the configured stop, and the second aborts`() {

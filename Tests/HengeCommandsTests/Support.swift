@@ -211,6 +211,7 @@ actor ScriptedNode: NodeAdministration {
     func drain(node: String, force: Bool, by caller: String) async throws(AdministrationError) -> TaskReport {
         try answer.get()
     }
+    func restart(_ request: RestartRequest) async throws(AdministrationError) -> TaskReport { try answer.get() }
     func undrain(node: String) async throws(AdministrationError) -> TaskReport { drainTask(5, .cancelled) }
     func forget(node: String) async throws(AdministrationError) -> MembersReport {
         if let objection { throw objection }

@@ -161,8 +161,10 @@ class PackageTest(ClusterTest):
         (machine.root / "etc/henge/henge.toml").write_text("")
 
         process = show("MainPID")
+        machine.said("henge", "set", "greeting", "hello")
         install(self.packages[1])
-        self.assertNotEqual(show("MainPID"), process)
+        self.assertEqual((show("MainPID"), machine.said("henge", "get", "greeting")), (process, "hello"))
+        self.assertEqual(machine.said("readlink", f"/proc/{process}/exe"), "/usr/bin/henge")
         self.assertEqual((show("ActiveState"), show("Result")), ("active", "success"))
 
         # Where the new program could not talk to the others, the old one goes on.
@@ -173,7 +175,13 @@ class PackageTest(ClusterTest):
         # apt has its own idea of where programs are.
         said = machine.said("dpkg", "--install", f"/root/{self.packages[1].name}")
         self.assertIn("henge.service still runs the old version", said)
-        self.assertEqual(show("MainPID"), process)
+        self.assertEqual(machine.said("readlink", f"/proc/{process}/exe"), "/usr/bin/henge (deleted)")
+
+        # A node that does not know hot restarts is stopped and started.
+        stranger.write_text('#!/bin/sh\n[ "$1" != restart ] || exit 1\nexec /usr/bin/henge "$@"\n')
+        machine.said("dpkg", "--install", f"/root/{self.packages[1].name}")
+        self.assertNotEqual(show("MainPID"), process)
+        self.assertEqual((show("ActiveState"), show("Result")), ("active", "success"))
         stranger.unlink()
 
         identity = (machine.root / "var/lib/henge/henge/node.json").read_text()

@@ -10,6 +10,7 @@ import subprocess
 import tempfile
 import time
 
+import steady
 import support
 from harness import nodes, ports
 from machines import NETWORK, Machine, Wire
@@ -70,6 +71,40 @@ class UnitsTest(ClusterTest):
                 journal = self.inside("journalctl", "-u", unit, "-o", "cat")
                 self.assertNotIn("lease lost", journal)
                 self.assertNotIn("thread priority", journal)
+
+    def served_at(self) -> tuple[str, int]:
+        """Starts the unit with a client port that this process reaches."""
+        self.addCleanup(Wire([self.machine]).close)
+        (self.root / "etc/henge/henge.toml").write_text(f'[client]\nlisten = "{NETWORK}1"\n')
+        self.assertEqual(self.inside("systemctl", "start", "henge"), "")
+        self.assertEqual(self.machine.run("henge", "status", "--wait", "--timeout", "30s").returncode, 0)
+        return (f"{NETWORK}1", 11_211)
+
+    def test_a_restart_of_the_unit_keeps_connections_and_items(self) -> None:
+        talk = Talk(self.served_at())
+        self.addCleanup(talk.close)
+        talk.set("key", "value")
+        for command, is_same in ((("systemctl", "restart", "henge"), False), (("henge", "restart"), True)) * 2:
+            process = self.inside("systemctl", "show", "-P", "MainPID", "henge")
+            talk.socket.sendall(b"get k")
+            self.assertEqual(self.machine.run(*command).returncode, 0)
+            self.assertIn("value", talk.ask(b"ey\r\n", "END"), self.inside("journalctl", "-u", "henge", "-n", "20"))
+            self.assertEqual(self.inside("systemctl", "show", "-P", "MainPID", "henge") == process, is_same)
+            self.assertEqual(self.inside("systemctl", "show", "-P", "NFileDescriptorStore", "henge"), "0")
+            self.assertEqual(self.machine.run("henge", "status", "--wait", "--timeout", "30s").returncode, 0)
+        # Settings that fail the preflight make it a plain stop, and a start that fails.
+        (self.root / "etc/henge/henge.toml").write_text("nonsense")
+        self.assertNotEqual(self.machine.run("systemctl", "restart", "henge").returncode, 0)
+        self.assertEqual(talk.socket.recv(1), b"")
+        self.assertIn("restart refused", self.inside("journalctl", "-u", "henge", "-o", "cat"))
+
+    @support.long
+    def test_libraries_at_their_defaults_do_not_notice_restarts_of_the_unit(self) -> None:
+        with steady.running([self.served_at()]) as lines:
+            for _ in range(100):
+                self.assertEqual(self.inside("systemctl", "restart", "henge"), "")
+                self.assertEqual(self.machine.run("henge", "status", "--wait", "--timeout", "30s").returncode, 0)
+        self.assertEqual(steady.faults(lines), {})
 
     def test_a_unit_reads_a_key_of_its_group_and_only_its_group_may_drain(self) -> None:
         key = "/etc/henge/cluster.key"

@@ -178,8 +178,8 @@ private struct Counter: @unchecked Sendable {
         var received: [ProcessSignal] = []
         let watcher = try SignalWatcher(on: loop) { received.append($0) }
         #expect(throws: SystemError(.other("watch signals"), EBUSY)) { try SignalWatcher(on: loop) { _ in } }
-        for signal in [SIGHUP, SIGTERM, SIGINT, SIGUSR1] { #expect(kill(getpid(), signal) == 0) }
-        loop.run { received.count == 4 }
+        for signal in [SIGHUP, SIGTERM, SIGINT, SIGUSR1, SIGUSR2] { #expect(kill(getpid(), signal) == 0) }
+        loop.run { received.count == 5 }
         watcher.cancel()
         watcher.cancel()
         // Signals that are pending together have no order.

@@ -50,7 +50,8 @@ private let others: [(key: String, text: String, toml: String)] = [
     ("client.users-file", "/etc/henge/users", "\"/etc/henge/users\""),
     ("store.memory", "1GiB", "\"1GiB\""), ("store.max-item-size", "2M", "\"2M\""),
     ("store.buffer-memory", "32M", "\"32M\""), ("cluster.rebalance-rate", "50M", "\"50M\""),
-    ("stop.on-stop", "drain", "\"drain\""),
+    ("store.save-on-stop", "true", "true"), ("store.saved-lifetime", "10m", "\"10m\""),
+    ("stop.on-stop", "drain", "\"drain\""), ("stop.delay", "5s", "\"5s\""),
     ("admin.listen", "[::1]", "\"[::1]\""), ("log.level", "debug", "\"debug\""),
     ("admin.socket", "/run/a.sock", "\"/run/a.sock\""), ("admin.tokens-file", "/etc/tokens", "\"/etc/tokens\""),
     ("admin.metrics-listen", "10.0.0.7:9100", "\"10.0.0.7:9100\""), ("admin.insecure", "true", "true"),
@@ -79,7 +80,8 @@ private func expectOthers(_ settings: NodeSettings) {
     #expect(settings.finalizeDelaySeconds == 48 * 3600)
     #expect(settings.memoryBytes == 1 << 30)
     #expect(settings.itemBytesMax == 2 << 20)
-    #expect(settings.onStop == .drain)
+    #expect(settings.onStop == .drain && settings.stopDelaySeconds == 5)
+    #expect(settings.savesOnStop && settings.savedLifetimeSeconds == 600)
     #expect(settings.adminListen.description == "[::1]:11213" && settings.isAdminInsecure)
     #expect(settings.adminSocket == "/run/a.sock" && settings.tokensFile == "/etc/tokens")
     #expect(settings.metricsListen?.description == "10.0.0.7:9100")

@@ -139,13 +139,16 @@ OVERLOAD = {
     "unread": "one get of 2,000 values of 500 KB, then 100 gets of 20, whose replies are not read for a while",
     "flood": "48 connections with four sets of 500 KB in flight, on a full cache",
     "flood-crash": "items lost when a node crashes during that flood",
-    "full-restart": "items of a full, aged cache that are kept across a planned restart",
+    "full-restart": "items of a full, aged cache that are kept across a stop and start",
     "full-pause": "the same across a pause of 1 s, and the time until the replicas are in sync again",
     "full-join-drain": "the same across the join and the drain of a fourth node",
     "pause-crash": "items lost when a node pauses for 1 s and another crashes 0.5 s later",
     "pause-all": "nodes fenced when all pause for 1 s",
     "movement": "bytes a second that a restarted node receives over 1 Gbit/s; needs root",
     "join": "the time that a fourth node needs to join a cache of small items",
+    "hot-restart": "how long clients wait during 'henge restart' of a node with 1,000 connections",
+    "stop-start": "how long connects are refused when a node gets SIGTERM and is started at once",
+    "saved-store": "the stop and the start of a single node with store.save-on-stop, beside a copy of its file",
 }
 
 DESCRIPTIONS = {

@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from . import large_reads
+from . import bench_restarts, large_reads
 from .bench_cases import OVERLOAD, Skipped
 from .bench_context import Bench
 from .bench_figures import Figure
@@ -290,6 +290,9 @@ _CASES = {
     "pause-all": pause_of_all,
     "movement": movement,
     "join": join,
+    "hot-restart": bench_restarts.hot_restart,
+    "stop-start": bench_restarts.stop_and_start,
+    "saved-store": bench_restarts.saved_store,
 }
 RUN: dict[str, Callable[[Bench], dict[str, Any]]] = {
     name: functools.partial(_report, name, case) for name, case in _CASES.items()

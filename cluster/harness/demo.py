@@ -1,4 +1,4 @@
-"""`cluster/demo`: what a cluster does when a node is drained and when one is killed, under a verified load."""
+"""`cluster/demo`: what a cluster does when a node is drained, restarted or killed, under a verified load."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import argparse
 import json
 import random
 import signal
+import socket
 import subprocess
 import sys
 import time
@@ -72,6 +73,9 @@ class Show:
             self.say("n3 has resynced its slices and serves them")
             running.progress(BETWEEN)
 
+            self.restart("n1")
+            running.progress(BETWEEN)
+
             self.say("killing n2 with SIGKILL")
             cluster.kill("n2")
             back = time.monotonic() + DOWN_SECONDS
@@ -92,6 +96,18 @@ class Show:
         self.say("reading every key through every node")
         self.counts.add(load.sweep(self.checker, self.addresses, self.keys))
         self.ring("The ring after:")
+
+    def restart(self, name: str) -> None:
+        self.say(f"restarting {name} in place: henge restart {name}")
+        with socket.create_connection(self.addresses[name], timeout=10) as connection:
+            connection.sendall(b"m")
+            done = self.cluster.run("restart", via=name)
+            if done.returncode != 0:
+                raise ClusterError(f"henge restart ended with {done.returncode}: {done.stderr}")
+            connection.sendall(b"n\r\n")
+            if connection.recv(4) != b"MN\r\n":
+                raise ClusterError(f"{name} has lost a connection in its restart")
+        self.say(f"{name} is in sync again, and has answered a request that began before the restart")
 
     def drain(self, name: str) -> None:
         self.say(f"draining {name}: henge drain {name}")

@@ -27,22 +27,26 @@ package struct AdminListener: Sendable {
     private static let backlog: Int32 = 64
 
     let place: AdminPlace
-    let descriptor: Int32
+    package let descriptor: Int32
     private let local: LocalListener?
 
     /// - Parameters:
     ///   - place: where to listen; port 0 takes any free one.
     ///   - mode: the permissions of a socket's file.
+    ///   - inherited: a listener at that place from the previous process.
     /// - Throws: what was attempted and why it failed: an address in use, a name that does not resolve.
-    package init(binding place: AdminPlace, mode: mode_t = 0o600) throws(ListenError) {
+    package init(binding place: AdminPlace, mode: mode_t = 0o600, inherited: Int32? = nil) throws(ListenError) {
         self.place = place
         do {
             switch place {
             case .address(let address), .secured(let address):
-                descriptor = try Self.listen(on: .makeAddressResolvingHost(address.host, port: Int(address.port)))
+                descriptor =
+                    try inherited ?? Self.listen(on: .makeAddressResolvingHost(address.host, port: Int(address.port)))
                 local = nil
             case .socket(let path):
-                let listener = try LocalListener(path: path, mode: mode)
+                let listener =
+                    try inherited.map { LocalListener(inherited: $0, path: path, mode: mode) }
+                    ?? LocalListener(path: path, mode: mode)
                 descriptor = listener.descriptor
                 local = listener
             }

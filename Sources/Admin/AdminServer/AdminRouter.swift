@@ -140,7 +140,8 @@ package struct AdminRouter: Sendable {
         let verdict = gate.admit(
             request.origin,
             authorization: request.authorization,
-            role: role,
+            // A forced restart may empty the cache.
+            role: route == .restart && call.isForced ? .admin : role,
             showsKeys: route.showsKeys,
             now: now.instant
         )
@@ -180,6 +181,8 @@ package struct AdminRouter: Sendable {
             var key: String?
             var tenant: String?
             var force: Bool?
+            var all: Bool?
+            var dryRun: Bool?
         }
 
         var route: Route
@@ -207,6 +210,15 @@ package struct AdminRouter: Sendable {
         func named(_ field: (Body) -> String?) throws(AdministrationError) -> String {
             guard let name = field(try body()) else { throw wrongBody }
             return name
+        }
+
+        func restartRequest() throws(AdministrationError) -> RestartRequest {
+            let body = try body()
+            let (isAll, isDryRun) = (body.all ?? false, body.dryRun ?? false)
+            guard [body.node != nil, isAll, isDryRun].count(where: \.self) <= 1 else {
+                throw .malformed("'node', 'all' and 'dryRun' cannot be combined")
+            }
+            return RestartRequest(node: body.node, isAll: isAll, isDryRun: isDryRun, isForced: isForced, caller: caller)
         }
 
         /// Nil for everybody. A tenant that is named in a wrong way must not come to mean that.
@@ -302,6 +314,7 @@ package struct AdminRouter: Sendable {
         case .doctor: return Self.json(try await node.examine())
         case .settingsCompare: return Self.json(try await node.compareSettings())
         case .reload: return Self.json(try await node.reload())
+        case .restart: return Self.json(try await node.restart(try call.restartRequest()), status: 202)
         case .drain:
             let task = try await node.drain(node: try call.named(\.node), force: call.isForced, by: call.caller)
             return Self.json(task, status: 202)

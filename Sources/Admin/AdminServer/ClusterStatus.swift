@@ -305,14 +305,14 @@ package struct TaskReport: Codable, Hashable, Sendable {
 
     /// The same on all nodes, and of no other task.
     package var id: String
-    /// `drain`.
+    /// `drain` or `restart`.
     @Reported package var kind: String
-    /// The name of the node that it is about.
+    /// The name of the node that it is about; `all` for a restart of all nodes.
     package var node: String
     package var state: State
-    /// Copies that are where they belong.
+    /// Copies that are where they belong, or nodes that have restarted.
     package var done: Int
-    /// Copies in all.
+    /// Copies or nodes in all.
     package var total: Int
     /// Bytes moved.
     @Reported package var bytes: Int
@@ -328,6 +328,10 @@ package struct TaskReport: Codable, Hashable, Sendable {
     package var bytesPerSecond: Int?
     /// At its pace so far; nil before anything has moved, while it is blocked, and once it has ended.
     package var secondsLeft: Int?
+    /// What a running restart is doing, in words.
+    package var step: String?
+
+    package static let restartKind = "restart"
 
     package init(
         id: String,

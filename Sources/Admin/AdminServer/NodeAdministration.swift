@@ -10,6 +10,9 @@ package protocol NodeAdministration: Sendable {
     /// or an address; `force` goes on where too few copies or too little memory would remain; `caller` is who wants it.
     func drain(node: String, force: Bool, by caller: String) async throws(AdministrationError) -> TaskReport
 
+    /// Starts a hot restart. For one node, it returns when the preflight has passed.
+    func restart(_ request: RestartRequest) async throws(AdministrationError) -> TaskReport
+
     /// Cancels a drain.
     func undrain(node: String) async throws(AdministrationError) -> TaskReport
 
@@ -87,6 +90,26 @@ package protocol NodeAdministration: Sendable {
 
     /// Whether clients may be sent here.
     func readiness() async -> Readiness
+}
+
+/// A hot restart. It names no program, arguments or environment: those are fixed when a node starts.
+package struct RestartRequest: Codable, Hashable, Sendable {
+    /// A name or an address; nil for the node that is asked.
+    package var node: String?
+    package var isAll: Bool
+    /// Only run the preflight.
+    package var isDryRun: Bool
+    /// Restart even if items are lost or the cluster is degraded.
+    package var isForced: Bool
+    package var caller: String
+
+    package init(node: String?, isAll: Bool = false, isDryRun: Bool = false, isForced: Bool, caller: String) {
+        self.node = node
+        self.isAll = isAll
+        self.isDryRun = isDryRun
+        self.isForced = isForced
+        self.caller = caller
+    }
 }
 
 /// Whom an answer is about.

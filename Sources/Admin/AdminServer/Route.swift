@@ -28,6 +28,7 @@ enum Route: String, CaseIterable {
     case doctor = "/v1/doctor"
     case settingsCompare = "/v1/settings/compare"
     case reload = "/v1/reload"
+    case restart = "/v1/restart"
     case drain = "/v1/drain"
     case undrain = "/v1/undrain"
     case brakeRelease = "/v1/brake/release"
@@ -59,7 +60,7 @@ enum Route: String, CaseIterable {
                 "GET", .read,
                 "Returns each node's share of the ring; '?key=KEY&tenant=TENANT' adds the placement of a key."
             )
-        case .tasks: ("GET", .read, "Lists running drains and the last 50 finished ones.")
+        case .tasks: ("GET", .read, "Lists running drains and restarts, and the last 50 finished ones.")
         case .events: ("GET", .read, "Lists membership events and the admin changes made through any node.")
         case .settings: ("GET", .read, "Lists this node's settings and the source of each value.")
         case .keyring: ("GET", .read, "Lists the ids of the cluster keys and the nodes that have each key.")
@@ -81,6 +82,11 @@ enum Route: String, CaseIterable {
         case .doctor: ("POST", .read, "Runs diagnostic checks between the members.")
         case .settingsCompare: ("POST", .read, "Returns the settings of all members for comparison.")
         case .reload: ("POST", .operate, "Reloads this node's settings.")
+        case .restart:
+            (
+                "POST", .operate,
+                #"Restarts a node or all nodes in place: {"node":"NAME","all":false,"dryRun":false,"force":false}."#
+            )
         case .drain:
             ("POST", .operate, #"Moves a node's data to other nodes, then stops it: {"node":"NAME","force":false}."#)
         case .undrain: ("POST", .operate, #"Cancels a drain: {"node":"NAME"}."#)

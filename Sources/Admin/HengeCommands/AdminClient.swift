@@ -100,6 +100,12 @@ struct AdminClient: Sendable {
         try await ask("POST", "/v1/drain", Change(node: node, force: force))
     }
 
+    func restart(node: String?, all: Bool, dryRun: Bool, force: Bool) async throws(CommandError) -> TaskReport {
+        // The node waits for the preflight.
+        let change = Change(node: node, force: force, all: all, dryRun: dryRun)
+        return try await ask("POST", "/v1/restart", change, milliseconds: Self.valueMilliseconds)
+    }
+
     func undrain(node: String) async throws(CommandError) -> TaskReport {
         try await ask("POST", "/v1/undrain", Change(node: node))
     }
@@ -169,6 +175,8 @@ struct AdminClient: Sendable {
         var id: String?
         var key: String?
         var tenant: String?
+        var all: Bool?
+        var dryRun: Bool?
     }
 
     private func ask<Answer: Decodable>(

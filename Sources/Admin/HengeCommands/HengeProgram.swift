@@ -86,7 +86,8 @@ package struct Henge: ParsableCommand {
         subcommands: [
             Serve.self, Status.self, Top.self, Events.self, Tasks.self, RingView.self, KeyView.self, GetItem.self,
             SetItem.self, DeleteItem.self, Flush.self, Drain.self, Undrain.self, Forget.self, Form.self, Brake.self,
-            Doctor.self, Reload.self, Upgrade.self, KeyRingCommand.self, UserCommand.self, TokenCommand.self,
+            Doctor.self, Reload.self, Restart.self, Upgrade.self, KeyRingCommand.self, UserCommand.self,
+            TokenCommand.self,
             Config.self,
             DebugBundle.self, ManualCommand.self, Completion.self, VersionView.self,
         ]

@@ -36,6 +36,13 @@ enum ManualText {
             configured to drain when it stops.
             """
         ),
+        (
+            "SIGUSR2",
+            """
+            Restart without closing client connections, like 'henge restart'. Under systemd, the node leaves its \
+            connections and memory with systemd and exits, which is how 'systemctl restart' works.
+            """
+        ),
     ]
 
     static let files: [Entry] = [

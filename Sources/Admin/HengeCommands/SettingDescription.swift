@@ -14,7 +14,8 @@ struct SettingDescription {
     /// A test compares these with `NodeSettings.takeLive(from:)`.
     private static let reloadedValues: Set<String> = [
         "client.max-connections", "client.idle-timeout", "cluster.replicas", "cluster.partition", "cluster.fill-delay",
-        "cluster.fence-delay", "cluster.finalize-delay", "cluster.rebalance-rate", "log.level",
+        "cluster.fence-delay", "cluster.finalize-delay", "cluster.rebalance-rate", "store.save-on-stop", "stop.delay",
+        "log.level",
     ]
     private static let reloadedFiles: Set<String> = [
         "client.tls-certificate", "client.tls-key", "client.tls-client-ca", "client.users-file", "admin.tokens-file",

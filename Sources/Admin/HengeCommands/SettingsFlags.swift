@@ -48,7 +48,10 @@ struct SettingsFlags: ParsableArguments {
     @Option(name: .long, help: help("store.memory", "SIZE")) var memory: String?
     @Option(name: .long, help: help("store.buffer-memory", "SIZE")) var bufferMemory: String?
     @Option(name: .customLong("max-item-size"), help: help("store.max-item-size", "SIZE")) var maxItemSize: String?
+    @Flag(name: .long, help: help("store.save-on-stop", "")) var saveOnStop = false
+    @Option(name: .long, help: help("store.saved-lifetime", "TIME")) var savedLifetime: String?
     @Option(name: .customLong("on-stop"), help: help("stop.on-stop", "POLICY")) var onStop: String?
+    @Option(name: .long, help: help("stop.delay", "TIME")) var stopDelay: String?
     @Option(name: .long, help: help("admin.listen", "ADDR")) var admin: String?
     @Option(name: .customLong("admin-socket"), help: help("admin.socket", "PATH"), completion: .file()) var adminSocket:
         String?
@@ -163,7 +166,10 @@ struct SettingsFlags: ParsableArguments {
         add("store.buffer-memory", "--buffer-memory", bufferMemory)
         add("store.max-item-size", "--max-item-size", maxItemSize)
         add("store.max-item-size", "-I", itemSize)
+        add("store.save-on-stop", "--save-on-stop", saveOnStop ? "true" : nil)
+        add("store.saved-lifetime", "--saved-lifetime", savedLifetime)
         add("stop.on-stop", "--on-stop", onStop)
+        add("stop.delay", "--stop-delay", stopDelay)
         add("admin.listen", "--admin", admin)
         add("admin.socket", "--admin-socket", adminSocket)
         add("admin.tokens-file", "--tokens-file", tokensFile)

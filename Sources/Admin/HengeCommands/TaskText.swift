@@ -27,7 +27,7 @@ enum TaskText {
         let bar = String(repeating: "█", count: filled) + String(repeating: "░", count: barCells - filled)
         let parts = [
             "\(bar) \(percent(task))", obstacle(task), timeLeft(task), rate(task), copies(task),
-            task.$bytes.map(Readable.bytes),
+            task.step ?? size(task),
         ]
         return parts.compactMap { $0 }.joined(separator: "  ")
     }
@@ -65,10 +65,12 @@ enum TaskText {
     static func details(_ task: TaskReport, now: UInt64, columns: Int) -> [Line] {
         func moment(_ time: UInt64) -> String { "\(Figure.timestamp(time)), \(Figure.ago(time, now: now))" }
         let result = [task.state.rawValue, timeLeft(task), obstacle(task)].compactMap { $0 }.joined(separator: ", ")
+        let amount = task.kind == TaskReport.restartKind ? "restarted" : "moved"
         let entries: [(String, String?)] = [
             ("task", task.id), ("action", "\(task.kind) \(task.node)"), ("by", task.by),
             ("started", task.startedUnixMilliseconds.map(moment)), ("ended", task.endedUnixMilliseconds.map(moment)),
-            ("moved", "\(percent(task)), \(copies(task))" + (task.$bytes.map { ", " + Readable.bytes($0) } ?? "")),
+            (amount, "\(percent(task)), \(copies(task))" + (size(task).map { ", " + $0 } ?? "")),
+            ("step", task.step),
             ("rate", rate(task)),
             ("result", result),
         ]
@@ -78,7 +80,12 @@ enum TaskText {
     private static func percent(_ task: TaskReport) -> String { "\(Readable.percent(task.done, of: task.total)) %" }
 
     private static func copies(_ task: TaskReport) -> String {
-        "\(Readable.count(task.done))/\(Readable.count(task.total)) replicas"
+        let unit = task.kind == TaskReport.restartKind ? "nodes" : "replicas"
+        return "\(Readable.count(task.done))/\(Readable.count(task.total)) \(unit)"
+    }
+
+    private static func size(_ task: TaskReport) -> String? {
+        task.kind == TaskReport.restartKind ? nil : task.$bytes.map(Readable.bytes)
     }
 
     private static func rate(_ task: TaskReport) -> String? { task.bytesPerSecond.map { Readable.bytes($0) + "/s" } }
@@ -96,9 +103,10 @@ enum TaskText {
     static func logfmt(_ task: TaskReport) -> String {
         var line = "task=\(word(task.id)) kind=\(word(task.kind)) node=\(word(task.node)) state=\(task.state.rawValue) "
         line += "done=\(task.done) total=\(task.total) percent=\(Readable.percent(task.done, of: task.total))"
-        if let bytes = task.$bytes { line += " bytes=\(bytes)" }
+        if let bytes = task.$bytes, task.kind != TaskReport.restartKind { line += " bytes=\(bytes)" }
         if let rate = task.bytesPerSecond { line += " bytes_per_second=\(rate)" }
         if let left = task.secondsLeft { line += " seconds_left=\(left)" }
+        if let step = task.step { line += " step=\(word(step))" }
         if let blocked = task.blocked { line += " blocked=\(word(blocked, always: true))" }
         return line
     }

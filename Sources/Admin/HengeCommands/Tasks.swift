@@ -6,7 +6,7 @@ struct Tasks: ContextCommand {
     static let configuration = CommandConfiguration(
         abstract: "List the last \(TaskList.tasksMax) tasks, newest last, or show the details of one.",
         discussion: """
-            A task is a long-running operation, such as a drain. It has the same ID on all nodes. Times are UTC.
+            A task is a long-running operation, such as a drain or a restart. It has the same ID on all nodes. Times are UTC.
             """
     )
 

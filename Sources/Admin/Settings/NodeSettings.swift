@@ -151,6 +151,14 @@ package struct NodeSettings: Hashable, Sendable {
 
     /// What the first SIGTERM does.
     package var onStop = StopPolicy.handOver
+    /// How long a node reports that it is not ready before it begins to stop.
+    package var stopDelaySeconds = 0
+    static let stopDelaySecondsMax = 3600
+    /// Whether a stop writes the store to the data directory.
+    package var savesOnStop = false
+    /// How long after a stop its items may still come back.
+    package var savedLifetimeSeconds = 300
+    static let savedLifetimeSecondsMax = 30 * 24 * 3600
 
     /// The least severe messages that are logged.
     package var logLevel = LogLevel.info
@@ -207,6 +215,8 @@ package struct NodeSettings: Hashable, Sendable {
         replicas = newer.replicas
         partition = newer.partition
         fenceDelayMilliseconds = newer.fenceDelayMilliseconds
+        stopDelaySeconds = newer.stopDelaySeconds
+        savesOnStop = newer.savesOnStop
         logLevel = newer.logLevel
     }
 
@@ -233,9 +243,10 @@ package struct NodeSettings: Hashable, Sendable {
 
     /// Into how many shards the store is cut: four for each worker, as long as each has 16 MiB and room for two of the
     /// largest items.
-    package var shardCount: Int {
-        max(1, min(Self.shardsPerWorker * workers, memoryBytes / max(Self.shardBytesMin, 2 * itemBytesMax)))
-    }
+    package var shardCount: Int { min(Self.shardsPerWorker * workers, shardCountMax) }
+
+    /// The most shards that leave each one large enough.
+    package var shardCountMax: Int { max(1, memoryBytes / max(Self.shardBytesMin, 2 * itemBytesMax)) }
 }
 
 /// Versions of TLS; older ones are not spoken.

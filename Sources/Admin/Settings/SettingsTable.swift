@@ -414,6 +414,31 @@ package enum SettingsTable {
 
     private static let other: [Setting] = [
         Setting(
+            "store.save-on-stop",
+            "--save-on-stop",
+            .boolean,
+            help: """
+                write all items to the data directory when the node stops, and load them at the next start; needs \
+                as much free disk space as --memory
+                """,
+            show: { String($0.savesOnStop) },
+            apply: { value, settings throws(SettingsError) in settings.savesOnStop = try value.asBoolean() }
+        ),
+        Setting(
+            "store.saved-lifetime",
+            "--saved-lifetime",
+            .seconds,
+            unit: "seconds",
+            help: """
+                how long after a stop saved items may still be loaded; applications cannot delete items while the \
+                whole cache is down, so the items can be outdated by this much
+                """,
+            show: { quoted(Units.text(seconds: $0.savedLifetimeSeconds)) },
+            apply: { value, settings throws(SettingsError) in
+                settings.savedLifetimeSeconds = try value.asSeconds(in: 1...NodeSettings.savedLifetimeSecondsMax)
+            }
+        ),
+        Setting(
             "stop.on-stop",
             "--on-stop",
             .choice,
@@ -424,6 +449,20 @@ package enum SettingsTable {
                 """,
             show: { quoted($0.onStop.rawValue) },
             apply: { value, settings throws(SettingsError) in settings.onStop = try value.asChoice(StopPolicy.self) }
+        ),
+        Setting(
+            "stop.delay",
+            "--stop-delay",
+            .seconds,
+            unit: "seconds",
+            help: """
+                how long /readyz fails before a hand-over stop begins, so that load balancers stop sending clients \
+                before the port closes
+                """,
+            show: { quoted(Units.text(seconds: $0.stopDelaySeconds)) },
+            apply: { value, settings throws(SettingsError) in
+                settings.stopDelaySeconds = try value.asSeconds(in: 0...NodeSettings.stopDelaySecondsMax)
+            }
         ),
         Setting(
             "admin.listen",

@@ -5,11 +5,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
+#include <spawn.h>
 #include <stdatomic.h>
 #include <stddef.h>
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
@@ -173,3 +175,78 @@ int clinux_signal_ignore_pipe(void) {
     sigemptyset(&action.sa_mask);
     return sigaction(SIGPIPE, &action, NULL);
 }
+
+int clinux_memfd_create(const char *name) { return memfd_create(name, MFD_CLOEXEC); }
+
+int clinux_collapse_huge_page(void *address) {
+    // Older headers lack MADV_POPULATE_READ and MADV_COLLAPSE. A range without any page cannot be collapsed.
+    enum { populate_read = 22, collapse = 25 };
+    if (madvise(address, 4096, populate_read) != 0) return -1;
+    return madvise(address, 2 << 20, collapse);
+}
+
+union descriptor_room {
+    struct cmsghdr alignment;
+    char bytes[CMSG_SPACE(CLINUX_DESCRIPTORS_MAX * sizeof(int))];
+};
+
+int clinux_send_descriptors(int socket, const int *descriptors, int count) {
+    union descriptor_room room = {0};
+    char byte = 0;
+    struct iovec part = {&byte, 1};
+    struct msghdr message = {
+        .msg_iov = &part, .msg_iovlen = 1, .msg_control = room.bytes, .msg_controllen = CMSG_SPACE(count * sizeof(int))};
+    struct cmsghdr *header = CMSG_FIRSTHDR(&message);
+    header->cmsg_level = SOL_SOCKET;
+    header->cmsg_type = SCM_RIGHTS;
+    header->cmsg_len = CMSG_LEN(count * sizeof(int));
+    memcpy(CMSG_DATA(header), descriptors, count * sizeof(int));
+    return sendmsg(socket, &message, MSG_DONTWAIT | MSG_NOSIGNAL) == 1 ? 0 : -1;
+}
+
+int clinux_peek_descriptors(int socket, int *descriptors) {
+    union descriptor_room room;
+    char byte;
+    struct iovec part = {&byte, 1};
+    struct msghdr message = {.msg_iov = &part, .msg_iovlen = 1, .msg_control = room.bytes, .msg_controllen = sizeof room};
+    long received = recvmsg(socket, &message, MSG_PEEK | MSG_DONTWAIT | MSG_CMSG_CLOEXEC);
+    if (received <= 0) return received == 0 || errno == EAGAIN ? 0 : -1;
+    struct cmsghdr *header = CMSG_FIRSTHDR(&message);
+    int count = header == NULL || header->cmsg_type != SCM_RIGHTS ? 0 : (header->cmsg_len - CMSG_LEN(0)) / sizeof(int);
+    if (count > 0) memcpy(descriptors, CMSG_DATA(header), count * sizeof(int));
+    if (!(message.msg_flags & MSG_CTRUNC)) return count;
+    for (int index = 0; index < count; index++) close(descriptors[index]);
+    errno = EMFILE;
+    return -1;
+}
+
+int clinux_spawn(const char *path, char *const *arguments, char *const *environment, int output) {
+    posix_spawn_file_actions_t actions;
+    posix_spawnattr_t attributes;
+    sigset_t none;
+    sigemptyset(&none);
+    posix_spawn_file_actions_init(&actions);
+    posix_spawnattr_init(&attributes);
+    pid_t process = -1;
+    int error = posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO);
+    if (error == 0) error = posix_spawn_file_actions_adddup2(&actions, output, STDERR_FILENO);
+    if (error == 0) error = posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
+    if (error == 0) error = posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
+    if (error == 0) error = posix_spawnattr_setsigmask(&attributes, &none);
+    if (error == 0) error = posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK);
+    if (error == 0) error = posix_spawn(&process, path, &actions, &attributes, arguments, environment);
+    posix_spawnattr_destroy(&attributes);
+    posix_spawn_file_actions_destroy(&actions);
+    errno = error;
+    return error == 0 ? process : -1;
+}
+
+int clinux_close_all_on_exec(void) { return close_range(STDERR_FILENO + 1, ~0U, CLOSE_RANGE_CLOEXEC); }
+
+int clinux_parent_death_signal(void) {
+    int signal = 0;
+    prctl(PR_GET_PDEATHSIG, &signal);
+    return signal;
+}
+
+void clinux_set_parent_death_signal(int signal) { prctl(PR_SET_PDEATHSIG, signal); }

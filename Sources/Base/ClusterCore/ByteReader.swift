@@ -65,3 +65,29 @@ extension ByteBuffer {
         }
     }
 }
+
+extension ByteBuffer {
+    /// Appends what `body` appends, after its length in eight bytes.
+    public mutating func appendBlock(_ body: (inout ByteBuffer) -> Void) {
+        let start = count
+        appendInteger(0 as UInt64)
+        body(&self)
+        replaceInteger(at: start, with: UInt64(count - start - 8))
+    }
+}
+
+extension ByteReader {
+    /// Reads what `appendBlock` wrote.
+    public mutating func block() throws(MalformedBytes) -> UnsafeRawBufferPointer { try bytes(try integer(Int.self)) }
+
+    /// Runs `body` on a reader of an array.
+    public static func read<Result>(
+        _ bytes: [UInt8],
+        _ body: (inout ByteReader) throws(MalformedBytes) -> Result
+    ) throws(MalformedBytes) -> Result {
+        try bytes.withUnsafeBufferPointer { buffer throws(MalformedBytes) in
+            var reader = ByteReader(UnsafeRawBufferPointer(buffer))
+            return try body(&reader)
+        }
+    }
+}

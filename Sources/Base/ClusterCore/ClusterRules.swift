@@ -36,6 +36,18 @@ package struct ClusterRules: RuleSet {
     package var allowsForSlewing = true
     /// A write that is retried after its slice restarted empty gets an error.
     package var failsUnknownWrites = true
+    /// A store serves nothing after its checkpoint.
+    package var checkpointEndsService = true
+    /// Kept items come with their slice's mark.
+    package var checkpointKeepsMarks = true
+    /// Kept items come with the epoch of their slice's last empty start.
+    package var checkpointKeepsEmptyEpochs = true
+    /// Kept items are discarded unless the node continues in the same branch of the log.
+    package var checkpointNeedsSameLog = true
+    /// When a split heals, kept items count as written at their checkpoint.
+    package var checkpointCountsAsWritten = true
+    /// After a stop of all nodes, slices wait for the nodes that have saved them.
+    package var awaitsSavedSlices = true
 
     package init() {}
 }

@@ -2,7 +2,7 @@ import Glibc
 
 /// Provides the memory of a store. A node maps it (`MappedMemory`); simulations and tests take it from the heap.
 public protocol MemorySource: Sendable {
-    /// Returns a zeroed region that is aligned to at least 4,096 bytes.
+    /// Returns a region that is aligned to at least 4,096 bytes. It is zeroed, unless it holds a checkpoint's arena.
     func allocate(byteCount: Int) -> UnsafeMutableRawBufferPointer
     /// Takes back a region that `allocate` returned.
     func release(_ region: UnsafeMutableRawBufferPointer)

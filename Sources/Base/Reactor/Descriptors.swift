@@ -16,4 +16,18 @@ package enum Descriptors {
         if setrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &raised) == 0 { limit = raised }
         return Int(clamping: limit.rlim_cur)
     }
+
+    /// The open descriptors, without standard input, output and error.
+    package static func open() -> [Int32] {
+        guard let directory = opendir("/proc/self/fd") else { return [] }
+        defer { closedir(directory) }
+        var found: [Int32] = []
+        while let entry = readdir(directory) {
+            // An entry ends with its name's terminator, so the whole array must not be copied.
+            let offset = MemoryLayout<dirent>.offset(of: \.d_name) ?? 0
+            let name = String(cString: (UnsafeRawPointer(entry) + offset).assumingMemoryBound(to: CChar.self))
+            if let number = Int32(name), number > STDERR_FILENO, number != dirfd(directory) { found.append(number) }
+        }
+        return found
+    }
 }

@@ -45,6 +45,16 @@ package struct LocalListener: Sendable {
         number = status.st_ino
     }
 
+    /// Continues with a listener of the previous process.
+    package init(inherited descriptor: Int32, path: String, mode: mode_t) {
+        var status = stat()
+        if lstat(path, &status) == 0, status.st_mode & S_IFMT == S_IFSOCK { chmod(path, mode) } else { status = stat() }
+        self.descriptor = descriptor
+        self.path = path
+        device = status.st_dev
+        number = status.st_ino
+    }
+
     /// Closes the listener and removes its file, unless that is another's by now.
     package func close() {
         Socket.close(descriptor)

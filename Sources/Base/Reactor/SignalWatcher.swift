@@ -12,6 +12,8 @@ package enum ProcessSignal: Hashable, Sendable, CaseIterable {
     case hangUp
     /// SIGUSR1: hand over at the next stop, whatever the settings say. For who restarts nodes that drain by default.
     case user1
+    /// SIGUSR2: restart without closing client connections.
+    case user2
 
     /// The signal's number.
     package var number: Int32 {
@@ -20,6 +22,7 @@ package enum ProcessSignal: Hashable, Sendable, CaseIterable {
         case .interrupt: SIGINT
         case .hangUp: SIGHUP
         case .user1: SIGUSR1
+        case .user2: SIGUSR2
         }
     }
 }

@@ -47,9 +47,13 @@ package enum WholeFile {
 
     /// Whether all of it was written; what failed is in `errno`.
     package static func write(_ bytes: [UInt8], to descriptor: Int32) -> Bool {
+        bytes.withUnsafeBytes { write($0, to: descriptor) }
+    }
+
+    package static func write(_ bytes: UnsafeRawBufferPointer, to descriptor: Int32) -> Bool {
         var written = 0
         while written < bytes.count {
-            let count = bytes[written...].withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
+            let count = Glibc.write(descriptor, bytes.baseAddress?.advanced(by: written), bytes.count - written)
             if count < 0, errno == EINTR { continue }
             if count < 0 { return false }
             written += count
@@ -57,7 +61,8 @@ package enum WholeFile {
         return true
     }
 
-    private static func sync(_ directory: String, _ operation: SystemError.Operation) throws(SystemError) {
+    /// Brings the creations, renames and removals in a directory to disk.
+    package static func sync(_ directory: String, _ operation: SystemError.Operation) throws(SystemError) {
         let descriptor = open(directory, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw .last(operation) }
         defer { close(descriptor) }

@@ -70,6 +70,7 @@ extension ClusterLog {
         // When an earlier leader saw these committed is not known here.
         for life in table.unfinishedEnds { office.watch.noteCommitted(life, now: now) }
         self.office = office
+        retryOwnLife(now)
     }
 
     /// Has recorded what is due.
@@ -92,6 +93,7 @@ extension ClusterLog {
                 entries.append(.end(life, isOver: false, heirs: heirs(of: life)))
             }
         }
+        if savedSlices.expire(now: now) { mayLackCopies = true }
         if entries.isEmpty, mayLackCopies {
             let gifts = emptyStarts()
             mayLackCopies = !gifts.isEmpty
@@ -179,6 +181,7 @@ extension ClusterLog {
     /// Whether what only this node had is gone: it is down, or no member any more.
     private func isLost(_ slot: NodeSlot) -> Bool {
         let life = table.life(in: slot)
+        if savedSlices.awaits(life.node) { return false }
         return members.last { $0.life.node == life.node }?.isDown ?? true
     }
 

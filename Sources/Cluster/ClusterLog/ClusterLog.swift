@@ -84,6 +84,9 @@ package struct ClusterLog: ~Copyable, Sendable {
     package internal(set) var life: Life
     /// The life of this process before this one; it still has what that one had.
     var earlierGeneration: UInt64?
+    /// The last life of the previous process, if this one has its items.
+    package var predecessor: Life?
+    package var savedSlices = SavedSliceWait()
 
     package internal(set) var raft: Raft
     package internal(set) var table: SliceTable
@@ -452,6 +455,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         noteMembers(returned: returned.map(\.life.node), now)
         branching.strangers.formIntersection(members.map(\.life.node))
         survey.keep(only: members)
+        savedSlices.note(members)
         self.wish = wish
         mayLackCopies = true
     }
@@ -469,6 +473,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         // What it had in another branch is nothing to go on with.
         earlierGeneration = table.branches.hasReturned(life) ? nil : life.generation
         life.generation = generation
+        predecessor = nil
         isEndTold = false
         lease = ServingLease(configuration.leases)
         leaseGiven = Instant(nanoseconds: 0)
@@ -718,6 +723,13 @@ package struct ClusterLog: ~Copyable, Sendable {
 
     // MARK: The own life
 
+    /// This node has become the leader. What it proposed about its own life before was lost.
+    mutating func retryOwnLife(_ now: Instant) {
+        guard predecessor != nil, table.slot(of: life) == nil else { return }
+        nextOwnProposal = now
+        look.hasten(to: now)
+    }
+
     /// Has the own life recorded, where the log does not know it.
     private mutating func lookAfterOwnLife(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
         guard appliedIndex > 0, nextOwnProposal <= now else { return }
@@ -733,7 +745,11 @@ package struct ClusterLog: ~Copyable, Sendable {
         nextOwnProposal = now.advanced(byMilliseconds: configuration.retryMilliseconds)
         // The second does nothing where the first did.
         let begin = TableEntry.begin(life)
-        let entries = earlierGeneration.map { [TableEntry.resume(life, after: $0), begin] } ?? [begin]
+        var entries = earlierGeneration.map { [TableEntry.resume(life, after: $0), begin] } ?? [begin]
+        if let predecessor, !table.branches.hasReturned(predecessor) {
+            // One command, so that no empty start comes between the end and the resume.
+            entries = [.end(predecessor, isOver: true, heirs: []), .resume(life, after: predecessor.generation), begin]
+        }
         _ = record(entries, now, &effects)
     }
 }

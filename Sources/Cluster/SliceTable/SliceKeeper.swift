@@ -169,7 +169,16 @@ package struct SliceKeeper: Sendable {
 
     package init() {}
 
+    /// For content that an earlier process has left.
+    package init(mark: SliceMark, emptyEpoch: UInt32) {
+        self.mark = mark
+        tenure = SliceTenure(emptyEpoch: emptyEpoch)
+    }
+
     // MARK: What there is to know
+
+    /// The content is from this empty start or a later epoch.
+    package var emptyEpoch: UInt32 { tenure.emptyEpoch }
 
     /// The epoch in which this node serves the slice; 0 where it does not. It needs a lease too.
     package var servingEpoch: UInt32 { tenure.servingEpoch }

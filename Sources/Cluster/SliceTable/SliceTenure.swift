@@ -63,10 +63,10 @@ package struct SliceTenure: Hashable, Sendable {
     /// The copies that were made equal for it.
     package private(set) var equalCopies = CopySet()
     /// Its content is from this empty start or a later epoch.
-    private var emptyEpoch: UInt32 = 0
+    package private(set) var emptyEpoch: UInt32 = 0
     package private(set) var proposal: Proposal?
 
-    package init() {}
+    package init(emptyEpoch: UInt32 = 0) { self.emptyEpoch = emptyEpoch }
 
     /// Entries were applied that changed the slice or this node's life.
     ///

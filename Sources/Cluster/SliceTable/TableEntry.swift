@@ -21,8 +21,8 @@ package enum TableEntry: Hashable, Sendable {
     /// for what this branch has of them is older than what clients have seen; and so are those that were lost there, unless
     /// a life that had them is here.
     case comeBack(Life, emptied: [Range<Int>], lost: [SliceLoss])
-    /// The next life of a node, in the same process, goes on with the slices of which the one that ended had the last
-    /// copy.
+    /// The next life of a node, which still has its items, goes on with the slices of which the one that ended had the
+    /// last copy.
     case resume(Life, after: UInt64)
     /// Raises the cluster version or changes the cluster's settings. The version never falls, and the id never changes.
     /// Programs of cluster version 1 skip this entry, so it is proposed only when all members support it.

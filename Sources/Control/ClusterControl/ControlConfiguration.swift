@@ -7,6 +7,10 @@ package struct ChangeableSettings: Hashable, Sendable {
     package var fillDelayMilliseconds: UInt64 = 30_000
     /// The limit on the resync data that this node receives; 0 is none.
     package var rebalanceBytesPerSecond = 0
+    /// How long a node that is told to stop reports that it is not ready, before it begins to hand over.
+    package var stopDelayMilliseconds: UInt64 = 0
+    /// Whether a stop ends with a checkpoint that the shell saves.
+    package var savesOnStop = false
     /// Settings that should be equal on all nodes, as `name=value` with spaces between, for examinations to compare; at
     /// most 255 bytes.
     package var compared = ""

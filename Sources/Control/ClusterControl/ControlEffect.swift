@@ -33,6 +33,14 @@ package enum ControlEffect {
     case fail(String)
     /// Take no more clients, and close connections between requests; `clientsClosed` says that it is done.
     case closeClients
+    /// Read no more requests, and say `clientsPaused` when none is in flight. With `closesStuck`, first close the connections
+    /// that wait for their client to read.
+    case pauseClients(closesStuck: Bool)
+    case resumeClients
+    /// The shards have given up their arenas. Nothing changes those any more.
+    case checkpointed(StoreCheckpoint)
+    /// Start the next process with these routes, the checkpoint and the client connections.
+    case restart(KeptRoutes)
     /// Stopped or drained: the process ends with 0.
     case finished
     /// Keep these cluster keys for the next start, and answer with `stored` once they are on disk.

@@ -46,4 +46,6 @@ package enum ControlEvent: Sendable {
     /// It stops although it still holds so many slices: nobody could take them in time.
     case leftBehind(slices: Int)
     case stalled(milliseconds: UInt64)
+    /// The items of the previous process cannot be used.
+    case keptItemsDiscarded(reason: String)
 }

@@ -3,6 +3,7 @@ package import ClusterCore
 import ClusterLog
 import Membership
 import PeerProtocol
+import Raft
 import SliceTable
 
 // Feeds `NodeLifecycle` and carries out its actions.
@@ -22,10 +23,19 @@ package enum StopSignalAction: Hashable, Sendable {
 extension ControlPlane {
     // MARK: - Events from the shell
 
-    /// Makes the node ready if it can serve clients. Returns true once: the shell opens the client listeners then.
+    /// Makes the node ready if it can serve clients. Returns true once.
     package mutating func becomeReady(now: Now) -> Bool {
         lifecycle.isStarting && mayOpen(now: now) && lifecycle.becomeReady()
     }
+
+    /// What to do with the client listeners. Call it after `becomeReady`.
+    package mutating func advancePort(now: Now) -> ClientPort.Action? {
+        if lifecycle.acceptsClients { return nil }
+        return lifecycle.advancePort(to: now.instant, canForward: canForward)
+    }
+
+    /// The shell has opened the client listeners at the start, and accepts nothing yet.
+    package mutating func queueClients(now: Instant) { lifecycle.queueClients(now: now) }
 
     /// Sets what the first stop signal does. The default is a hand-over.
     package mutating func setStopAction(_ action: NodeLifecycle.StopAction) { lifecycle.setStopAction(action) }
@@ -33,7 +43,9 @@ extension ControlPlane {
     package mutating func receiveStopSignal(_ call: inout ControlCall) -> [StopSignalAction] {
         switch lifecycle.receiveStopSignal() {
         case .abort: return [.abort]
-        case .begin(.none): return [.reportStopping, .exit]
+        case .begin(.none):
+            guard configuration.changeable.savesOnStop else { return [.reportStopping, .exit] }
+            carryOut(lifecycle.saveAndFinish(), &call)
         case .begin(.handOver): stop(&call)
         case .begin(.drain):
             if case .refused(let refusal) = carryOut(.drain, by: "a signal, with --on-stop drain", &call) {
@@ -46,7 +58,12 @@ extension ControlPlane {
 
     /// Begins an orderly end: slices go to in-sync copies, and copies are made of those that have none.
     package mutating func stop(_ call: inout ControlCall) {
-        carryOut(lifecycle.stop(now: call.now.instant), &call)
+        let action = lifecycle.stop(
+            now: call.now.instant,
+            delayMilliseconds: configuration.changeable.stopDelayMilliseconds,
+            savesStore: configuration.changeable.savesOnStop
+        )
+        carryOut(action, &call)
     }
 
     /// No client is connected any more.
@@ -57,19 +74,22 @@ extension ControlPlane {
     // MARK: - Time
 
     mutating func advanceLifecycle(_ call: inout ControlCall) {
-        guard lifecycle.isStopping else {
+        if !lifecycle.isStopping {
             if membership.ownRecord.lifecycle == .joining { advanceJoining(&call) }
             if !lifecycle.hadReplicas { awaitCopies(call.now) }
             if drains.isRunning { advanceDrain(&call) }
-            return
+            guard lifecycle.isAnnouncing else { return }
         }
         var held = 0
-        var isHandOverDone = false
-        if lifecycle.isHandingOver {
+        var progress = NodeLifecycle.Progress(hasLifeEnded: log.table.hasEnded(peers.own.life))
+        if lifecycle.isHandingOver, lifecycle.isDeparting {
             held = log.table.heldCount(by: peers.own.life)
-            isHandOverDone = (held == 0 && !log.hasVoteToPassOn) || !peers.isAnyoneLeft
+            progress.isHandOverDone = (held == 0 && !log.hasVoteToPassOn) || !peers.isAnyoneLeft
+            progress.canOnlyForward = held == 0 && peers.isAnyoneLeft
+        } else if lifecycle.isHandingOver {
+            progress.isHandOverDone = log.leader != log.id || log.appliedVoters.all == [log.id]
         }
-        guard let action = lifecycle.advance(to: call.now.instant, isHandOverDone: isHandOverDone) else { return }
+        guard let action = lifecycle.advance(to: call.now.instant, progress) else { return }
         if held > 0 { call.effects.append(.log(.leftBehind(slices: held))) }
         carryOut(action, &call)
     }
@@ -85,7 +105,18 @@ extension ControlPlane {
             call.send(.stop)
             hasten(call.now.instant)
             advanceLifecycle(&call)
+        case .handOverLead:
+            withLog(&call) { $0.handOverLead(now: $1, effects: &$2) }
+            hasten(call.now.instant)
+            advanceLifecycle(&call)
         case .closeClients: call.effects.append(.closeClients)
+        case .stepBack:
+            refreshLease(&call)
+            endOwnLife(&call)
+        case .checkpoint: call.send(.checkpoint)
+        case .pauseClients(let closesStuck): call.effects.append(.pauseClients(closesStuck: closesStuck))
+        case .resumeClients: call.effects.append(.resumeClients)
+        case .restart: call.effects.append(.restart(KeptRoutes(log.table)))
         case .stopServing(let isLeaving):
             refreshLease(&call)
             endOwnLife(&call)
@@ -140,6 +171,19 @@ extension ControlPlane {
             }
         }
         lifecycle.noteReplicasInSync()
+    }
+
+    /// Whether every slice has a primary that this node reaches. Nodes that have just formed a cluster wait until they are ready.
+    private var canForward: Bool {
+        guard case .joined = membership.phase, !recovery.hasFormed, !membership.ownRecord.isWitness,
+            recovery.memory.members != nil || log.hasItsVoters
+        else { return false }
+        var checked = PeerNumber.none
+        for primary in publisher.holders where primary != checked || primary == .none {
+            guard let index = peers.index(ofOther: primary), peers.isReachable(index) else { return false }
+            checked = primary
+        }
+        return true
     }
 
     /// Whether clients may come: to a settled member with a lease, which had its copies, in a cluster whose slices are held.

@@ -155,10 +155,16 @@ extension ControlPlane {
         hasten(call.now.instant)
         // An entry that gives slices to a life has it take part.
         for index in peers.others { tellShards(of: index, &call) }
-        let (table, changed) = (log.table, news.concernsAll ? nil : Set(news.slices).sorted())
+        let concernsAll = decideAboutKeptStore(&call) || news.concernsAll
+        let (table, changed) = (log.table, concernsAll ? nil : Set(news.slices).sorted())
         sendTable(slices: changed, &call)
-        let slices = changed ?? Array(0..<Slice.count)
+        var slices = changed ?? Array(0..<Slice.count)
         localLog.removeDecidedProposals(among: slices, now: call.now.instant)
+        if let keptIndex = publisher.keptIndex {
+            guard table.appliedIndex >= keptIndex || table.slot(of: peers.own.life) != nil else { return }
+            publisher.keptIndex = nil
+            slices = Array(0..<Slice.count)
+        }
         // By slot: the lookup is too slow to repeat for each slice.
         var numbers: [PeerNumber?] = []
         for slice in slices {
@@ -194,7 +200,7 @@ extension ControlPlane {
             let number = peers.number(of: Life(node: record.id, generation: record.generation))
             let downSince = number.flatMap { peers[$0].downSince }
             let isStopping =
-                number.map { $0 == Self.own ? lifecycle.isStopping : peers[$0].isStopping } ?? false
+                number.map { $0 == Self.own ? lifecycle.isDeparting : peers[$0].isStopping } ?? false
             return LogMember(
                 life: Life(node: record.id, generation: record.generation),
                 zone: record.zone,

@@ -124,7 +124,7 @@ extension ControlPlane {
     private func ringRecords(isBraked: Bool, _ now: Now) -> [MemberRecord] {
         let records = membership.ringMembers(now: now.instant) { id in isBraked && ring.contains(id) }
         let own = membership.ownRecord.id
-        if case .joined = membership.phase, !lifecycle.isStopping { return records }
+        if case .joined = membership.phase, !lifecycle.isDeparting { return records }
         return records.filter { $0.id != own }
     }
 

@@ -27,6 +27,7 @@ extension ControlPlane {
         case .answer(let question, let slices, let logNumber):
             if logNumber == localLog.number { receive(slices, for: question, &call) }
         case .confirmed(let number): noteConfirmed(number, &call)
+        case .checkpoint(let checkpoint): note(checkpoint, &call)
         }
     }
 

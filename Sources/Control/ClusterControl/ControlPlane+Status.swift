@@ -75,7 +75,12 @@ extension ControlPlane {
             if unavailable > 0 { reasons.append(unheld) }
             if reasons.isEmpty, !lifecycle.hadReplicas { reasons.append("replicas are resyncing") }
         }
-        if lifecycle.isStopping { reasons.append("stopping") }
+        if lifecycle.isStopping || lifecycle.isAnnouncing {
+            reasons.append(lifecycle.isRestarting ? "restarting" : "stopping")
+        }
+        // Load balancers must not notice a hot restart.
+        let isBetweenPrograms =
+            lifecycle.isRestarting || (lifecycle.isSuccessor && lifecycle.isStarting && isSuccessorWell(now: now))
         var outcomes = outcome
         outcomes.ringChanges = ring.changes
         outcomes.ringChangesCoalesced = ring.coalesced
@@ -104,7 +109,7 @@ extension ControlPlane {
             lifecycle: membership.ownRecord.lifecycle,
             isReady: reasons.isEmpty,
             notReadyBecause: reasons,
-            takesClients: reasons.isEmpty || (lifecycle.hadReplicas && reasons == [unheld]),
+            takesClients: reasons.isEmpty || isBetweenPrograms || (lifecycle.hadReplicas && reasons == [unheld]),
             outcomes: outcomes,
             brake: ring.brake.engagement,
             brakeLeftMilliseconds: ring.brake.engagement?.until?.milliseconds(since: now.instant),
@@ -113,6 +118,11 @@ extension ControlPlane {
             journal: journal,
             keyRing: keyRingView()
         )
+    }
+
+    /// Whether the successor of a hot restart has rejoined, or has not had the time yet.
+    private func isSuccessorWell(now: Now) -> Bool {
+        hasQuorum(now: now.instant) || now.instant.milliseconds(since: startedAt) < ClientPort.queueMilliseconds
     }
 
     func name(of id: NodeID) -> String { membership.record(of: id)?.name ?? id.description }

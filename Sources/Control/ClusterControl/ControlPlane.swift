@@ -146,6 +146,10 @@ package struct ControlPlane: ~Copyable {
         nextSeekingNote = now.advanced(byMilliseconds: 1000)
         publisher = TopologyPublisher(own: Self.own, version: version, replicas: Int(settings.replicas))
         localLog.log.mayBranch = !isSafe
+        if configuration.changeable.savesOnStop, configuration.rules.awaitsSavedSlices, memory.members != nil {
+            let until = now.advanced(byMilliseconds: configuration.changeable.fillDelayMilliseconds)
+            localLog.log.savedSlices = SavedSliceWait(until: until)
+        }
         if version > .first {
             // A node that has not started seeking sends nothing.
             var effects: [MembershipEffect] = []

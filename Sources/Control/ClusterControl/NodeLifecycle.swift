@@ -3,9 +3,13 @@ import ClusterCore
 /// The life cycle of a node's process. It decides when clients are accepted, when they are disconnected, and when the
 /// process exits. Shells report events to it through `ControlPlane`, and carry out its actions.
 ///
-///     starting ─▶ ready ─▶ handingOver ─▶ drainingClients ─▶ farewell ─▶ finished
+///     starting ─▶ ready ─▶ announcing ─▶ handingOver ─▶ endingLife ─▶ checkpointing ─▶ forwarding
 ///
-/// A stop also begins at `starting`. A drain that has moved all slices skips `handingOver`.
+///     a stop:     forwarding ─▶ drainingClients ─▶ finished
+///     a restart:  forwarding ◀▶ pausingClients ─▶ finished
+///
+/// A node that still has slices after `handingOver` must serve them as long as it has clients. It deals with its clients
+/// first, and comes to `farewell` (in a stop) and `checkpointing` last. So does a drained node, which skips `handingOver`.
 package struct NodeLifecycle: Sendable {
     /// What the first stop signal does.
     package enum StopAction: Hashable, Sendable {
@@ -15,11 +19,20 @@ package struct NodeLifecycle: Sendable {
     }
 
     enum State: Hashable, Sendable {
-        /// Clients are not accepted yet. A witness stays here.
+        /// The node is not ready. A witness stays here.
         case starting
         case ready
+        /// The node reports that it is not ready and works on, so that load balancers can stop sending clients.
+        case announcing(until: Instant)
         /// The node passes its slices to in-sync replicas, and keeps serving the clients that it has.
-        case handingOver(until: Instant, acceptsClients: Bool)
+        case handingOver(until: Instant)
+        /// The node only forwards. It still acknowledges writes as a replica, until the log has ended its generation.
+        case endingLife(until: Instant)
+        /// The shards are giving up the store. The node forwards until `forwardsUntil` afterwards; nil: it finishes.
+        case checkpointing(forwardsUntil: Instant?)
+        case forwarding(until: Instant)
+        /// Workers read no more requests, and complete those that they have.
+        case pausingClients(until: Instant, isLast: Bool)
         /// Connections are closed between requests. `isLeaving`: the node was drained and leaves the cluster.
         case drainingClients(until: Instant, isLeaving: Bool)
         /// The node serves nothing, and says so to members that still ask. Otherwise they could not tell whether a write
@@ -32,10 +45,19 @@ package struct NodeLifecycle: Sendable {
     enum Action: Hashable, Sendable {
         /// Tell the members and the shards that this node stops.
         case handOver
+        /// Pass on only the leadership of the log.
+        case handOverLead
         case closeClients
         /// Give up the lease, and announce that the node has left the cluster or is down.
         case stopServing(isLeaving: Bool)
+        /// Give up the lease, and remain a live member.
+        case stepBack
+        case checkpoint
+        /// `closesStuck`: close the connections whose requests cannot complete because the client does not read.
+        case pauseClients(closesStuck: Bool)
+        case resumeClients
         case finish
+        case restart
     }
 
     /// What follows from a stop signal.
@@ -44,11 +66,38 @@ package struct NodeLifecycle: Sendable {
         case abort
     }
 
+    /// How far the cluster has come with this node's departure.
+    struct Progress {
+        /// Nothing is left to hand over, or no member is left to take it.
+        var isHandOverDone = false
+        /// Other nodes serve all slices.
+        var canOnlyForward = false
+        var hasLifeEnded = false
+    }
+
+    /// How long clients wait for the requests in flight, before the node serves on and tries again.
+    static let pauseMilliseconds: UInt64 = 20
+    static let pauseRetryMilliseconds: UInt64 = 50
+    /// The same for the last attempt, after which busy connections are closed.
+    static let lastPauseMilliseconds: UInt64 = 500
+    /// How long a restart waits for the log to end this generation, or to get another leader.
+    static let logMilliseconds: UInt64 = 1000
+
     private(set) var state = State.starting
+    private var port = ClientPort()
     /// Whether all slices of this node have had their replicas once. It does not become ready before.
     private(set) var hadReplicas = false
     /// Since when replicas are all that it waits for.
     private(set) var replicasAwaitedSince: Instant?
+    /// Whether the process is about to be replaced by a hot restart.
+    private(set) var isRestarting = false
+    /// Whether a hot restart started this process.
+    private(set) var isSuccessor = false
+    private var keepsSlices = false
+    private var savesStore = false
+    private var hasStoppedServing = false
+    private var hasCheckpoint = false
+    private var lastPauseAt: Instant?
     private var stopAction = StopAction.handOver
     private var wasSignalled = false
     private let handOverMilliseconds: UInt64
@@ -63,54 +112,49 @@ package struct NodeLifecycle: Sendable {
 
     // MARK: - Queries
 
-    /// Whether the client listeners are open.
-    package var acceptsClients: Bool {
-        switch state {
-        case .ready: true
-        case .handingOver(_, let acceptsClients): acceptsClients
-        case .starting, .drainingClients, .farewell, .finished: false
-        }
-    }
+    package var acceptsClients: Bool { port.isAccepting }
 
     /// Whether clients are being disconnected. The shell reports `clientsClosed` when the last one is gone.
     package var isDrainingClients: Bool {
         switch state {
         case .drainingClients: true
         case .farewell(_, let hasClients): hasClients
-        case .starting, .ready, .handingOver, .finished: false
+        default: false
         }
     }
 
     /// Whether the shell has to poll, because no event tells it that listeners may open or that the last client is gone.
-    package var needsPolling: Bool {
-        switch state {
-        case .starting, .handingOver: !acceptsClients
-        case .ready, .drainingClients, .farewell, .finished: isDrainingClients
-        }
-    }
+    package var needsPolling: Bool { isStarting || isDrainingClients }
 
-    /// Whether the node is on its way to an orderly exit.
-    var isStopping: Bool {
-        switch state {
-        case .starting, .ready: false
-        case .handingOver, .drainingClients, .farewell, .finished: true
-        }
-    }
+    /// Whether the node is on its way to an orderly exit or a hot restart.
+    var isStopping: Bool { !isStarting && state != .ready && !isAnnouncing }
+
+    /// Whether it gives away its slices and its vote.
+    var isDeparting: Bool { isStopping && !keepsSlices }
 
     /// Whether the node may hold a lease.
-    var mayServe: Bool {
-        switch state {
-        case .starting, .ready, .handingOver, .drainingClients: true
-        case .farewell, .finished: false
-        }
-    }
+    var mayServe: Bool { !hasStoppedServing && !isFinished }
 
-    var isStarting: Bool { if case .starting = state { true } else { false } }
+    var isStarting: Bool { state == .starting }
+    var isAnnouncing: Bool { if case .announcing = state { true } else { false } }
     var isHandingOver: Bool { if case .handingOver = state { true } else { false } }
-    var isInFarewell: Bool { if case .farewell = state { true } else { false } }
-    var isFinished: Bool { if case .finished = state { true } else { false } }
+    /// Whether the node has given up its lease and has not finished.
+    var isInFarewell: Bool { hasStoppedServing && !isFinished }
+    var isFinished: Bool { state == .finished }
 
-    // MARK: - Events
+    // MARK: - The start
+
+    /// The shell has opened the client listeners, and accepts nothing yet.
+    mutating func queueClients(now: Instant) { port.queue(now: now) }
+
+    /// A hot restart has started this process. It has clients already, so it accepts new ones at once.
+    mutating func noteSuccessor() { isSuccessor = true }
+
+    /// - Parameter canForward: whether other nodes can answer every request.
+    mutating func advancePort(to now: Instant, canForward: Bool) -> ClientPort.Action? {
+        guard isStarting || state == .ready else { return nil }
+        return port.advance(to: now, canAnswer: canForward || isSuccessor || state == .ready)
+    }
 
     /// Only replicas are missing for the node to be ready. Returns for how many milliseconds that has been so.
     mutating func awaitReplicas(now: Instant) -> UInt64 {
@@ -121,31 +165,67 @@ package struct NodeLifecycle: Sendable {
 
     mutating func noteReplicasInSync() { hadReplicas = true }
 
-    /// The node can serve clients. Returns whether the listeners are to be opened now.
+    /// The node can serve clients. Returns whether it was starting until now.
     mutating func becomeReady() -> Bool {
         guard isStarting else { return false }
         state = .ready
         return true
     }
 
+    // MARK: - The end
+
     mutating func setStopAction(_ action: StopAction) { stopAction = action }
 
     /// The first signal begins the configured stop, and a second one aborts it.
     mutating func receiveStopSignal() -> SignalResponse {
         defer { wasSignalled = true }
-        return wasSignalled ? .abort : .begin(stopAction)
+        return wasSignalled ? .abort : .begin(isRestarting ? .handOver : stopAction)
     }
 
-    /// Begins an orderly stop, unless one has begun.
-    mutating func stop(now: Instant) -> Action? {
-        guard !isStopping else { return nil }
-        state = .handingOver(until: now.advanced(byMilliseconds: handOverMilliseconds), acceptsClients: acceptsClients)
-        return .handOver
+    /// Begins an orderly stop, unless one has begun. A hot restart that is under way becomes a stop.
+    mutating func stop(now: Instant, delayMilliseconds: UInt64 = 0, savesStore: Bool = false) -> Action? {
+        self.savesStore = savesStore
+        isRestarting = false
+        if case .pausingClients = state {
+            state = .forwarding(until: now)
+            return .resumeClients
+        }
+        guard !isStopping, !isAnnouncing else { return nil }
+        guard delayMilliseconds == 0 || !acceptsClients else {
+            state = .announcing(until: now.advanced(byMilliseconds: delayMilliseconds))
+            return nil
+        }
+        return handOver(now: now)
+    }
+
+    /// Stops without a hand-over, as soon as the store has a checkpoint.
+    mutating func saveAndFinish() -> Action? {
+        if isFinished { return nil }
+        savesStore = true
+        if case .checkpointing = state {
+            state = .checkpointing(forwardsUntil: nil)
+            return nil
+        }
+        return conclude()
+    }
+
+    /// Begins a hot restart. The node must not be stopping.
+    ///
+    /// - Parameter keepsSlices: the successor resumes the slices, so they are not handed over.
+    mutating func restart(now: Instant, keepsSlices: Bool) -> Action {
+        precondition(!isStopping && !isAnnouncing, "a restart in the state \(state)")
+        isRestarting = true
+        self.keepsSlices = keepsSlices
+        guard keepsSlices else { return handOver(now: now) }
+        state = .handingOver(until: now.advanced(byMilliseconds: Self.logMilliseconds))
+        return .handOverLead
     }
 
     /// This node's drain has moved all slices.
     mutating func drainFinished(now: Instant) -> Action? {
-        isStopping ? nil : drainClients(isLeaving: true, now: now)
+        guard !isStopping else { return nil }
+        savesStore = false
+        return drainClients(isLeaving: true, now: now)
     }
 
     /// No client is connected any more.
@@ -153,34 +233,87 @@ package struct NodeLifecycle: Sendable {
         switch state {
         case .drainingClients(_, let isLeaving): return stopServing(isLeaving: isLeaving, hasClients: false, now: now)
         case .farewell(let until, _): state = .farewell(until: until, hasClients: false)
-        case .starting, .ready, .handingOver, .finished: break
+        default: break
         }
         return nil
     }
 
-    /// Leaves a state whose deadline has passed.
-    ///
-    /// - Parameter isHandOverDone: whether nothing is left to hand over, or no member is left to take it.
-    mutating func advance(to now: Instant, isHandOverDone: Bool) -> Action? {
+    /// No request is in flight any more.
+    mutating func clientsPaused() -> Action? {
+        if case .pausingClients = state { conclude() } else { nil }
+    }
+
+    /// The shards have made their checkpoint.
+    mutating func checkpointed(now: Instant) -> Action? {
+        guard case .checkpointing(let until) = state else { return nil }
+        hasCheckpoint = true
+        guard let until else { return conclude() }
+        state = .forwarding(until: isRestarting ? now : until)
+        return advance(to: now, Progress())
+    }
+
+    /// Leaves a state whose condition is met or whose deadline has passed.
+    mutating func advance(to now: Instant, _ progress: Progress) -> Action? {
         switch state {
-        case .handingOver(let until, _) where isHandOverDone || until <= now:
-            return drainClients(isLeaving: false, now: now)
+        case .announcing(let until) where until <= now: return handOver(now: now)
+        case .handingOver(let until) where progress.isHandOverDone || until <= now:
+            guard progress.canOnlyForward, acceptsClients || isRestarting else { return endService(now: now) }
+            hasStoppedServing = true
+            let wait = isRestarting ? Self.logMilliseconds : farewellMilliseconds
+            state = .endingLife(until: now.advanced(byMilliseconds: wait))
+            return isRestarting ? .stepBack : .stopServing(isLeaving: false)
+        case .endingLife(let until) where progress.hasLifeEnded || until <= now:
+            state = .checkpointing(forwardsUntil: until)
+            return .checkpoint
+        case .forwarding(let until) where until <= now: return endService(now: now)
+        case .pausingClients(let until, let isLast) where until <= now:
+            if isLast { return conclude() }
+            state = .forwarding(until: now.advanced(byMilliseconds: Self.pauseRetryMilliseconds))
+            return .resumeClients
         case .drainingClients(let until, let isLeaving) where until <= now:
             return stopServing(isLeaving: isLeaving, hasClients: true, now: now)
-        case .farewell(let until, _) where until <= now:
-            state = .finished
-            return .finish
+        case .farewell(let until, _) where until <= now: return conclude()
         default: return nil
         }
     }
 
+    private mutating func handOver(now: Instant) -> Action {
+        state = .handingOver(until: now.advanced(byMilliseconds: handOverMilliseconds))
+        return .handOver
+    }
+
+    /// Pauses the clients for a restart, or disconnects them.
+    private mutating func endService(now: Instant) -> Action {
+        guard isRestarting else { return drainClients(isLeaving: false, now: now) }
+        let lastAt = lastPauseAt ?? now.advanced(byMilliseconds: closeMilliseconds)
+        lastPauseAt = lastAt
+        let isLast = lastAt <= now
+        let wait = isLast ? Self.lastPauseMilliseconds : Self.pauseMilliseconds
+        state = .pausingClients(until: now.advanced(byMilliseconds: wait), isLast: isLast)
+        return .pauseClients(closesStuck: isLast)
+    }
+
     private mutating func drainClients(isLeaving: Bool, now: Instant) -> Action {
+        port.close()
         state = .drainingClients(until: now.advanced(byMilliseconds: closeMilliseconds), isLeaving: isLeaving)
         return .closeClients
     }
 
     private mutating func stopServing(isLeaving: Bool, hasClients: Bool, now: Instant) -> Action {
+        if hasStoppedServing { return conclude() }
+        hasStoppedServing = true
+        if isLeaving { savesStore = false }
         state = .farewell(until: now.advanced(byMilliseconds: farewellMilliseconds), hasClients: hasClients)
         return .stopServing(isLeaving: isLeaving)
+    }
+
+    /// Finishes, after a checkpoint if one is needed.
+    private mutating func conclude() -> Action {
+        if !hasCheckpoint, isRestarting || savesStore {
+            state = .checkpointing(forwardsUntil: nil)
+            return .checkpoint
+        }
+        state = .finished
+        return isRestarting ? .restart : .finish
     }
 }

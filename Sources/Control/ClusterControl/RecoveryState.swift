@@ -22,6 +22,8 @@ struct RecoveryState: Sendable {
     private(set) var hasFormed = false
     /// When the operator forced a bootstrap that has not happened yet.
     private var forcedAt: Instant?
+    /// Items of the previous process that wait for this node to join a log.
+    var keptStore: KeptStore?
 
     init(memory: ClusterMemory) {
         self.memory = memory

@@ -13,6 +13,8 @@ struct TopologyPublisher: Sendable {
     private(set) var holders: [PeerNumber] = Array(repeating: .none, count: Slice.count)
     private var epochs: [UInt32] = Array(repeating: 0, count: Slice.count)
     private var isOutdated = true
+    /// The applied index of the `KeptRoutes` in use; nil once the primaries come from this process's log.
+    var keptIndex: UInt64?
     private var publishAt = Instant(nanoseconds: 0)
 
     init(own: PeerNumber, version: ClusterVersion, replicas: Int) {

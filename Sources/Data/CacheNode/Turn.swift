@@ -58,6 +58,8 @@ package struct Turn: ~Copyable {
     /// Reads were answered by leave of others that lasts until then. The shell looks before the answers leave, and sets it
     /// back.
     package var permittedUntil = Instant.distantFuture
+    /// Whether anything was answered from this node's store. The shell resets it with `permittedUntil`.
+    package var usedLease = false
     package var bytes = ByteBuffer(capacity: 4096)
     package var sends: [Send] = []
     package var completions: [Completion] = []

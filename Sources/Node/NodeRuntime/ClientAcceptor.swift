@@ -10,19 +10,34 @@ final class ClientAcceptor {
     private var listeners: [ClientListener] = []
     private var nextWorker = 0
 
-    /// Takes no listener from `source` before `open`.
+    /// Takes no listener from `source` before `listen` or `open`.
     init(source: any ClientListenerSource, group: ListenerGroup, shared: SharedState) {
         self.source = source
         self.group = group
         self.shared = shared
     }
 
-    /// Starts to accept at all configured places. After an error, those before the failed one stay open until `close`.
+    /// Listens at all configured places; connections wait in the kernel. After an error, those before the failed one stay
+    /// open until `close`.
+    func listen() throws(SystemError) {
+        for place in shared.configuration.clientPlaces.dropFirst(listeners.count) {
+            listeners.append(try source.listener(at: place))
+        }
+    }
+
+    /// Listens, and starts to accept.
     func open() throws(SystemError) {
-        for place in shared.configuration.clientPlaces {
-            let listener = try source.listener(at: place)
+        try listen()
+        for (place, listener) in zip(shared.configuration.clientPlaces, listeners) {
             try group.add(listener.descriptor) { [unowned self] in acceptClients(listener.descriptor, place) }
-            listeners.append(listener)
+        }
+    }
+
+    /// Takes the connections of the previous process, even beyond the limit.
+    func adopt(_ connections: [KeptConnection]) {
+        for connection in connections {
+            shared.connections.add(1, ordering: .relaxed)
+            assign(ArrivingClient(descriptor: connection.descriptor, way: .kept(connection)))
         }
     }
 
@@ -61,10 +76,14 @@ final class ClientAcceptor {
                 Socket.close(descriptor)
                 continue
             }
-            let worker = workerForClient()
-            worker.connections.add(1, ordering: .relaxed)
-            worker.post(.client(ArrivingClient(descriptor: descriptor, way: way)))
+            assign(ArrivingClient(descriptor: descriptor, way: way))
         }
+    }
+
+    private func assign(_ client: ArrivingClient) {
+        let worker = workerForClient()
+        worker.connections.add(1, ordering: .relaxed)
+        worker.post(.client(client))
     }
 
     /// The worker with the fewest clients, so that shares stay even when connections close; of equals, in turn.

@@ -28,6 +28,8 @@ final class ClientConnection: EventHandler {
     let session: ClientSession
     /// Nil where the client speaks in the clear.
     private let tls: TLSConnection?
+    /// Whether a hot restart can pass it on. OpenSSL cannot export a session, and administrators are in this process.
+    private let isKeepable: Bool
     /// What has come and is not taken yet. In memory of its own, see `ClientSession.Storage`.
     private let input: UnsafeMutablePointer<ByteBuffer>
     private(set) var isClosed = false
@@ -54,10 +56,18 @@ final class ClientConnection: EventHandler {
     init(_ client: ArrivingClient, itemBytesMax: Int, worker: Worker) {
         descriptor = client.descriptor
         self.worker = .passUnretained(worker)
-        session = ClientSession(token: 0, itemBytesMax: itemBytesMax)
+        switch client.way {
+        case .kept(let kept): (session, isKeepable) = (worker.restoreSession(kept.session), true)
+        case .open, .local: (session, isKeepable) = (ClientSession(token: 0, itemBytesMax: itemBytesMax), true)
+        case .secured, .administrator:
+            (session, isKeepable) = (ClientSession(token: 0, itemBytesMax: itemBytesMax), false)
+        }
         var isLocal = false
         switch client.way {
         case .open: tls = nil
+        case .kept(let kept):
+            tls = nil
+            isLocal = kept.isLocal
         case .secured(let context):
             // Without one the client would be served in the clear, whoever it is.
             guard let connection = TLSConnection(context) else { preconditionFailure("no memory for a TLS client") }
@@ -73,6 +83,10 @@ final class ClientConnection: EventHandler {
         activity = OpenConnections.Activity(worker.loop.now.instant, isLocal: isLocal)
         super.init()
         session.token = Int(bitPattern: Unmanaged.passUnretained(self).toOpaque())
+        guard case .kept(let kept) = client.way else { return }
+        input.pointee.append(kept.input)
+        session.output.buffer.append(kept.output)
+        activity.at.store(min(kept.activeAt, openedAt).nanoseconds, ordering: .relaxed)
     }
 
     deinit {
@@ -99,7 +113,7 @@ final class ClientConnection: EventHandler {
         }
         if events.contains(.readable) || events.contains(.peerClosed) {
             isReadable = true
-            if mayRead { read(worker, isClosing: events.contains(.peerClosed)) }
+            if mayRead, !worker.isPaused { read(worker, isClosing: events.contains(.peerClosed)) }
         }
         if isBlocked, events.contains(.writable), !isClosed {
             isBlocked = false
@@ -206,7 +220,7 @@ final class ClientConnection: EventHandler {
 
     /// Goes on with what was left in the turn before: input that waits, then the kernel's.
     func goOn(_ worker: Worker) {
-        guard !isClosed else { return }
+        guard !isClosed, !worker.isPaused else { return }
         if session.wantsResume {
             take(input, from: 0, isFresh: false, worker)
         } else if isReadable, mayRead {
@@ -291,6 +305,25 @@ final class ClientConnection: EventHandler {
         guard !isClosed, activity.at.load(ordering: .relaxed) < limit, session.isIdle || isBlocked else { return }
         worker.countIdleTimeout()
         worker.close(self)
+    }
+
+    /// Whether a hot restart could now pass it on, or close it between requests.
+    var isQuiet: Bool { session.isExportable && (isKeepable || session.isIdle) }
+
+    /// Whether it is not quiet because the client does not read.
+    var isStuck: Bool { isBlocked && !isQuiet }
+
+    /// What the next process needs to continue; nil if the connection has to be closed.
+    func export() -> KeptConnection? {
+        guard isKeepable, !mustLeave, let state = session.exportState() else { return nil }
+        return KeptConnection(
+            descriptor: descriptor,
+            isLocal: activity.isLocal,
+            activeAt: Instant(nanoseconds: activity.at.load(ordering: .relaxed)),
+            session: state,
+            input: input.pointee.array(),
+            output: session.output.array()
+        )
     }
 
     func close() {

@@ -19,6 +19,8 @@ struct ArrivingClient: Sendable {
         case local
         /// From this process, for somebody at the admin port.
         case administrator(tenant: String?)
+        /// From the previous process.
+        case kept(KeptConnection)
     }
 
     var descriptor: Int32
@@ -27,7 +29,7 @@ struct ArrivingClient: Sendable {
 
 /// Supplies the listeners for clients: newly bound ones, or ones that the process has inherited.
 package protocol ClientListenerSource: Sendable {
-    /// Called on the control thread, once for each place, when the node may serve. The node closes the listener.
+    /// Called on the control thread, for each place, whenever the node opens its port. The node closes the listener.
     func listener(at place: ClientPlace) throws(SystemError) -> ClientListener
 }
 

@@ -37,6 +37,8 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
     /// Workers that may still be sending what the node answered in the life that is over.
     private var unconfirmed = 0
     private var end = NodeEnd.stopped
+    /// The number of the last pause of the clients, and the workers that have not completed it.
+    private var pause = (number: 0, busyWorkers: 0)
 
     init(
         loop: EventLoop,
@@ -44,6 +46,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
         plane: consuming ControlPlane,
         cluster: ClusterSockets,
         clients source: any ClientListenerSource,
+        kept: [KeptConnection],
         storage: any NodeStorage,
         observer: any NodeObserver
     ) throws(SystemError) {
@@ -68,12 +71,16 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
         self.plane.setStopAction(configuration.onStop)
         try gossip.start()
         try peers.start(on: cluster.listener)
+        clients.adopt(kept)
+        guard configuration.opensPortFirst else { return }
+        try clients.listen()
+        self.plane.queueClients(now: loop.now.instant)
     }
 
     /// Runs until the node has stopped.
     func run() -> NodeEnd {
         loop.run { _ in self.turn() }
-        clients.close()
+        if case .restarting = end {} else { clients.close() }
         shared.logins?.stop()
         linkTable.closeAll()
         gossip.closeStreams()
@@ -94,8 +101,9 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
             case .releaseBrake(let reply): reply(BrakeRelease())
             case .examine(let reply): reply(nil)
             case .inquire(_, _, let reply): reply(.some(nil))
+            case .restart(_, _, let reply): reply("\(AdminRefusal.nodeStopped)")
             case .signals, .connection, .interruption, .stored, .logStored, .logReplaced, .logFailed, .confirmed,
-                .answered, .begin, .stop, .stopByHandOver, .reload, .settings:
+                .answered, .begin, .stop, .stopByHandOver, .reload, .settings, .paused:
                 break
             }
         }
@@ -200,6 +208,14 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
             examinations.append(reply)
             tell { $0.examine(&$1) }
         case .stopByHandOver: plane.setStopAction(.handOver)
+        case .paused(let number):
+            guard number == pause.number else { return }
+            pause.busyWorkers -= 1
+            if pause.busyWorkers == 0 { tell { $0.clientsPaused(&$1) } }
+        case .restart(let keepsStore, let mayLoseItems, let reply):
+            let obstacle = plane.restartObstacle(keepsStore: keepsStore, mayLoseItems: mayLoseItems)
+            if obstacle == nil { tell { $0.restart(keepsStore: keepsStore, &$1) } }
+            reply(obstacle)
         case .stop: stop()
         }
     }
@@ -322,12 +338,20 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
             observer.answer(target) { [shared] answer in
                 shared.control.post(.answered(id: id, answer, to: peer))
             }
+        case .pauseClients(let closesStuck):
+            pause = (pause.number + 1, shared.workers.count)
+            for worker in shared.workers { worker.post(.pauseClients(number: pause.number, closesStuck: closesStuck)) }
+        case .resumeClients: for worker in shared.workers { worker.post(.resumeClients) }
+        case .checkpointed(let checkpoint): observer.checkpointed(checkpoint)
+        case .restart(let routes):
+            end = .restarting(routes)
+            finish(.restart)
         case .finished: finish()
         }
     }
 
-    private func finish() {
-        for worker in shared.workers { worker.post(.stop) }
+    private func finish(_ message: WorkerPort.Message = .stop) {
+        for worker in shared.workers { worker.post(message) }
         shared.replication.post(.stop)
         // What the links still hold leaves before the loop ends.
         linkTable.flush()
@@ -404,19 +428,21 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
     private func refreshClients() {
         if plane.lifecycle.isDrainingClients {
             if shared.connections.load(ordering: .relaxed) == 0 { tell { $0.clientsClosed(&$1) } }
-        } else if plane.becomeReady(now: loop.now) {
-            openClientListeners()
-        }
-    }
-
-    private func openClientListeners() {
-        do throws(SystemError) {
-            try clients.open()
-        } catch {
-            end = .failed("\(error)")
-            loop.stop()
             return
         }
+        let isReady = plane.becomeReady(now: loop.now)
+        switch plane.advancePort(now: loop.now) {
+        case nil: break
+        case .close: clients.close()
+        case .accept:
+            do throws(SystemError) {
+                try clients.open()
+            } catch {
+                end = .failed("\(error)")
+                return loop.stop()
+            }
+        }
+        guard isReady else { return }
         storage.resetRestartCount()
         observer.clientsOpened()
     }

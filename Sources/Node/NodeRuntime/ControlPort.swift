@@ -49,6 +49,10 @@ final class ControlPort: Sendable {
         case examine(reply: @Sendable (Examination?) -> Void)
         /// The next stop hands over, whatever the settings say.
         case stopByHandOver
+        /// A worker has no request in flight in the pause with that number.
+        case paused(number: Int)
+        /// Begins a hot restart; the reply says why not.
+        case restart(keepsStore: Bool, mayLoseItems: Bool, reply: @Sendable (String?) -> Void)
         case stop
     }
 

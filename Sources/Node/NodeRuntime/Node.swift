@@ -1,4 +1,4 @@
-import CacheNode
+package import CacheNode
 import CacheStore
 package import ClusterControl
 import ClusterCore
@@ -20,6 +20,10 @@ package protocol NodeObserver: AnyObject, Sendable {
     func answer(_ target: String, done: @escaping @Sendable (PeerAnswer) -> Void)
     /// An orderly end has begun.
     func stopping()
+    /// SIGUSR2 asks for a hot restart.
+    func restartRequested()
+    /// The shards have unmapped their arenas, which this describes.
+    func checkpointed(_ checkpoint: StoreCheckpoint)
     /// A second signal: the process must end now.
     func endsAtOnce()
 }
@@ -44,6 +48,8 @@ package enum NodeEnd: Sendable {
     case failed(String)
     /// Its data directory must be reset, and the process started again.
     case needsNewIdentity(NewIdentity)
+    /// The next process is to take over. The listeners are open, and `Node.keptConnections` has the clients.
+    case restarting(KeptRoutes)
 }
 
 /// A node on its threads.
@@ -111,6 +117,7 @@ package final class Node: Sendable {
         cluster: ClusterSockets,
         clients: any ClientListenerSource,
         storage: any NodeStorage,
+        inheritance: Inheritance = Inheritance(),
         observer: any NodeObserver
     ) throws(SystemError) {
         var loops: [EventLoop] = []
@@ -120,11 +127,9 @@ package final class Node: Sendable {
         let loginLoop = configuration.dataPlane.users == nil ? nil : try EventLoop()
         let shards = ShardTable(
             count: configuration.shards,
-            store: StoreConfiguration(
-                memoryBytes: configuration.memoryBytes,
-                itemBytesMax: configuration.itemBytesMax
-            ),
-            memory: MappedMemory(),
+            store: configuration.store,
+            memory: inheritance.arena ?? MappedMemory(),
+            kept: inheritance.store.map { ($0.checkpoint, SystemClock.monotonic()) },
             configuration: configuration.control.replication,
             locks: RuntimeLocks(count: configuration.shards)
         )
@@ -149,6 +154,12 @@ package final class Node: Sendable {
             randomSeed: configuration.randomSeed
         )
         if let ring = configuration.keyRing { plane.begin(with: ring) }
+        if let kept = inheritance.store {
+            plane.inherit(KeptStore(origin: kept.checkpoint.origin, validUntil: kept.validUntil))
+        }
+        if let routes = inheritance.routes { plane.inherit(routes) }
+        let pages = inheritance.arena.map { HugePages(arena: $0, shards: shards, isBlank: inheritance.store == nil) }
+        let connections = Parcel(inheritance.connections)
         let topology = plane.topology
         let replicationParcel = Parcel(replicationLoop)
         let replication = Parcel(
@@ -161,7 +172,8 @@ package final class Node: Sendable {
         )
         var workers: [ThreadHandle] = [
             try ThreadHandle(name: "henge-replicas") {
-                ReplicationLoop(loop: replicationParcel.open(), shared: shared, plane: replication.open()).run()
+                ReplicationLoop(loop: replicationParcel.open(), shared: shared, plane: replication.open(), pages: pages)
+                    .run()
             }
         ]
         for (index, loop) in loops.enumerated() {
@@ -193,6 +205,7 @@ package final class Node: Sendable {
                     plane: planeParcel.open(),
                     cluster: cluster,
                     clients: clients,
+                    kept: connections.open(),
                     storage: storage,
                     observer: observer
                 )
@@ -201,6 +214,7 @@ package final class Node: Sendable {
                     switch signal {
                     case .hangUp: shared.control.post(.reload(asker: nil))
                     case .user1: shared.control.post(.stopByHandOver)
+                    case .user2: observer.restartRequested()
                     case .terminate, .interrupt:
                         isStopRequested = true
                         shared.control.post(.stop)
@@ -210,6 +224,7 @@ package final class Node: Sendable {
                 if signals.cancel().contains(where: { $0 == .terminate || $0 == .interrupt }) { isStopRequested = true }
                 // A restart would lose the signal. The next start finds the conflict again.
                 if case .needsNewIdentity = end, isStopRequested { end = .stopped }
+                if case .restarting = end, isStopRequested { end = .stopped }
                 outcome.end(end, last: control.lastSnapshot())
                 control.answerRemaining()
             } catch {
@@ -232,6 +247,33 @@ package final class Node: Sendable {
             if isEnded { continuation.resume() }
         }
         return outcome.state.withLock { $0.end }
+    }
+
+    /// After `NodeEnd.restarting`: waits for the threads, and returns the client connections. Call it once.
+    package func keptConnections() -> [KeptConnection] {
+        for thread in workers.prefix(1 + shared.workers.count) { thread.join() }
+        return shared.workers.flatMap { worker in worker.kept.withLock { $0 } }
+    }
+
+    /// Begins a hot restart; returns why not. The arguments are those of `ControlPlane.restartObstacle`.
+    package func restart(keepsStore: Bool, mayLoseItems: Bool) async -> String? {
+        await withCheckedContinuation { continuation in
+            let isPosted = post(
+                .restart(keepsStore: keepsStore, mayLoseItems: mayLoseItems) { continuation.resume(returning: $0) }
+            )
+            if !isPosted { continuation.resume(returning: "\(AdminRefusal.nodeStopped)") }
+        }
+    }
+
+    /// What `restart` would answer.
+    package func restartObstacle(keepsStore: Bool, mayLoseItems: Bool) async -> String? {
+        await look { plane, _ in plane.restartObstacle(keepsStore: keepsStore, mayLoseItems: mayLoseItems) }
+            ?? "\(AdminRefusal.nodeStopped)"
+    }
+
+    /// Stops as after SIGUSR1 and SIGTERM.
+    package func stopByHandOver() {
+        if post(.stopByHandOver) { _ = post(.stop) }
     }
 
     /// Posts to the control loop unless it has ended; returns whether it was posted.

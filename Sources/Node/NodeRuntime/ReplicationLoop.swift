@@ -14,8 +14,10 @@ final class ReplicationLoop: LinkOwner {
     private var turn: Turn
     private lazy var links = LinkTable(owner: self)
     private var messages: [ReplicationPort.Message] = []
+    private var pages: HugePages?
 
-    init(loop: EventLoop, shared: SharedState, plane: consuming ReplicationPlane) {
+    init(loop: EventLoop, shared: SharedState, plane: consuming ReplicationPlane, pages: HugePages?) {
+        self.pages = pages
         self.loop = loop
         self.shared = shared
         self.plane = plane
@@ -57,6 +59,7 @@ final class ReplicationLoop: LinkOwner {
         plane.advance(latencies: { [shared] in shared.latencies }, &turn)
         deliver()
         links.flush()
+        pages?.advance(to: loop.now.instant)
         port.windowBytes.store(plane.resyncWindowBytes, ordering: .relaxed)
         port.backoffCount.store(plane.resyncBackoffCount, ordering: .relaxed)
         port.turnedAt.store(loop.now.instant.nanoseconds, ordering: .relaxed)

@@ -1,5 +1,6 @@
 package import Accounts
 package import CacheNode
+package import CacheStore
 package import ClusterControl
 package import ClusterCore
 package import Membership
@@ -29,7 +30,7 @@ package struct LiveSettings: Sendable {
 package struct RuntimeConfiguration: Sendable {
     package var name: String
     package var clusterName: String
-    /// Where clients connect; opened when the node may serve.
+    /// Where clients connect.
     package var clientPlaces: [ClientPlace]
     /// UDP for gossip and TCP for links.
     package var clusterListen: Endpoint
@@ -57,6 +58,11 @@ package struct RuntimeConfiguration: Sendable {
     package var memory = ClusterMemory()
     /// The cluster version of the data directory.
     package var storedVersion = ClusterVersion.first
+
+    /// Whether the client port listens from the start; see `ClientPort`. A blank node has no clients to keep waiting.
+    package var opensPortFirst: Bool { memory.members != nil }
+
+    package var store: StoreConfiguration { StoreConfiguration(memoryBytes: memoryBytes, itemBytesMax: itemBytesMax) }
 
     /// How gossip travels.
     package enum GossipTransport: Sendable {

@@ -227,6 +227,11 @@ final class WorkerPort: Sendable {
         case confirm
         /// The node has another generation from now on.
         case begin(generation: UInt64)
+        /// Read no more requests, and say so when none is in flight. See `ControlEffect.pauseClients`.
+        case pauseClients(number: Int, closesStuck: Bool)
+        case resumeClients
+        /// Stop, and leave the client connections in `kept`.
+        case restart
         case stop
     }
 
@@ -238,6 +243,7 @@ final class WorkerPort: Sendable {
     /// Client connections that the worker has, or is about to get.
     let connections = Atomic<Int>(0)
     let open = OpenConnections()
+    let kept = Mutex<[KeptConnection]>([])
 
     init(waker: Waker) {
         self.waker = waker

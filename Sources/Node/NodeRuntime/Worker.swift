@@ -61,6 +61,11 @@ final class Worker: LinkOwner, ValueSender {
     /// This thread's copy of the life cycle's decision to drain clients; only `drainClients` sets it.
     private var isDraining = false
     private var mustConfirm = false
+    /// No requests are read, because a hot restart waits for those in flight.
+    private(set) var isPaused = false
+    /// The number of the pause whose completion has not been reported yet.
+    private var unreportedPause: Int?
+    private var keepsClients = false
     private var readBytes: UInt64 = 0
     private var writtenBytes: UInt64 = 0
     /// What other threads can read of the buffers.
@@ -115,7 +120,12 @@ final class Worker: LinkOwner, ValueSender {
     /// Runs until told to stop.
     func run() {
         loop.run { _ in self.advance() }
-        while let connection = connections.last { close(connection) }
+        var kept: [KeptConnection] = []
+        // Backwards, because the last connection takes the place of one that is closed.
+        for connection in connections.reversed() {
+            if keepsClients, let exported = connection.export() { kept.append(exported) } else { close(connection) }
+        }
+        port.kept.withLock { $0 = kept }
         links.flush()
         links.closeAll()
     }
@@ -189,7 +199,7 @@ final class Worker: LinkOwner, ValueSender {
             }
             deliver()
         }
-        let areFramesWaiting = flushLinks(began: began, isUrgent: mustConfirm || isDraining)
+        let areFramesWaiting = flushLinks(began: began, isUrgent: mustConfirm || isDraining || isPaused)
         if readBytes > 0 || writtenBytes > 0 {
             shared.counters.bytesRead.add(readBytes, ordering: .relaxed)
             shared.counters.bytesWritten.add(writtenBytes, ordering: .relaxed)
@@ -211,6 +221,10 @@ final class Worker: LinkOwner, ValueSender {
         if mustConfirm {
             mustConfirm = false
             shared.control.post(.confirmed)
+        }
+        if let number = unreportedPause, plane.pointee.requestCount == 0, connections.allSatisfy(\.isQuiet) {
+            unreportedPause = nil
+            shared.control.post(.paused(number: number))
         }
         port.turnedAt.store(began.nanoseconds, ordering: .relaxed)
         shared.replication.wakeIfIdle()
@@ -234,8 +248,8 @@ final class Worker: LinkOwner, ValueSender {
 
     /// Whether what this turn has answered must not leave.
     private func areAnswersOutdated(since began: Instant) -> Bool {
-        let permittedUntil = room.pointee.permittedUntil
-        room.pointee.permittedUntil = .distantFuture
+        let permittedUntil = exchange(&room.pointee.permittedUntil, with: .distantFuture)
+        let usedLease = exchange(&room.pointee.usedLease, with: false)
         guard !touched.isEmpty || !plane.pointee.touched.isEmpty || links.hasOutput else { return false }
         let until = Instant(nanoseconds: shared.leaseUntil.load(ordering: .acquiring))
         let now = loop.readMonotonicClock()
@@ -244,7 +258,8 @@ final class Worker: LinkOwner, ValueSender {
             turnBegan: began,
             now: now,
             leaseUntil: WorkerClock.leaseOfAnswers(leaseUntil: until, shared.clock.load()),
-            permittedUntil: permittedUntil
+            permittedUntil: permittedUntil,
+            usedLease: usedLease
         )
         guard areOutdated else { return false }
         shared.counters.staleTurns.add(1, ordering: .relaxed)
@@ -280,6 +295,15 @@ final class Worker: LinkOwner, ValueSender {
         case .begin(let generation):
             hello.generation = generation
             links.callAgain()
+        case .pauseClients(let number, let closesStuck):
+            (isPaused, unreportedPause) = (true, number)
+            for connection in connections.reversed() where closesStuck && connection.isStuck { close(connection) }
+        case .resumeClients:
+            (isPaused, unreportedPause) = (false, nil)
+            for connection in connections { touch(connection) }
+        case .restart:
+            keepsClients = true
+            loop.stop()
         case .stop: loop.stop()
         }
     }
@@ -353,14 +377,14 @@ final class Worker: LinkOwner, ValueSender {
         }
         let connection = ClientConnection(client, itemBytesMax: shared.configuration.itemBytesMax, worker: self)
         do throws(SystemError) {
-            if !connection.activity.isLocal {
+            switch client.way {
+            case .open, .secured:
                 try Socket.setNoDelay(client.descriptor)
                 try Socket.setKeepAlive(client.descriptor)
-            }
-            if case .administrator(let tenant) = client.way {
-                plane.pointee.open(connection.session, administrating: tenant)
-            } else {
                 plane.pointee.open(connection.session)
+            case .local: plane.pointee.open(connection.session)
+            case .administrator(let tenant): plane.pointee.open(connection.session, administrating: tenant)
+            case .kept: break
             }
             connection.registration = try loop.add(
                 client.descriptor,
@@ -371,9 +395,21 @@ final class Worker: LinkOwner, ValueSender {
             connections.append(connection)
             port.open.add(client.descriptor, connection.activity)
             if sweepAt == .distantFuture { sweepAt = loop.now.instant.advanced(byMilliseconds: Self.sweepMilliseconds) }
+            if case .kept(let kept) = client.way { resume(connection, hadUsers: kept.session.hasUsers) }
         } catch {
             Socket.close(client.descriptor)
             left()
+        }
+    }
+
+    func restoreSession(_ state: SessionState) -> ClientSession { plane.pointee.restoreSession(state, token: 0) }
+
+    /// Continues a connection of the previous process, if the present users file admits it. Its saved input raises no event.
+    private func resume(_ connection: ClientConnection, hadUsers: Bool) {
+        if hadUsers == (plane.pointee.users != nil), plane.pointee.mayStay(connection.session) {
+            touch(connection)
+        } else {
+            close(connection)
         }
     }
 

@@ -65,6 +65,29 @@ package struct ServiceNotifier: Sendable {
         send([("EXTEND_TIMEOUT_USEC", String(microseconds)), ("STATUS", status)])
     }
 
+    /// The descriptor that an earlier process of the service has stored under that name.
+    package static func storedDescriptor(named name: String) -> Int32? {
+        var names: UnsafeMutablePointer<UnsafeMutablePointer<CChar>?>?
+        let count = Int(sd_listen_fds_with_names(0, &names))
+        guard count > 0, let names else { return nil }
+        defer {
+            for index in 0..<count { free(names[index]) }
+            free(names)
+        }
+        let index = (0..<count).last { names[$0].map { String(cString: $0) } == name }
+        return index.map { SD_LISTEN_FDS_START + Int32($0) }
+    }
+
+    /// Has the service manager keep a descriptor for the service's next process, and waits until it has it.
+    package func store(_ descriptor: Int32, named name: String) -> Bool {
+        let state = Self.encode([("FDSTORE", "1"), ("FDNAME", name), ("FDPOLL", "0")])
+        return sd_pid_notify_with_fds(0, 0, state, [descriptor], 1) > 0 && sd_notify_barrier(0, 5_000_000) > 0
+    }
+
+    package func removeStoredDescriptor(named name: String) {
+        send([("FDSTOREREMOVE", "1"), ("FDNAME", name)])
+    }
+
     private func send(_ assignments: [(name: String, value: String)]) {
         guard isActive else { return }
         // A failed send is not worth a word: there is nobody else to tell, and the next one may arrive.

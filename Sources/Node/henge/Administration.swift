@@ -22,6 +22,7 @@ final class Administration: NodeAdministration {
     private let writer: LogWriter
     private let allowedBytes = HostFacts.current(environment: [:]).memoryBytes
     private let running: RunningSettings
+    private let restarts: RestartTasks
     private let recorder: FiguresRecorder
     private let state = Mutex(State())
 
@@ -32,7 +33,8 @@ final class Administration: NodeAdministration {
         var figures: [String: (report: FiguresReport, at: Instant)] = [:]
     }
 
-    init(node: Node, settings: NodeSettings, running: RunningSettings, writer: LogWriter) {
+    init(node: Node, settings: NodeSettings, running: RunningSettings, restarts: RestartTasks, writer: LogWriter) {
+        self.restarts = restarts
         self.node = node
         self.nodeSettings = settings
         self.running = running
@@ -84,7 +86,9 @@ final class Administration: NodeAdministration {
                 }
             ),
             members: members,
-            tasks: (snapshot?.drains ?? []).map(TaskReport.init).filter { $0.endedUnixMilliseconds ?? .max > newsSince }
+            tasks: ((snapshot?.drains ?? []).map(TaskReport.init) + restarts.all).filter {
+                $0.endedUnixMilliseconds ?? .max > newsSince
+            }
         )
         status.clusterId = snapshot?.clusterID.map { HexHash($0) }
         status.fenceDelayMilliseconds = Int(snapshot?.fenceDelayMilliseconds ?? nodeSettings.fenceDelayMilliseconds)
@@ -114,7 +118,7 @@ final class Administration: NodeAdministration {
 
     /// A node knows those since its own start only, so the others are asked.
     func tasks(_ reach: Reach) async -> TaskList {
-        let own = TaskList(tasks: await node.snapshot()?.drains.map(TaskReport.init) ?? [])
+        let own = TaskList(tasks: (await node.snapshot()?.drains.map(TaskReport.init) ?? []) + restarts.all)
         return TaskList(sum: await parts(own, "/v1/tasks", reach))
     }
 
@@ -147,6 +151,10 @@ final class Administration: NodeAdministration {
 
     func drain(node name: String, force: Bool, by caller: String) async throws(AdministrationError) -> TaskReport {
         try await order(force ? .drainByForce : .drain, name, by: "\(caller) at \(nodeSettings.name)")
+    }
+
+    func restart(_ request: RestartRequest) async throws(AdministrationError) -> TaskReport {
+        try await restarts.start(request)
     }
 
     func undrain(node name: String) async throws(AdministrationError) -> TaskReport { try await order(.undrain, name) }

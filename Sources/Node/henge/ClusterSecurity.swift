@@ -9,7 +9,7 @@ import Settings
 enum ClusterSecurity {
     /// The keys of the data directory; at the first start the one of the settings; nil where there is neither.
     static func keyRing(
-        _ files: NodeFiles,
+        stored: KeyRing?,
         _ settings: NodeSettings,
         _ logger: Logger
     ) throws(CommandError) -> KeyRing? {
@@ -26,7 +26,7 @@ enum ClusterSecurity {
                 throw CommandError(.usage, "cannot read the cluster key: \(error)")
             }
         }
-        if let stored = files.keyRingAtStart {
+        if let stored {
             if let configured, stored[configured.id] == nil {
                 logger.warning(
                     """
@@ -41,10 +41,7 @@ enum ClusterSecurity {
             }
             return stored
         }
-        guard let configured else { return nil }
-        let ring = KeyRing(configured)
-        try files.createKeyRing(ring)
-        return ring
+        return configured.map { KeyRing($0) }
     }
 
     /// Without a key, nobody beyond this machine is listened to unless the operator says so.

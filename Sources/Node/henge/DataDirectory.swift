@@ -22,15 +22,19 @@ struct DataDirectory {
     let log: LogFile
     /// The stored cluster keys; nil if there are none.
     let keyRing: KeyRing?
+    /// The descriptor that holds the lock.
+    let lock: Int32
+    /// The node and its generation before this start; nil if it starts with a new id.
+    let lastLife: Life?
 
     /// Locks the directory and stores the node's next generation. Every error has exit code 2.
-    init(opening path: String, logger: Logger) throws(CommandError) {
+    init(opening path: String, after manifest: RestartManifest?, logger: Logger) throws(CommandError) {
         do throws(SystemError) {
             try WholeFile.makeDirectory(path, mode: 0o700)
         } catch {
             throw CommandError(.usage, "\(error); choose another with --data-dir")
         }
-        try Self.lock(path)
+        lock = try Self.lock(path, inherited: manifest?.lock)
         let stored = try IdentityFile.read(in: path)
         let contents = try LogFile.read(in: path)
         keyRing = stored?.hasCopiedKeyRing == true ? nil : try KeyRingFile.load(from: path)
@@ -39,8 +43,10 @@ struct DataDirectory {
         if next.hasLog == nil { Self.migrate(&next, log: contents) }
         let isLogLost = next.hasLog == true && contents.journal == nil
         if isLogLost { next.renew() }
-        next.raiseGeneration()
-        identity = IdentityFile(next, in: path)
+        lastLife = stored?.id == next.id ? stored?.life : nil
+        let isReserved = manifest?.isGenerationUnused == true && manifest?.life == next.life
+        if !isReserved { next.raiseGeneration() }
+        identity = IdentityFile(next, in: path, synced: isReserved ? stored : nil)
         do throws(SystemError) {
             if next.hasLog == true, let journal = contents.journal {
                 log = try LogFile(continuing: journal, in: path)
@@ -117,9 +123,17 @@ struct DataDirectory {
         )
     }
 
-    /// Held until the process ends or restarts itself: two processes with one directory would be two nodes with one id.
-    private static func lock(_ directory: String) throws(CommandError) {
+    /// Held until the process ends: two processes with one directory would be two nodes with one id.
+    ///
+    /// - Parameter inherited: the lock of the previous process, which may be that of another directory.
+    private static func lock(_ directory: String, inherited: Int32?) throws(CommandError) -> Int32 {
         let path = directory + "/lock"
+        if let inherited {
+            var (held, present) = (stat(), stat())
+            let isKnown = fstat(inherited, &held) == 0 && stat(path, &present) == 0
+            if isKnown, held.st_dev == present.st_dev, held.st_ino == present.st_ino { return inherited }
+            close(inherited)
+        }
         let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else {
             throw CommandError(.usage, "cannot write \(path): \(String(cString: strerror(errno)))")
@@ -134,5 +148,6 @@ struct DataDirectory {
                 """
             )
         }
+        return descriptor
     }
 }

@@ -132,6 +132,8 @@ final class EventLog: Sendable {
         case .handingOver(let slices): logger.notice("handing off slices", metadata: ["slices": "\(slices)"])
         case .leftBehind(let slices):
             logger.warning("stopping before all slices were handed off", metadata: ["slices": "\(slices)"])
+        case .keptItemsDiscarded(let reason):
+            logger.warning("starting empty: the previous items cannot be used", metadata: ["reason": "\(reason)"])
         case .stalled(let milliseconds):
             logger.warning("the process was paused", metadata: ["milliseconds": "\(milliseconds)"])
         }

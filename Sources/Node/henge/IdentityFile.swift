@@ -14,7 +14,7 @@ final class IdentityFile: Sendable {
     private let path: String
     private let newest: Mutex<NodeIdentity>
     /// What is known to be on disk. Locked for the whole of a save.
-    private let saved = Mutex<NodeIdentity?>(nil)
+    private let saved: Mutex<NodeIdentity?>
 
     /// The stored identity; nil if there is no file.
     static func read(in directory: String) throws(CommandError) -> NodeIdentity? {
@@ -37,7 +37,10 @@ final class IdentityFile: Sendable {
     }
 
     /// Writes nothing yet.
-    init(_ identity: NodeIdentity, in directory: String) {
+    ///
+    /// - Parameter synced: what is known to be on disk.
+    init(_ identity: NodeIdentity, in directory: String, synced: NodeIdentity? = nil) {
+        saved = Mutex(synced)
         path = directory + "/" + Self.name
         newest = Mutex(identity)
     }

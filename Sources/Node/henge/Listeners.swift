@@ -1,40 +1,147 @@
+import AdminServer
 import ClusterCore
 import Glibc
 import HengeCommands
 import NodeRuntime
 import Reactor
 import Settings
+import Synchronization
 
-/// Binds the sockets that a node is handed.
-struct Listeners: ClientListenerSource {
+/// Binds the sockets of a node, or takes those that the previous process had at the same places.
+final class Listeners: ClientListenerSource {
+    /// A place to listen at.
+    enum Place {
+        case tcp(Endpoint)
+        case udp(Endpoint)
+        case admin(HostAndPort)
+        case unix(path: String)
+
+        /// As the restart manifest and the preflight know it.
+        var name: String {
+            switch self {
+            case .tcp(let endpoint): "tcp \(endpoint)"
+            case .udp(let endpoint): "udp \(endpoint)"
+            case .admin(let address): "admin \(address.host):\(address.port)"
+            case .unix(let path): "unix \(path)"
+            }
+        }
+
+        init(_ place: ClientPlace) {
+            switch place {
+            case .open(let endpoint), .secured(let endpoint): self = .tcp(endpoint)
+            case .local(let path, _): self = .unix(path: path)
+            }
+        }
+
+        /// Throws if it cannot be opened.
+        func probe() throws(CommandError) {
+            var place = self
+            if case .admin(let address) = self { place = .tcp(try Endpoint(resolving: address)) }
+            do throws(SystemError) {
+                switch place {
+                case .tcp(let endpoint): Socket.close(try Socket.listen(on: endpoint))
+                case .udp(let endpoint): Socket.close(try Socket.bindDatagrams(to: endpoint))
+                case .unix(let path): try LocalListener(path: path, mode: 0o600).close()
+                case .admin: break
+                }
+            } catch {
+                throw CommandError(cannotStart: error)
+            }
+        }
+    }
+
+    /// Sockets that nobody has asked for yet, and those that were handed out; by name.
+    private let sockets: Mutex<(unused: [String: Int32], used: [String: Int32])>
+
+    /// Closes the inherited sockets that are not wanted any more.
+    init(inherited: [String: Int32], wanted: [Place]) {
+        let names = Set(wanted.map(\.name))
+        for (name, descriptor) in inherited where !names.contains(name) {
+            Socket.close(descriptor)
+            if name.hasPrefix("unix ") { unlink(String(name.dropFirst("unix ".count))) }
+        }
+        sockets = Mutex((inherited.filter { names.contains($0.key) }, [:]))
+    }
+
+    /// All places of a node with these settings.
+    static func places(_ settings: NodeSettings) throws(CommandError) -> [Place] {
+        let cluster = try Endpoint(resolving: settings.clusterListen)
+        var places: [Place] = (settings.gossip == .tcp ? [] : [.udp(cluster)]) + [.tcp(cluster)]
+        for place in settings.clientListen + settings.tlsListen { places.append(.tcp(try Endpoint(resolving: place))) }
+        places += [settings.unixSocket, settings.adminSocket].compactMap { $0.map { .unix(path: $0) } }
+        return places + [settings.adminListen, settings.metricsListen].compactMap { $0.map(Place.admin) }
+    }
+
+    /// The sockets that were handed out. They are all open as long as the node accepts clients.
+    var inUse: [String: Int32] { sockets.withLock { $0.used } }
+
+    private func take(_ place: Place) -> Int32? { sockets.withLock { $0.unused.removeValue(forKey: place.name) } }
+
+    private func use(_ descriptor: Int32, at place: Place) -> Int32 {
+        sockets.withLock { $0.used[place.name] = descriptor }
+        return descriptor
+    }
+
+    private func listen(on endpoint: Endpoint) throws(SystemError) -> Int32 {
+        guard let inherited = take(.tcp(endpoint)) else {
+            return use(try Socket.listen(on: endpoint), at: .tcp(endpoint))
+        }
+        return use(inherited, at: .tcp(endpoint))
+    }
+
     /// Binds the cluster port: UDP unless gossip uses TCP only, and TCP.
     func clusterSockets(_ configuration: RuntimeConfiguration) throws(SystemError) -> ClusterSockets {
         let endpoint = configuration.clusterListen
-        let datagrams = configuration.gossip == .tcp ? nil : try Socket.bindDatagrams(to: endpoint)
-        return ClusterSockets(datagrams: datagrams, listener: try Socket.listen(on: endpoint))
+        var datagrams = take(.udp(endpoint))
+        if datagrams == nil, configuration.gossip != .tcp { datagrams = try Socket.bindDatagrams(to: endpoint) }
+        return ClusterSockets(
+            datagrams: datagrams.map { use($0, at: .udp(endpoint)) },
+            listener: try listen(on: endpoint)
+        )
     }
 
     func listener(at place: ClientPlace) throws(SystemError) -> ClientListener {
         switch place {
-        case .open(let endpoint), .secured(let endpoint): ClientListener(descriptor: try Socket.listen(on: endpoint))
-        case .local(let path, let mode): ClientListener(try LocalListener(path: path, mode: mode))
+        case .open(let endpoint), .secured(let endpoint): return ClientListener(descriptor: try listen(on: endpoint))
+        case .local(let path, let mode):
+            let inherited = take(Place(place)).map { LocalListener(inherited: $0, path: path, mode: mode) }
+            let listener = if let inherited { inherited } else { try LocalListener(path: path, mode: mode) }
+            _ = use(listener.descriptor, at: Place(place))
+            return ClientListener(listener)
         }
     }
 
-    /// The client port is opened when the node may serve; that it can be opened shows now.
-    func probeClientPorts(_ places: [ClientPlace]) throws(SystemError) {
-        for place in places { try listener(at: place).close() }
+    func adminListener(at place: AdminPlace, mode: mode_t) throws(ListenError) -> AdminListener {
+        let own: Place =
+            switch place {
+            case .address(let address), .secured(let address): .admin(address)
+            case .socket(let path): .unix(path: path)
+            }
+        let listener = try AdminListener(binding: place, mode: mode, inherited: take(own))
+        _ = use(listener.descriptor, at: own)
+        return listener
+    }
+
+    /// Shows now whether the client port can be opened.
+    ///
+    /// - Parameter staysOpen: connections wait in the kernel from now on, until the node asks for the listeners.
+    func openClientPorts(_ places: [ClientPlace], staysOpen: Bool) throws(SystemError) {
+        for place in places {
+            let listener = try listener(at: place)
+            let name = Place(place).name
+            sockets.withLock { sockets in
+                let descriptor = sockets.used.removeValue(forKey: name)
+                if staysOpen { sockets.unused[name] = descriptor }
+            }
+            if !staysOpen { listener.close() }
+        }
     }
 
     /// Whether the admin port can be opened, before the node says anything to anybody.
     func probeAdminPorts(_ settings: NodeSettings) throws(CommandError) {
-        for place in [settings.adminListen] + (settings.metricsListen.map { [$0] } ?? []) {
-            let endpoint = try Endpoint(resolving: place)
-            do throws(SystemError) {
-                Socket.close(try Socket.listen(on: endpoint))
-            } catch {
-                throw CommandError(cannotStart: error)
-            }
+        for place in [settings.adminListen, settings.metricsListen].compactMap({ $0.map(Place.admin) })
+        where sockets.withLock({ $0.unused[place.name] == nil }) {
+            try place.probe()
         }
     }
 }

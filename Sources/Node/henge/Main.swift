@@ -1,6 +1,7 @@
 import Glibc
 import HengeCommands
 import PeerProtocol
+import Settings
 
 /// The program: every command but the node itself is `HengeCommands`'; the node is `Server`.
 @main
@@ -9,8 +10,20 @@ enum Main {
     static let version = "0.1.0"
 
     static func main() async {
-        var context = CommandContext.process(version: version) { settings in try await Server.run(settings) }
+        var arguments = Array(CommandLine.arguments.dropFirst())
+        let start: @Sendable (ResolvedSettings) async throws -> Void
+        if arguments.first?.hasPrefix(Preflight.flag) == true {
+            let request = arguments.removeFirst().dropFirst(Preflight.flag.count)
+            start = { try Preflight.answer(request, $0) }
+        } else if arguments.first == "serve" {
+            let image = ProcessImage()
+            let predecessor = Predecessor(image)
+            start = { try await Server.run($0, image, predecessor) }
+        } else {
+            start = { _ in preconditionFailure("only 'serve' starts a node") }
+        }
+        var context = CommandContext.process(version: version, start: start)
         context.protocolVersions = Int(Frame.oldestVersion)...Int(Frame.version)
-        exit(await HengeProgram.run(Array(CommandLine.arguments.dropFirst()), in: context))
+        exit(await HengeProgram.run(arguments, in: context))
     }
 }

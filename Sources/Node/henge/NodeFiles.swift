@@ -19,8 +19,8 @@ final class NodeFiles: NodeStorage {
     private let logDisk = DispatchQueue(label: "henge.log")
 
     /// Locks the directory and stores the node's next generation. Every error has exit code 2.
-    init(opening directory: String, logger: Logger) throws(CommandError) {
-        data = try DataDirectory(opening: directory, logger: logger)
+    init(opening directory: String, after manifest: RestartManifest?, logger: Logger) throws(CommandError) {
+        data = try DataDirectory(opening: directory, after: manifest, logger: logger)
         self.directory = directory
         self.logger = logger
     }
@@ -28,6 +28,15 @@ final class NodeFiles: NodeStorage {
     // MARK: - Before the node starts
 
     var identity: NodeIdentity { data.identity.value }
+
+    /// The node, with the newest generation that it has drawn.
+    var life: Life { identity.life }
+
+    /// The same before this start; nil at the first start, and if the node has had to take a new id.
+    var lastLife: Life? { data.lastLife }
+
+    /// The descriptor that holds the directory's lock.
+    var lock: Int32 { data.lock }
 
     var storedLog: StoredLog { data.log.stored }
 
@@ -117,9 +126,12 @@ final class NodeFiles: NodeStorage {
     }
 
     func beginLife(done: @escaping @Sendable (UInt64) -> Void) {
-        data.identity.change { $0.raiseGeneration() }
-        let generation = identity.generation
-        disk.async { [identity = data.identity, logger] in
+        var drawn: UInt64 = 0
+        data.identity.change {
+            $0.raiseGeneration()
+            drawn = $0.generation
+        }
+        disk.async { [identity = data.identity, logger, generation = drawn] in
             do {
                 try identity.save()
             } catch {
@@ -128,6 +140,16 @@ final class NodeFiles: NodeStorage {
             }
             done(generation)
         }
+    }
+
+    /// Stores a generation for the next process, so that it need not wait for the disk. Waits for it; nil if that fails.
+    func reserveGeneration() -> UInt64? {
+        var generation: UInt64 = 0
+        data.identity.change {
+            $0.raiseGeneration()
+            generation = $0.generation
+        }
+        return (try? data.identity.save()) == nil ? nil : generation
     }
 
     // MARK: - After the node has ended

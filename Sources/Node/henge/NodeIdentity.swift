@@ -32,6 +32,8 @@ struct NodeIdentity: Equatable {
         id = NodeID(using: &random)
     }
 
+    var life: Life { Life(node: id, generation: generation) }
+
     /// The endpoints that gossip contacts beside the seeds.
     var rememberedEndpoints: [Endpoint] {
         var seen: Set<Endpoint> = []

@@ -1,4 +1,5 @@
 import AdminServer
+import CacheNode
 import Glibc
 import NodeRuntime
 import PeerProtocol
@@ -9,9 +10,13 @@ final class Observer: NodeObserver {
     private let events: EventLog
     private let service: ServiceStatus
     private let running: RunningSettings
-    private let router = Mutex<AdminRouter?>(nil)
+    private let memory: StoreMemory
+    private let restart: HotRestart
+    private let admin = Mutex<(router: AdminRouter, restarts: RestartTasks)?>(nil)
 
-    init(events: EventLog, service: ServiceStatus, running: RunningSettings) {
+    init(events: EventLog, service: ServiceStatus, running: RunningSettings, memory: StoreMemory, restart: HotRestart) {
+        self.memory = memory
+        self.restart = restart
         self.events = events
         self.service = service
         self.running = running
@@ -29,6 +34,15 @@ final class Observer: NodeObserver {
         service.stopping()
     }
 
+    func restartRequested() {
+        if service.isManaged { service.restarting() }
+        admin.withLock { $0 }?.restarts.startBySignal(isBySystemd: service.isManaged)
+    }
+
+    func checkpointed(_ checkpoint: StoreCheckpoint) {
+        memory.note(checkpoint, isNeeded: restart.keepsStore || running.savesOnStop)
+    }
+
     func endsAtOnce() {
         events.exitingAtOnce()
         _exit(1)
@@ -39,14 +53,15 @@ final class Observer: NodeObserver {
     }
 
     /// From now on this answers what other members ask.
-    func answers(by router: AdminRouter) { self.router.withLock { $0 = router } }
+    func answers(by router: AdminRouter, _ restarts: RestartTasks) { admin.withLock { $0 = (router, restarts) } }
 
     func answer(_ target: String, done: @escaping @Sendable (PeerAnswer) -> Void) {
-        guard let router = router.withLock({ $0 }) else {
+        guard let (router, restarts) = admin.withLock({ $0 }) else {
             done(PeerAnswer(status: 503, body: []))
             return
         }
         Task {
+            if target.hasPrefix(RestartTasks.questionPrefix) { return done(restarts.answer(target)) }
             let answer = await router.answer(member: target)
             done(PeerAnswer(status: UInt16(answer.status), body: answer.body))
         }

@@ -3,52 +3,63 @@ import Glibc
 import Reactor
 
 /// What this process was started with, so that it can start again under the same process id.
-struct ProcessImage {
-    private let program: String
-    private let inheritedDescriptors: [Int32]
+struct ProcessImage: Sendable {
+    /// These two variables pass from one program to the next in a hot restart.
+    private static let bundleVariable = "_HENGE_BUNDLE"
+    private static let programVariable = "_HENGE_PROGRAM"
+    /// Still the running program after an upgrade has replaced its file.
+    private static let runningProgram = "/proc/self/exe"
 
-    /// Call it before the process opens any socket.
+    /// Its path is absolute, and stays the same through all restarts.
+    let program: Program
+    /// The socket that the previous program of this process has left.
+    let bundle: DescriptorBundle?
+    private let inheritedDescriptors: [Int32]
+    private let parentDeathSignal = Program.parentDeathSignal
+
+    /// Call it on the main thread, before the process opens any socket.
     init() {
-        program = Self.programPath()
-        inheritedDescriptors = Self.openDescriptors().filter { fcntl($0, F_GETFD) == 0 }
+        var environment = ProcessInfo.processInfo.environment
+        let socket = environment.removeValue(forKey: Self.bundleVariable).flatMap { Int32($0) }
+        let path = environment.removeValue(forKey: Self.programVariable) ?? Self.programPath(environment)
+        // The descriptors that these describe are not passed on.
+        environment = environment.filter { !$0.key.hasPrefix("LISTEN_") }
+        program = Program(path: path, arguments: CommandLine.arguments, environment: environment)
+        bundle = socket.map(DescriptorBundle.init(socket:))
+        let isFromSystemd = ProcessInfo.processInfo.environment["LISTEN_FDS"] != nil
+        inheritedDescriptors =
+            isFromSystemd ? [] : Descriptors.open().filter { $0 != socket && fcntl($0, F_GETFD) == 0 }
     }
 
-    /// Executes the program again with the same arguments and environment. Returns only if that fails.
-    func execute() -> SystemError {
-        // Libraries open some descriptors without close-on-exec.
-        for descriptor in Self.openDescriptors() where !inheritedDescriptors.contains(descriptor) {
-            _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
-        }
-        // These two must not end the process before it watches signals again. It reads its settings anyway.
-        signal(SIGHUP, SIG_IGN)
-        signal(SIGUSR1, SIG_IGN)
-        // The program inherits this thread's signal mask, and Dispatch's threads block SIGTERM.
-        var none = sigset_t()
-        sigemptyset(&none)
-        pthread_sigmask(SIG_SETMASK, &none, nil)
-        execv(program, CommandLine.unsafeArgv)
-        return .last(.other("execute \(program)"))
+    /// Executes the installed program with the same arguments and environment. Returns only if that fails.
+    ///
+    /// - Parameter isFallback: execute the running program instead.
+    func execute(passing bundle: DescriptorBundle? = nil, isFallback: Bool = false) -> SystemError {
+        var next = program
+        next.environment[Self.programVariable] = program.path
+        next.environment[Self.bundleVariable] = bundle.map { String($0.socket) }
+        if isFallback { next.path = Self.runningProgram }
+        // These must not end the process before it watches signals again. It reads its settings anyway.
+        for number in [SIGHUP, SIGUSR1, SIGUSR2] { signal(number, SIG_IGN) }
+        let kept = inheritedDescriptors + (bundle.map { [$0.socket] } ?? [])
+        return next.execute(keeping: kept, parentDeathSignal: parentDeathSignal)
     }
 
     /// The path by which the program was started, if it can be found. The kernel names the process after the path that
-    /// is executed, so neither `/proc/self/exe` nor the target of a symbolic link would keep the name.
-    private static func programPath() -> String {
-        let link = "/proc/self/exe"
-        guard let file = resolved(link), let command = CommandLine.arguments.first else { return link }
-        let directories = (ProcessInfo.processInfo.environment["PATH"] ?? "").split(separator: ":")
+    /// is executed, and an upgrade may change a symbolic link, so links are not resolved.
+    private static func programPath(_ environment: [String: String]) -> String {
+        guard let file = resolved(runningProgram), let command = CommandLine.arguments.first else {
+            return runningProgram
+        }
+        let directories = (environment["PATH"] ?? "").split(separator: ":")
         let candidates = command.contains("/") ? [command] : directories.map { "\($0)/\(command)" }
-        return candidates.first { resolved($0) == file } ?? file
+        guard let found = candidates.first(where: { resolved($0) == file }) else { return file }
+        return found.hasPrefix("/") ? found : resolved(".").map { "\($0)/\(found)" } ?? file
     }
 
     private static func resolved(_ path: String) -> String? {
         guard let result = realpath(path, nil) else { return nil }
         defer { free(result) }
         return String(cString: result)
-    }
-
-    /// Without standard input, output and error.
-    private static func openDescriptors() -> [Int32] {
-        let names = (try? FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd")) ?? []
-        return names.compactMap { Int32($0) }.filter { $0 > STDERR_FILENO }
     }
 }

@@ -56,6 +56,8 @@ final class RunningSettings: Sendable {
         state.withLock { $0.resolved.values(in: $0.settings) }
     }
 
+    var savesOnStop: Bool { state.withLock { $0.settings.savesOnStop } }
+
     /// Of what should be equal on all nodes, but the program's version, which differs during an upgrade.
     var comparedHash: UInt64 {
         let words = state.withLock { $0.compared }.split(separator: " ").filter { !$0.hasPrefix("version=") }
@@ -113,6 +115,8 @@ final class RunningSettings: Sendable {
         live.control.fillDelayMilliseconds = UInt64(settings.fillDelaySeconds) * 1000
         live.control.finalizeDelayMilliseconds = UInt64(settings.finalizeDelaySeconds) * 1000
         live.control.rebalanceBytesPerSecond = settings.rebalanceBytesPerSecond
+        live.control.stopDelayMilliseconds = UInt64(settings.stopDelaySeconds) * 1000
+        live.control.savesOnStop = settings.savesOnStop
         live.control.replicas = settings.replicas
         live.control.partition = settings.partition
         live.control.fenceDelayMilliseconds = settings.fenceDelayMilliseconds

@@ -13,7 +13,7 @@ extension RuntimeConfiguration {
     /// Resolves addresses and checks what the settings cannot check alone.
     static func make(
         _ settings: NodeSettings,
-        _ files: NodeFiles,
+        _ identity: NodeIdentity,
         _ keyRing: KeyRing?,
         _ live: LiveSettings
     ) throws(CommandError) -> RuntimeConfiguration {
@@ -45,7 +45,6 @@ extension RuntimeConfiguration {
         if keyRing != nil { membership.datagramBytesMax -= GossipSealer.overheadBytes }
         membership.settings = "replicas=\(settings.replicas) partition=\(settings.partition.rawValue)"
 
-        let identity = files.identity
         let own = MemberRecord(
             id: identity.id,
             generation: identity.generation,
@@ -61,8 +60,6 @@ extension RuntimeConfiguration {
             memoryBytes: settings.isWitness ? 0 : UInt64(settings.memoryBytes),
             sawThree: identity.sawThree
         )
-        var shards = 1
-        while shards * 2 <= settings.shardCount { shards *= 2 }
         var random = SystemRandomNumberGenerator()
         var configuration = RuntimeConfiguration(
             name: settings.name,
@@ -70,7 +67,7 @@ extension RuntimeConfiguration {
             clientPlaces: clients.map { .open($0) } + secured.map { .secured($0) } + (local.map { [$0] } ?? []),
             clusterListen: cluster,
             workers: settings.workers,
-            shards: shards,
+            shards: StoreMemory.newShardCount(settings),
             memoryBytes: settings.memoryBytes,
             itemBytesMax: settings.itemBytesMax,
             live: live,
@@ -92,7 +89,6 @@ extension RuntimeConfiguration {
             gossip: settings.gossip == .tcp ? .tcp : .udp,
             keyRing: keyRing
         )
-        configuration.storedLog = files.storedLog
         configuration.memory = identity.memory
         configuration.storedVersion = identity.version
         return configuration

@@ -2,6 +2,7 @@ import AdminServer
 import ClusterControl
 import ClusterCore
 import FoundationEssentials
+import Glibc
 import HengeCommands
 import Logging
 import Membership
@@ -13,12 +14,19 @@ import SystemdSupport
 /// `henge serve`: from settings to a running node, and to its end.
 enum Server {
     /// Runs a node until it is stopped or drained. Throws what ends the process with a code other than 0.
-    static func run(_ resolved: ResolvedSettings) async throws {
-        try await run(resolved.settings, resolved)
+    static func run(_ resolved: ResolvedSettings, _ image: ProcessImage, _ predecessor: Predecessor) async throws {
+        try await run(resolved.settings, resolved, image, predecessor)
     }
 
-    private static func run(_ settings: NodeSettings, _ resolved: ResolvedSettings) async throws {
-        let image = ProcessImage()
+    private static func run(
+        _ settings: NodeSettings,
+        _ resolved: ResolvedSettings,
+        _ image: ProcessImage,
+        _ predecessor: Predecessor
+    ) async throws {
+        let manifest = predecessor.manifest
+        // A file size limit must fail a write, and a request to restart must not kill a node that is starting.
+        for number in [SIGXFSZ, SIGUSR2] { signal(number, SIG_IGN) }
         let notifier = ServiceNotifier()
         let writer = LogOutput.bootstrap(
             level: settings.logLevel.level,
@@ -28,13 +36,15 @@ enum Server {
         var logger = Logger(label: "henge")
         logger[metadataKey: "node"] = "\(settings.name)"
 
-        let files = try NodeFiles(opening: settings.dataDirectory, logger: logger)
-        let keyRing = try ClusterSecurity.keyRing(files, settings, logger)
+        let files = try NodeFiles(opening: settings.dataDirectory, after: manifest, logger: logger)
+        let keyRing = try ClusterSecurity.keyRing(stored: files.keyRingAtStart, settings, logger)
+        if let keyRing, files.keyRingAtStart == nil { try files.createKeyRing(keyRing) }
         let reduced = settings.isWitness ? settings.reducedToWitness : settings
         let settings = try ClusterSecurity.settings(reduced, keyRing, logger)
         let access = try AccessFiles(settings)
         let live = RunningSettings.live(settings, resolved, access)
-        let configuration = try RuntimeConfiguration.make(settings, files, keyRing, live)
+        var configuration = try RuntimeConfiguration.make(settings, files.identity, keyRing, live)
+        configuration.storedLog = files.storedLog
         let gate = AdminGate(
             access.tokens,
             certificates: access.adminCertificates,
@@ -50,20 +60,67 @@ enum Server {
             logger: logger
         )
         let service = ServiceStatus(notifier: notifier, settings: settings)
-        let observer = Observer(
-            events: EventLog(logger: logger, dataDirectory: settings.dataDirectory),
-            service: service,
-            running: running
-        )
-        let listeners = Listeners()
+        let events = EventLog(logger: logger, dataDirectory: settings.dataDirectory)
+        let listeners = Listeners(inherited: manifest?.sockets ?? [:], wanted: try Listeners.places(settings))
+        // From here on a failure loses the connections and the memory of a hot restart.
+        predecessor.consume(notifier: notifier, logger: logger)
         try listeners.probeAdminPorts(settings)
-        let node = try startNode(configuration, listeners, files, observer)
-        let administration = Administration(node: node, settings: settings, running: running, writer: writer)
+        let cluster = try starting { () throws(SystemError) in
+            let cluster = try listeners.clusterSockets(configuration)
+            let staysOpen = configuration.opensPortFirst || manifest != nil
+            try listeners.openClientPorts(configuration.clientPlaces, staysOpen: staysOpen)
+            return cluster
+        }
+        let opened = StoreMemory.open(settings, after: files.lastLife, manifest, logger: logger) {
+            service.extendTimeout("loading the saved store")
+        }
+        let memory = StoreMemory(opened, settings, logger: logger)
+        configuration.shards = opened.shardCount
+        var inheritance = Inheritance()
+        (inheritance.arena, inheritance.store, inheritance.routes) = (opened.arena, opened.kept, manifest?.routes)
+        inheritance.connections = predecessor.connections(itemBytesMax: settings.itemBytesMax, logger: logger)
+        let restart = HotRestart(
+            image: image,
+            files: files,
+            listeners: listeners,
+            memory: memory,
+            fixed: Preflight.fixed(settings, configuration),
+            notifier: notifier,
+            logger: logger
+        )
+        let observer = Observer(events: events, service: service, running: running, memory: memory, restart: restart)
+        Node.prepareProcess(for: configuration.live, observer)
+        let node = try starting { () throws(SystemError) in
+            try Node(
+                configuration,
+                cluster: cluster,
+                clients: listeners,
+                storage: files,
+                inheritance: exchange(&inheritance, with: Inheritance()),
+                observer: observer
+            )
+        }
+        let restarts = RestartTasks(
+            node: node,
+            name: settings.name,
+            restart: restart,
+            inherited: manifest?.tasks ?? [],
+            logger: logger
+        )
+        let administration = Administration(
+            node: node,
+            settings: settings,
+            running: running,
+            restarts: restarts,
+            writer: writer
+        )
         observer.answers(
-            by: AdminRouter(administration: administration, gate: gate, version: Main.version, hostNames: [])
+            by: AdminRouter(administration: administration, gate: gate, version: Main.version, hostNames: []),
+            restarts
         )
         let history = Task { await administration.keepHistory() }
-        let admins = try await openAdminPorts(settings, administration, gate, logger)
+        let admins = try await openAdminPorts(settings, listeners, administration, gate, logger)
+        Task { await restarts.finishInherited() }
         logger.notice(
             "started",
             metadata: [
@@ -76,13 +133,18 @@ enum Server {
         service.started()
         let status = Task { await service.report(on: node) }
         let end = await node.ended()
+        if case .restarting(let routes) = end {
+            throw restart.finish(node, routes: routes, tasks: restarts.encoded, flushLog: { writer.flush() })
+        }
         status.cancel()
         history.cancel()
         files.finishSaving()
         await administration.waitForLastLook()
         for admin in admins { await admin.stop() }
         switch end {
-        case .stopped: logger.notice("stopped")
+        case .stopped, .restarting:
+            if running.savesOnStop { memory.save(as: files.life) { service.extendTimeout("saving the store") } }
+            logger.notice("stopped")
         case .failed(let failure):
             logger.critical("ended", metadata: ["reason": "\(failure)"])
             throw CommandError(.failed, failure)
@@ -93,17 +155,9 @@ enum Server {
         }
     }
 
-    private static func startNode(
-        _ configuration: RuntimeConfiguration,
-        _ listeners: Listeners,
-        _ files: NodeFiles,
-        _ observer: Observer
-    ) throws(CommandError) -> Node {
-        Node.prepareProcess(for: configuration.live, observer)
+    private static func starting<Result>(_ body: () throws(SystemError) -> Result) throws(CommandError) -> Result {
         do throws(SystemError) {
-            let cluster = try listeners.clusterSockets(configuration)
-            try listeners.probeClientPorts(configuration.clientPlaces)
-            return try Node(configuration, cluster: cluster, clients: listeners, storage: files, observer: observer)
+            return try body()
         } catch {
             throw CommandError(cannotStart: error)
         }
@@ -111,6 +165,7 @@ enum Server {
 
     private static func openAdminPorts(
         _ settings: NodeSettings,
+        _ listeners: Listeners,
         _ administration: Administration,
         _ gate: AdminGate,
         _ logger: Logger
@@ -126,7 +181,7 @@ enum Server {
             if scope == .everything { limits.valueBytesMax = min(settings.itemBytesMax, HTTPClient.bodyBytesMax) }
             servers.append(
                 try await AdminServer.start(
-                    on: AdminListener(binding: place, mode: settings.adminSocketMode),
+                    on: listeners.adminListener(at: place, mode: settings.adminSocketMode),
                     hostNames: [settings.name],
                     version: Main.version,
                     administration: administration,

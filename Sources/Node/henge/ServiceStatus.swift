@@ -1,16 +1,20 @@
 import CacheNode
 import ClusterControl
+import ClusterCore
 import Membership
 import NodeRuntime
 import PeerProtocol
+import Reactor
 import Settings
+import Synchronization
 import SystemdSupport
 
 /// Reports a node's state to the service manager. Does nothing where there is none.
-struct ServiceStatus: Sendable {
+final class ServiceStatus: Sendable {
     private let notifier: ServiceNotifier
     /// What the service manager hears first of a stop.
     private let stopStatus: String
+    private let extendedAt = Mutex(Instant(nanoseconds: 0))
 
     init(notifier: ServiceNotifier, settings: NodeSettings) {
         self.notifier = notifier
@@ -28,6 +32,22 @@ struct ServiceStatus: Sendable {
     func serving() { notifier.status("serving") }
 
     func stopping() { notifier.stopping(status: stopStatus) }
+
+    var isManaged: Bool { notifier.isActive }
+
+    func restarting() { notifier.status("restarting") }
+
+    /// A start or a stop is making progress. It may be called often.
+    func extendTimeout(_ status: String) {
+        let now = SystemClock.monotonic()
+        let isDue = extendedAt.withLock { last in
+            guard now.milliseconds(since: last) >= 1000 else { return false }
+            last = now
+            return true
+        }
+        // The final sync of a saved store reports no progress.
+        if isDue { notifier.extendTimeout(microseconds: 120_000_000, status: status) }
+    }
 
     /// Runs `prepare` between two watchdog notifications, because the node that sent them has ended.
     func restartingAsNewNode(_ prepare: () throws -> Void) rethrows {

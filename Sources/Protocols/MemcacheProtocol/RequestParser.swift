@@ -60,6 +60,34 @@ public struct RequestParser: Sendable {
         self.keysLineBytesMax = keysLineBytesMax
     }
 
+    /// What a parser knows beyond the bytes that are not consumed yet.
+    public struct Position: Hashable, Sendable {
+        /// Nil before the first byte.
+        public var isBinary: Bool?
+        /// How many bytes of a refused value are still to come.
+        public var swallowCount: Int
+        public var isClosed: Bool
+
+        public init(isBinary: Bool?, swallowCount: Int, isClosed: Bool) {
+            self.isBinary = isBinary
+            self.swallowCount = swallowCount
+            self.isClosed = isClosed
+        }
+    }
+
+    /// Set it on a new parser to continue where another one stopped.
+    public var position: Position {
+        get {
+            let isBinary = language == .unknown ? nil : language == .binary
+            return Position(isBinary: isBinary, swallowCount: framing.swallowCount, isClosed: framing.isClosed)
+        }
+        set {
+            language = newValue.isBinary.map { $0 ? .binary : .text } ?? .unknown
+            framing.swallowCount = newValue.swallowCount
+            framing.isClosed = newValue.isClosed
+        }
+    }
+
     /// Parses at the front of `bytes`: everything that was received and not yet consumed.
     public mutating func next(_ bytes: UnsafeRawBufferPointer) -> ParseStep {
         if framing.isClosed { return .close }

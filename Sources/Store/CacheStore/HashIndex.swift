@@ -174,7 +174,8 @@ struct HashIndex {
     init(
         layout: StoreLayout,
         region: UnsafeMutableRawPointer,
-        slices: Range<Int>
+        slices: Range<Int>,
+        isBlank: Bool = true
     ) {
         base = region + layout.segmentsOffset
         pages = region + layout.pagesOffset
@@ -189,11 +190,23 @@ struct HashIndex {
         tagWindowShift = 64 - UInt64(layout.initialDepth) - Self.tagBits
         segmentExtents = UInt32(layout.segmentBytes / Self.extentBytes)
         depth = layout.initialDepth
-        for prefix in 0..<(1 << layout.initialDepth) {
+        for prefix in 0..<(1 << layout.initialDepth) where isBlank {
             directory[prefix] = UInt32(prefix)
             page(UInt32(prefix)).initialize(to: Page(prefix: UInt32(prefix), depth: UInt8(layout.initialDepth)))
         }
         pageCount = 1 << layout.initialDepth
+    }
+
+    /// Appends the state that is not in the arena.
+    func appendCheckpoint(to buffer: inout ByteBuffer) {
+        for number in [pageCount, depth, freeExtents, usedExtents] { buffer.appendInteger(number) }
+        buffer.appendInteger(segmentHint)
+    }
+
+    mutating func restore(from reader: inout ByteReader) throws(MalformedBytes) {
+        (pageCount, depth) = (try reader.integer(), try reader.integer())
+        (freeExtents, usedExtents) = (try reader.integer(), try reader.integer())
+        segmentHint = try reader.integer()
     }
 
     // MARK: Places

@@ -1,3 +1,5 @@
+import ClusterCore
+
 /// What is known of one segment.
 struct SegmentRow {
     enum Role: UInt8 {
@@ -62,7 +64,8 @@ struct SegmentTable {
         rows: UnsafeMutablePointer<SegmentRow>,
         base: UnsafeMutableRawPointer,
         count: Int,
-        segmentBytes: Int
+        segmentBytes: Int,
+        isBlank: Bool = true
     ) {
         self.rows = rows
         self.base = base
@@ -70,7 +73,27 @@ struct SegmentTable {
         self.segmentBytes = segmentBytes
         shift = UInt64(segmentBytes.trailingZeroBitCount &- 2)
         freeCount = count
-        rows.initialize(repeating: SegmentRow(), count: count)
+        if isBlank { rows.initialize(repeating: SegmentRow(), count: count) }
+    }
+
+    /// Appends the state that is not in the arena.
+    func appendCheckpoint(to buffer: inout ByteBuffer) {
+        for list in [small, main, tombstones, index] {
+            buffer.appendInteger(list.oldest)
+            buffer.appendInteger(list.newest)
+            buffer.appendInteger(list.count)
+        }
+        buffer.appendInteger(firstFree)
+        buffer.appendInteger(firstVirgin)
+        buffer.appendInteger(freeCount)
+    }
+
+    mutating func restore(from reader: inout ByteReader) throws(MalformedBytes) {
+        func list() throws(MalformedBytes) -> SegmentList {
+            SegmentList(oldest: try reader.integer(), newest: try reader.integer(), count: try reader.integer())
+        }
+        (small, main, tombstones, index) = (try list(), try list(), try list(), try list())
+        (firstFree, firstVirgin, freeCount) = (try reader.integer(), try reader.integer(), try reader.integer())
     }
 
     /// Rows that have ever been in use are below this.

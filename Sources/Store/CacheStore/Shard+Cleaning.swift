@@ -3,7 +3,8 @@ import Glibc
 
 /// The cleaning of one segment, which goes on over several calls.
 struct Cleaning {
-    enum Purpose {
+    /// Checkpoints store the raw value.
+    enum Purpose: UInt8 {
         /// Its time has come: what was touched since moves on.
         case expired
         /// It is thin: what lives moves on as it is.

@@ -103,10 +103,13 @@ public struct Shard: ~Copyable {
 
     /// Makes an empty shard. A configuration that `validate` refuses is a fault of the caller. `hash` must give the
     /// hash by which operations name a key.
+    ///
+    /// - Parameter isBlank: false if `memory` returns the arena of a checkpoint. Call `restore(from:)` next.
     public init(
         slices: Range<Int>,
         configuration: StoreConfiguration,
         memory: any MemorySource = HeapMemory(),
+        isBlank: Bool = true,
         hash: @escaping @Sendable (UnsafeRawBufferPointer) -> UInt64 = { KeyHash.hash($0) }
     ) {
         precondition(
@@ -126,14 +129,15 @@ public struct Shard: ~Copyable {
         let base = arena.base
         ghosts = GhostTable(memory: base, setCount: layout.ghostSets)
         rows = (base + layout.rowsOffset).bindMemory(to: SliceRow.self, capacity: slices.count)
-        rows.initialize(repeating: SliceRow(), count: slices.count)
+        if isBlank { rows.initialize(repeating: SliceRow(), count: slices.count) }
         segments = SegmentTable(
             rows: (base + layout.segmentRowsOffset).bindMemory(to: SegmentRow.self, capacity: layout.segmentCount),
             base: base + layout.segmentsOffset,
             count: layout.segmentCount,
-            segmentBytes: layout.segmentBytes
+            segmentBytes: layout.segmentBytes,
+            isBlank: isBlank
         )
-        index = HashIndex(layout: layout, region: base, slices: slices)
+        index = HashIndex(layout: layout, region: base, slices: slices, isBlank: isBlank)
         open = UnsafeMutablePointer<OpenSegments>.allocate(capacity: 2)
         let windowsMax = Self.openLimit(segmentCount: layout.segmentCount)
         for pool in 0..<2 { (open + pool).initialize(to: OpenSegments(windows: OpenWindows(capacity: windowsMax))) }

@@ -293,7 +293,8 @@ extension World {
 
     /// The node reads what the client sent.
     func feed(_ client: Client) {
-        guard let process = client.process, let session = client.session, process.isAlive else { return }
+        guard let process = client.process, let session = client.session, process.isAlive, !process.areClientsPaused
+        else { return }
         let thread = process.threads[client.thread]
         let consumed = client.input.withUnsafeBytes { bytes in
             work(process, thread) { plane, turn in

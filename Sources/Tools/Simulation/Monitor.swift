@@ -25,6 +25,8 @@ struct Monitor {
     var crashed: Set<Int> = []
     /// Nodes that were told to stop since all was well last: they leave what they have to others, but fewer copies of it.
     var stopped: Set<Int> = []
+    /// Of those, nodes that come back with their items.
+    var keeping: Set<Int> = []
     /// When all was well last.
     var calmSince: UInt64 = 0
     /// What was written up to here may be missing.
@@ -78,7 +80,7 @@ extension World {
     private var areCopiesExhausted: Bool {
         let hurt = monitor.impaired.subtracting(monitor.stopped).subtracting(monitor.doubted)
         if hurt.isEmpty, monitor.stopped.isEmpty || monitor.doubted.isEmpty {
-            return monitor.stopped.count >= members.count
+            return monitor.stopped.count >= members.count && !monitor.stopped.isSubset(of: monitor.keeping)
         }
         let late = monitor.lateUntil.filter { $0.value > time }.keys
         // Of few nodes, not all copies find a place.

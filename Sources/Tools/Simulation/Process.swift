@@ -152,8 +152,20 @@ final class Process {
     var drainFinished = false
     /// Slices that nobody served when the drain was done.
     var awaitedSlices: Set<Int> = []
+    let arena: SimulatedArena
+    var checkpoint: KeptMemory?
+    /// A hot restart waits for the requests in flight.
+    var areClientsPaused = false
 
-    init(node: SimulatedNode, number: Int, generation: UInt64, shards: ShardTable, control: consuming ControlPlane) {
+    init(
+        node: SimulatedNode,
+        number: Int,
+        generation: UInt64,
+        arena: SimulatedArena,
+        shards: ShardTable,
+        control: consuming ControlPlane
+    ) {
+        self.arena = arena
         replication = ReplicationPlane(
             shards: shards,
             life: Life(node: node.id, generation: generation),
@@ -241,6 +253,10 @@ final class SimulatedNode {
 
     var directory: DataDirectory
     var backup: DataDirectory?
+    var savesOnStop = false
+    /// What the last process has left for the next one.
+    var keptMemory: KeptMemory?
+    var handOver: HandOver?
     /// How long a sync takes at least.
     var syncMilliseconds: UInt64 = 0
 

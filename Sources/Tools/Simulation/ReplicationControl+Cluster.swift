@@ -129,11 +129,51 @@ extension ReplicationControl {
             breaks: .service,
             like: "elections with syncs of 200 ms"
         ),
+        ReplicationControl(
+            "checkpointEndsService",
+            NodeRules(cluster: .without(\.checkpointEndsService)),
+            breaks: .nothingStale,
+            in: "nodes=3 replicas=0 clients=40 keys=24; late 10; restart n1; run 500; restart n2; run 500; restart n3;"
+                + " run 1000"
+        ),
+        ReplicationControl(
+            "checkpointKeepsMarks",
+            NodeRules(cluster: .without(\.checkpointKeepsMarks)),
+            breaks: .nothingStale,
+            in: "nodes=3 clients=24; saveOnStop; stop n1; awaitEnd n1 20000; run 1000; stop n2; stop n3;"
+                + " awaitEnd n2 20000; awaitEnd n3 20000; startAll; settle 60000"
+        ),
+        ReplicationControl(
+            "checkpointKeepsEmptyEpochs",
+            NodeRules(cluster: .without(\.checkpointKeepsEmptyEpochs)),
+            breaks: .survival,
+            in: "nodes=1 replicas=0; restart n1; run 1000"
+        ),
+        ReplicationControl(
+            "checkpointNeedsSameLog",
+            NodeRules(cluster: .without(\.checkpointNeedsSameLog)),
+            breaks: .nothingStale,
+            in: "nodes=3; saveOnStop; stop n3; awaitEnd n3 20000; run 1000; wipe n1; wipe n2; startAll; settle 60000"
+        ),
+        ReplicationControl(
+            "checkpointCountsAsWritten",
+            NodeRules(cluster: .without(\.checkpointCountsAsWritten)),
+            breaks: .nothingStale,
+            in:
+                "nodes=5 partition=available merged=true; partition n1 n2 | n3 n4 n5; run 9000; moveClients n3; run 300;"
+                + " restart n1; run 5000; restart n2; run 5000; heal; settle 60000"
+        ),
+        ReplicationControl(
+            "savedSlicesAwaited",
+            NodeRules(cluster: .without(\.awaitsSavedSlices)),
+            breaks: .survival,
+            like: "the last saved store comes late"
+        ),
     ]
 
     /// A control whose schedule is a named scenario.
     private init(_ name: String, _ rules: NodeRules, breaks invariant: Invariant, like scenarioName: String) {
-        guard let scenario = Scenario.recoveries.first(where: { $0.name == scenarioName }) else {
+        guard let scenario = Scenario.all.first(where: { $0.name == scenarioName }) else {
             preconditionFailure("the control \(name) names the unknown scenario '\(scenarioName)'")
         }
         self.init(name, rules, breaks: invariant, in: Schedule(scenario, seed: 1).text)

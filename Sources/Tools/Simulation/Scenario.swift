@@ -51,6 +51,14 @@ package struct Scenario: Sendable {
         /// Since then no write took longer, and no slice had no holder for longer, than so many milliseconds.
         case endTimes(UInt64)
 
+        /// A hot restart begins.
+        case restart(Int)
+        /// Its new process starts within so many milliseconds.
+        case awaitSuccessor(Int, UInt64)
+        /// From now on all machines save their store when they stop.
+        case saveOnStop
+        case loseSavedStore(Int)
+
         /// Starts every member that is not running.
         case startAll
         /// Kills the node and empties its directory.
@@ -293,6 +301,10 @@ extension Scenario {
             strictErrors = nil
         case .beginTimes: world.beginTimes()
         case .endTimes(let limit): world.checkTimes(limit)
+        case .restart(let index): world.restart(index)
+        case .awaitSuccessor(let index, let limit): world.awaitSuccessor(index, within: limit)
+        case .saveOnStop: world.saveOnStop()
+        case .loseSavedStore(let index): world.loseSavedStore(index)
         case .startAll: world.startAll()
         case .wipe(let index): world.wipe(index)
         case .backUp(let index): world.backUp(index)
@@ -335,7 +347,7 @@ extension Scenario {
     private static let takeoverMillisecondsMax: UInt64 = 2000
 
     /// The stories that are told by name.
-    package static let all = basics + recoveries
+    package static let all = basics + recoveries + restarts
 
     private static let basics: [Scenario] = [
         Scenario("formation of three", nodes: 3, []),

@@ -38,6 +38,10 @@ extension Scenario.Step {
         case .flushLater(let seconds): "flushLater \(seconds)"
         case .beginTimes: "beginTimes"
         case .endTimes(let limit): "endTimes \(limit)"
+        case .restart(let node): "restart \(name(node))"
+        case .awaitSuccessor(let node, let limit): "awaitSuccessor \(name(node)) \(limit)"
+        case .saveOnStop: "saveOnStop"
+        case .loseSavedStore(let node): "loseSavedStore \(name(node))"
         case .startAll: "startAll"
         case .removeClones: "removeClones"
         case .allowSecondCluster: "allowSecondCluster"
@@ -106,6 +110,10 @@ extension Scenario.Step {
         case "flushLater": self = .flushLater(try words.number("a number of seconds"))
         case "beginTimes": self = .beginTimes
         case "endTimes": self = .endTimes(try words.number("a time"))
+        case "restart": self = .restart(try words.node())
+        case "awaitSuccessor": self = .awaitSuccessor(try words.node(), try words.number("a time"))
+        case "saveOnStop": self = .saveOnStop
+        case "loseSavedStore": self = .loseSavedStore(try words.node())
         case "startAll": self = .startAll
         case "removeClones": self = .removeClones
         case "allowSecondCluster": self = .allowSecondCluster
@@ -157,7 +165,8 @@ extension Scenario.Step {
             .awaitEnd(let node, _), .wipe(let node), .backUp(let node), .restore(let node), .clone(let node),
             .replaceMachine(let node), .freeze(let node), .expectNoLease(let node), .expectContinued(let node),
             .finalize(let node), .holdUpgrade(let node), .resumeUpgrade(let node), .setClock(let node, _),
-            .slewClock(let node, _), .install(let node, _):
+            .slewClock(let node, _), .install(let node, _), .restart(let node), .awaitSuccessor(let node, _),
+            .loseSavedStore(let node):
             [node]
         case .partition(let left, let right): left + right
         case .cloneApart(let nodes), .setSeeds(let nodes), .moveClients(let nodes), .slowDisk(_, let nodes),
@@ -168,7 +177,7 @@ extension Scenario.Step {
         case .run, .settle, .addNode, .heal, .flushAll, .flushOther, .flushLater, .loss, .lossOfAll, .slow, .late,
             .beginStrict,
             .endStrict, .beginTimes, .endTimes, .startAll, .removeClones, .allowSecondCluster, .awaitService,
-            .keepLeases, .awaitVersion, .awaitReplicas, .bearLoad, .watchResync, .compareReplicas:
+            .keepLeases, .awaitVersion, .awaitReplicas, .bearLoad, .watchResync, .compareReplicas, .saveOnStop:
             []
         }
     }

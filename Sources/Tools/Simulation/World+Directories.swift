@@ -34,6 +34,7 @@ extension World {
     private func replaceDirectory(of index: Int, by directory: DataDirectory) {
         crash(index)
         nodes[index].directory = directory
+        nodes[index].keptMemory = nil
         monitor.replacedDirectories.insert(index)
         // These may be a quorum of the voters.
         if monitor.replacedDirectories.count >= min(2, members.count - 1) { excuseLostLog() }

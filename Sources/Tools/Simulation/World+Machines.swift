@@ -13,7 +13,7 @@ import SimulationSupport
 extension World {
     static let shardsPerNode = 4
 
-    /// Starts the process of a machine: a new generation, nothing in memory.
+    /// Starts the process of a machine: a new generation, with only what the last process has left for it.
     package func start(_ index: Int) {
         let node = nodes[index]
         if node.process?.isAlive == true { return }
@@ -62,12 +62,16 @@ extension World {
         if options.load.hasTenants { dataPlane.users = Self.users }
         dataPlane.buffers = replication.buffers
         dataPlane.rules = options.rules.replication
+        let (kept, handOver) = (node.keptMemory.take(), node.handOver.take())
+        let arena = SimulatedArena(contents: kept?.contents ?? [])
         let shards = ShardTable(
             count: Self.shardsPerNode,
             store: StoreConfiguration(
                 memoryBytes: options.load.memoryBytes,
                 tombstoneBytesMax: options.load.tombstoneBytesMax
             ),
+            memory: arena,
+            kept: kept.map { ($0.checkpoint, node.instant(at: time)) },
             configuration: replication,
             locks: nil
         )
@@ -83,7 +87,7 @@ extension World {
             memoryBytes: 16 * 1024 * 1024,
             sawThree: node.directory.sawThree
         )
-        let control = ControlPlane(
+        var control = ControlPlane(
             configuration: configuration,
             membership: membership,
             own: own,
@@ -95,10 +99,13 @@ extension World {
             now: node.instant(at: time),
             randomSeed: random.next()
         )
+        if let kept { control.inherit(KeptStore(origin: kept.checkpoint.origin, validUntil: .distantFuture)) }
+        if let handOver { control.inherit(handOver.routes) }
         let process = Process(
             node: node,
             number: processes.count,
             generation: generation,
+            arena: arena,
             shards: shards,
             control: control
         )
@@ -119,6 +126,7 @@ extension World {
         processes.append(process)
         node.process = process
         log("\(node.name) starts in generation \(generation)")
+        if let handOver { adoptClients(handOver, process) }
         for thread in process.threads { finishTurn(process, thread) }
         release()
     }
@@ -139,6 +147,10 @@ extension World {
 
     /// The process is gone at once. With the power off, nobody tells its peers.
     package func crash(_ index: Int, isPowerLoss: Bool = false) {
+        if dropHandOver(nodes[index]) {
+            monitor.stopped.remove(index)
+            hurt(index)
+        }
         guard let process = nodes[index].process, process.isAlive else { return }
         log("\(nodes[index].name) \(isPowerLoss ? "loses its power" : "crashes")")
         nodes[index].isPoweredOff = isPowerLoss
@@ -333,9 +345,7 @@ extension World {
     package func stop(_ index: Int) {
         guard let process = nodes[index].process, process.isAlive else { return }
         log("\(nodes[index].name) is told to stop")
-        if !monitor.impaired.contains(index) { monitor.stopped.insert(index) }
-        monitor.impaired.insert(index)
-        monitor.doubted.remove(index)
+        noteStop(of: index, keepsItems: nodes[index].savesOnStop)
         let thread = process.threads[0]
         tell(process) { $0.stop(&$1) }
         finishTurn(process, thread)
@@ -348,7 +358,11 @@ extension World {
     func refreshClients(_ process: Process) {
         if process.control.lifecycle.isDrainingClients {
             if process.clients.isEmpty { tell(process) { $0.clientsClosed(&$1) } }
-        } else if process.control.becomeReady(now: now(process)) {
+            return
+        }
+        if isQuiet(process) { tell(process) { $0.clientsPaused(&$1) } }
+        _ = process.control.becomeReady(now: now(process))
+        if process.control.advancePort(now: now(process)) == .accept {
             process.isOpen = true
             log("\(process.node.name) takes clients")
         }

@@ -66,6 +66,7 @@ extension World {
         settings.fillDelayMilliseconds = options.fillDelayMilliseconds
         if let delay = options.finalizeDelayMilliseconds { settings.finalizeDelayMilliseconds = delay }
         settings.replicas = node.replicas
+        settings.savesOnStop = node.savesOnStop
         settings.partition = node.partition
         settings.fenceDelayMilliseconds = node.fenceDelayMilliseconds
         return settings

@@ -103,7 +103,7 @@ package final class World {
 
     /// Processes, their connections and their clients know each other, and would keep each other.
     deinit {
-        for node in nodes { node.process = nil }
+        for node in nodes { (node.process, node.handOver) = (nil, nil) }
         for process in processes {
             process.threads = []
             process.clients = []
@@ -281,7 +281,8 @@ package final class World {
             turnBegan: context(process).now.instant,
             now: process.node.instant(at: time),
             leaseUntil: WorkerClock.leaseOfAnswers(leaseUntil: process.control.leaseUntil, process.clockSetting),
-            permittedUntil: process.threads.map { $0.turn.permittedUntil }.min() ?? .distantFuture
+            permittedUntil: process.threads.map { $0.turn.permittedUntil }.min() ?? .distantFuture,
+            usedLease: process.threads.contains { $0.turn.usedLease }
         )
     }
 
@@ -289,7 +290,9 @@ package final class World {
     private func turnBegin(_ process: Process) -> UInt64 {
         let longest = options.load.turnMillisecondsMax
         if time >= process.workersTurn.upperBound {
-            for thread in process.threads { thread.turn.permittedUntil = .distantFuture }
+            for thread in process.threads {
+                (thread.turn.permittedUntil, thread.turn.usedLease) = (.distantFuture, false)
+            }
         }
         if longest == 0 { return time }
         if time >= process.workersTurn.upperBound {
@@ -333,6 +336,7 @@ package final class World {
         case .command(let command):
             thread.turn.context = context(process, at: time)
             process.replication.carryOut(command, &thread.turn)
+            for case .checkpoint(let checkpoint) in thread.turn.signals { process.arena.freeze(at: checkpoint) }
         }
         finishTurn(process, thread)
     }
@@ -343,6 +347,10 @@ package final class World {
             ? UInt64.random(in: 100_000...3_000_000, using: &random) : UInt64.random(in: 2000...60_000, using: &random)
         if process.threads[thread].role == .replication, options.load.lagMillisecondsMax > 0 {
             delay += UInt64.random(in: 0...(options.load.lagMillisecondsMax * 1_000_000), using: &random)
+        }
+        // Unmapping the arenas takes a while.
+        if case .signals(let signals) = message {
+            for case .checkpoint in signals { delay += UInt64.random(in: 0...30_000_000, using: &random) }
         }
         let at = max(time + delay, process.threads[thread].lastPost)
         process.threads[thread].lastPost = at
@@ -361,6 +369,7 @@ package final class World {
             advanceReplication(process, thread)
         } else {
             deliverWorker(process, thread)
+            reportPause(process)
             let wasIdle = process.replication.isIdle
             process.replication.noteWorkers(activeAt: process.node.instant(at: time))
             if wasIdle { schedule(process, process.replicationThread) }
@@ -379,7 +388,7 @@ package final class World {
         var next: UInt64
         if thread.index == 0 {
             next = process.node.time(of: process.control.nextDeadline)
-            if !process.isOpen { next = min(next, time + 20_000_000) }
+            if !process.isOpen || process.control.lifecycle.needsPolling { next = min(next, time + 20_000_000) }
         } else if thread.role == .replication {
             next = process.node.time(of: process.replication.nextDeadline)
         } else {
@@ -540,7 +549,13 @@ package final class World {
         case .closeClients:
             process.isOpen = false
             for index in process.workers.indices { post(.drainClients, to: index + 1, of: process) }
+        case .pauseClients: setClientsPaused(true, process)
+        case .resumeClients: setClientsPaused(false, process)
+        case .checkpointed(let checkpoint):
+            process.checkpoint = KeptMemory(checkpoint: checkpoint, contents: process.arena.frozen)
+        case .restart(let routes): handOver(routes, process)
         case .finished:
+            if process.node.savesOnStop { process.node.keptMemory = process.checkpoint }
             log("\(process.node.name) has finished")
             checkArrivals(process)
             end(process, isOrderly: true)

@@ -22,8 +22,9 @@ function standing(task, share) {
 function report(task) {
   const {startedUnixMilliseconds: start, endedUnixMilliseconds: end} = task;
   return listed(
-    `${whole(task.done)} of ${whole(task.total)} slice replicas`,
-    bytes(task.bytes) + (task.bytesPerSecond ? ` at ${bytes(task.bytesPerSecond)}/s` : ''),
+    `${whole(task.done)} of ${whole(task.total)} ${task.kind === 'restart' ? 'nodes' : 'slice replicas'}`,
+    task.kind === 'restart' ? task.step && printable(task.step)
+      : bytes(task.bytes) + (task.bytesPerSecond ? ` at ${bytes(task.bytesPerSecond)}/s` : ''),
     start && `started ${clock(start)}${task.by ? ` by ${printable(task.by)}` : ''}`,
     start && end && `took ${duration((end - start) / 1000)}`,
     printable(task.id));

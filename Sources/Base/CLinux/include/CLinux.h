@@ -94,6 +94,28 @@ int clinux_signal_restore(int signal);
 // Ignores SIGPIPE. 0, or -1.
 int clinux_signal_ignore_pipe(void);
 
+// memfd_create, closed on exec.
+int clinux_memfd_create(const char *name);
+// Asks for one huge page at `address`, which is aligned to 2 MiB in a shared mapping. Needs Linux 6.1. 0, or -1.
+int clinux_collapse_huge_page(void *address);
+
+// The most descriptors in one message (SCM_MAX_FD).
+#define CLINUX_DESCRIPTORS_MAX 253
+// Sends descriptors on a unix socket, without waiting. 0, or -1.
+int clinux_send_descriptors(int socket, const int *descriptors, int count);
+// Receives the descriptors of the next message and leaves it in the socket; see SO_PEEK_OFF. They are closed on exec.
+// Returns their number, or 0 at the end. Fails with EMFILE if not all could be opened.
+int clinux_peek_descriptors(int socket, int *descriptors);
+
+// Starts a program with /dev/null as its input, `output` as its output and error, no other descriptor and no blocked
+// signal. Returns its process id, or -1.
+int clinux_spawn(const char *path, char *const *arguments, char *const *environment, int output);
+// Marks all descriptors from 3 on as closed on exec. Needs Linux 5.11. 0, or -1.
+int clinux_close_all_on_exec(void);
+// The signal that the calling thread gets when its parent dies; 0 is none. Other threads do not inherit it.
+int clinux_parent_death_signal(void);
+void clinux_set_parent_death_signal(int signal);
+
 // Asks for the cache line at `address`, to be read soon or written soon. Any address will do.
 static inline void clinux_prefetch(const void *address) { __builtin_prefetch(address, 0, 3); }
 static inline void clinux_prefetch_for_write(const void *address) { __builtin_prefetch(address, 1, 3); }

@@ -301,14 +301,16 @@ package struct LinkRules: Sendable {
     /// - Parameters:
     ///   - leaseUntil: by now, which may be earlier than it was.
     ///   - permittedUntil: how long others let this node answer what it answered in the turn.
+    ///   - usedLease: false if the turn only forwarded, which needs no lease.
     package static func areAnswersOutdated(
         turnBegan: Instant,
         now: Instant,
         leaseUntil: Instant,
-        permittedUntil: Instant
+        permittedUntil: Instant,
+        usedLease: Bool = true
     ) -> Bool {
         if now >= permittedUntil { return true }
-        guard now >= leaseUntil else { return false }
+        guard usedLease, now >= leaseUntil else { return false }
         return turnBegan < leaseUntil || now.milliseconds(since: turnBegan) >= pauseMilliseconds
     }
 }

@@ -130,6 +130,7 @@ struct PendingReplies: ~Copyable {
             turn.completions.append(Turn.Completion(origin: first.origin, reply: first.reply))
         }
         guard completed > 0 else { return }
+        turn.usedLease = true
         count -= completed
         guard readsAwaitReplicas else { return }
         underWay[local] = state.answers.answers.first?.version ?? .max

@@ -45,6 +45,8 @@ package enum ReplicationCommand: Sendable {
     case leaseGained
     /// Hand off all slices.
     case stop
+    /// Give up all slices for good, and reply with `checkpoint`.
+    case checkpoint
     /// The node leaves its log, and has no role in any slice.
     case forgetSlices
     /// Forget under which entries the slices were written.
@@ -95,4 +97,5 @@ package enum ReplicationSignal: Sendable {
     case readPermit(ReadPermit, to: PeerNumber)
     case answer(SliceQuestion, [Range<Int>], logNumber: Int)
     case confirmed(UInt64)
+    case checkpoint(StoreCheckpoint)
 }

@@ -28,6 +28,7 @@ package struct ReplicationPlane: ~Copyable {
     private var tableCount: UInt64 = 0
     private var writes = WriteHistory()
     private var isStopping = false
+    private var hasCheckpoint = false
     private var pacer: ResyncPacer
     private var latency = LatencyWatch()
     private var summary = ShardSummary()
@@ -47,6 +48,8 @@ package struct ReplicationPlane: ~Copyable {
         self.configuration = configuration
         ring = topology
         pacer = ResyncPacer(windowBytes: configuration.resyncWindowBytes)
+        // When kept items were written is unknown, so the first sample gives them the latest possible index.
+        if configuration.clusterRules.checkpointCountsAsWritten { writes.advance(to: shards.restoredIndex) }
         shards.withEach {
             $0.begin(life)
             $0.adopt(topology.clusterVersion)
@@ -82,11 +85,22 @@ package struct ReplicationPlane: ~Copyable {
             ring = topology
             shards.withEach { $0.follow(topology) }
         case .version(let version): shards.withEach { $0.adopt(version) }
-        case .table(let table, let slices, let logNumber): follow(table, slices, logNumber: logNumber, &turn)
+        case .table(let table, let slices, let logNumber):
+            if !hasCheckpoint { follow(table, slices, logNumber: logNumber, &turn) }
         case .leaseGained: break
         case .stop:
             isStopping = true
             shards.withEach { $0.stop() }
+        case .checkpoint:
+            hasCheckpoint = true
+            let origin = StoreCheckpoint.Origin(
+                life: life,
+                branch: applied.branch,
+                appliedIndex: applied.index,
+                clusterMilliseconds: turn.now.unixMilliseconds
+            )
+            let checkpoint = shards.checkpoint(origin, &turn)
+            turn.signals.append(.checkpoint(checkpoint))
         case .forgetSlices: shards.withEach { $0.forgetSlices(&turn) }
         case .forgetWrites:
             sampleWrites()

@@ -65,16 +65,38 @@ struct RequestMemory: Sendable {
 
     /// The slice's content is another node's from now on, and so is what became of requests. Reads what `append` wrote.
     mutating func replace(_ slice: Int, from reader: inout ByteReader, now: Instant) throws(MalformedBytes) {
-        func moment(_ ageMilliseconds: UInt64) -> Instant {
-            let age = min(ageMilliseconds, now.nanoseconds / 1_000_000)
-            return Instant(nanoseconds: now.nanoseconds - age * 1_000_000)
-        }
         entries.removeAll { $0.slice == slice }
-        restart(slice, at: moment(try reader.integer()))
-        while reader.remaining > 0 {
-            let at = moment(try reader.integer())
-            guard let request = try CarriedOut(&reader) else { throw MalformedBytes() }
-            note(Entry(slice: slice, request: request, at: at))
+        restart(slice, at: Self.moment(try reader.integer(), before: now))
+        while reader.remaining > 0 { try noteEntry(of: slice, from: &reader, now: now) }
+    }
+
+    /// Encodes all slices. It must come last in its block.
+    func appendCheckpoint(to buffer: inout ByteBuffer, now: Instant) {
+        for local in recordedSince.indices { buffer.appendInteger(knownMilliseconds(of: firstSlice + local, now: now)) }
+        for entry in entries {
+            buffer.appendInteger(UInt16(entry.slice))
+            buffer.appendInteger(now.milliseconds(since: entry.at))
+            entry.request.append(to: &buffer)
         }
+    }
+
+    /// Reads what `appendCheckpoint` wrote. The time in between is ignored, which claims less knowledge than there is.
+    mutating func restore(from reader: inout ByteReader, now: Instant) throws(MalformedBytes) {
+        for local in recordedSince.indices { recordedSince[local] = Self.moment(try reader.integer(), before: now) }
+        while reader.remaining > 0 {
+            let slice = Int(try reader.integer(UInt16.self))
+            try noteEntry(of: slice, from: &reader, now: now)
+        }
+    }
+
+    private mutating func noteEntry(of slice: Int, from reader: inout ByteReader, now: Instant) throws(MalformedBytes) {
+        let at = Self.moment(try reader.integer(), before: now)
+        guard let request = try CarriedOut(&reader) else { throw MalformedBytes() }
+        note(Entry(slice: slice, request: request, at: at))
+    }
+
+    private static func moment(_ ageMilliseconds: UInt64, before now: Instant) -> Instant {
+        let age = min(ageMilliseconds, now.nanoseconds / 1_000_000)
+        return Instant(nanoseconds: now.nanoseconds - age * 1_000_000)
     }
 }

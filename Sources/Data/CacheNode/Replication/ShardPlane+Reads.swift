@@ -43,6 +43,7 @@ extension ShardPlane {
                 || !configuration.rules.replicasReadSettled
         else { return nil }
         counters.copyReads += 1
+        turn.usedLease = true
         turn.permittedUntil = min(turn.permittedUntil, permit.pointee.until)
         return item
     }

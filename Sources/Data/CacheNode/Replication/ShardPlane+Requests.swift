@@ -74,6 +74,7 @@ extension ShardPlane {
             }
             return .elsewhere(hint(local))
         }
+        turn.usedLease = true
         if let outcome = read(frame, hash: hash, now) {
             return answer(outcome, frame, slice, hash: hash, origin: origin, &turn)
         }
@@ -287,6 +288,7 @@ extension ShardPlane {
         guard level == .alone || level == .replicated, turn.mayServe, replies.hasRoom else {
             return .elsewhere
         }
+        turn.usedLease = true
         store.settle(slice: slice, now: turn.now)
         let version = stamp(slice, turn.now)
         let expiry = Exptime.absoluteSeconds(exptime, now: turn.now.unixSeconds)

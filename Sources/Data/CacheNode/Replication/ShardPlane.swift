@@ -106,11 +106,12 @@ package struct ShardPlane: ~Copyable {
         slices: Range<Int>,
         store: StoreConfiguration,
         memory: any MemorySource,
+        isBlank: Bool = true,
         configuration: ReplicationConfiguration
     ) {
         self.slices = slices
         self.configuration = configuration
-        self.store = Shard(slices: slices, configuration: store, memory: memory)
+        self.store = Shard(slices: slices, configuration: store, memory: memory, isBlank: isBlank)
         services = SliceServices(slices: slices.count)
         accesses = AccessReports(slices: slices)
         resyncs = ResyncSlots(slices: slices.count, totalMax: configuration.learnersMax)

@@ -19,11 +19,18 @@ package final class ShardTable: @unchecked Sendable {
     private let memory: UnsafeMutableRawPointer
     private let locks: (any ShardLocks)?
 
+    private let format: UInt64
+    /// The applied index of the checkpoint that the shards continue from; 0 if they started empty.
+    let restoredIndex: UInt64
+
     /// `count` is a power of two; `memoryBytes` is shared evenly.
+    ///
+    /// - Parameter kept: a checkpoint of the same format, whose arenas `source` returns in order; and the present time.
     package init(
         count: Int,
         store: StoreConfiguration,
         memory source: any MemorySource = HeapMemory(),
+        kept: (checkpoint: StoreCheckpoint, now: Instant)? = nil,
         configuration: ReplicationConfiguration,
         locks: (any ShardLocks)?
     ) {
@@ -32,6 +39,8 @@ package final class ShardTable: @unchecked Sendable {
         reads = configuration.reads
         sliceShift = (Slice.count / count).trailingZeroBitCount
         self.locks = locks
+        format = StoreCheckpoint.format(shardCount: count, store)
+        restoredIndex = kept?.checkpoint.origin.appliedIndex ?? 0
         memory = .allocate(byteCount: count * Self.strideBytes, alignment: Self.lineBytes)
         let size = Slice.count / count
         var each = store
@@ -43,10 +52,36 @@ package final class ShardTable: @unchecked Sendable {
                     slices: (index * size)..<((index + 1) * size),
                     store: each,
                     memory: source,
+                    isBlank: kept == nil,
                     configuration: configuration
                 )
             )
         }
+        if let kept { restore(kept.checkpoint, now: kept.now) }
+    }
+
+    private func restore(_ checkpoint: StoreCheckpoint, now: Instant) {
+        precondition(checkpoint.format == format && checkpoint.parts.count == count, "a checkpoint of another format")
+        for (index, part) in checkpoint.parts.enumerated() {
+            do throws(MalformedBytes) {
+                try ByteReader.read(part.state) { reader throws(MalformedBytes) in
+                    try shard(index).pointee.restore(from: &reader, now: now)
+                }
+            } catch {
+                preconditionFailure("the checkpoint of shard \(index) has a valid checksum and cannot be read")
+            }
+        }
+    }
+
+    /// Makes a checkpoint and returns the arenas to their source. The shards are empty and serve nothing afterwards.
+    func checkpoint(_ origin: StoreCheckpoint.Origin, _ turn: inout Turn) -> StoreCheckpoint {
+        let size = Slice.count / count
+        let small = StoreConfiguration(memoryBytes: size * MemoryLayout<CacheStore.SliceRow>.stride + 128 << 10)
+        let parts = (0..<count).map { index in
+            var spare = Shard(slices: (index * size)..<((index + 1) * size), configuration: small)
+            return withShard(index) { $0.checkpoint(exchanging: &spare, &turn) }
+        }
+        return StoreCheckpoint(format: format, origin: origin, parts: parts)
     }
 
     deinit {

@@ -36,6 +36,7 @@ struct PeerRequestServer {
         if turn.unsentBytes >= backlogBytesMax, deferValue(frame, hash: hash, shard, peer, link, &turn) { return }
         if frame.verb == .get, shard.pointee.mayRead(slice, turn.context) {
             // Most of what nodes ask each other.
+            turn.usedLease = true
             let found = shard.pointee.store.find(hash: hash, key: frame.key, now: turn.now)
             turn.send(to: .link(link)) { buffer in
                 guard let item = found else {

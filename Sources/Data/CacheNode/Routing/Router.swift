@@ -209,6 +209,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             }
             return
         }
+        turn.usedLease = true
         let (hash, key) = (entry.pointee.hash, entry.pointee.frame.key)
         let found: ItemView?
         if entry.pointee.frame.verb == .get {

@@ -68,9 +68,15 @@ package final class ClientSession {
     ///
     /// The bytes on either side stay with the transport, which passes them on: input that was not consumed, and `output`.
     package func exportState() -> SessionState? {
-        guard !hasRequestsUnderWay, !waitsForRequest, storage.pointee.state.login != .checking else { return nil }
-        return storage.pointee.state
+        guard isExportable else { return nil }
+        var state = storage.pointee.state
+        // It waits for memory or for other sessions' requests, neither of which goes with it.
+        if waitsForRequest { state.wantsResume = true }
+        return state
     }
+
+    /// Whether `exportState` succeeds.
+    package var isExportable: Bool { !hasRequestsUnderWay && storage.pointee.state.login != .checking }
 
     /// What is to be sent; the shell takes from the front.
     package var output: TransmitBuffer {

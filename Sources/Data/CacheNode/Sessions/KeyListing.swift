@@ -6,7 +6,8 @@ import MemcacheProtocol
 ///
 /// It lists only slices that this node holds, so that the nodes' dumps add up.
 struct KeyListing {
-    enum Form {
+    /// The restart manifest stores the raw value.
+    enum Form: UInt8 {
         case metadump
         case keys
         case cachedump
@@ -21,6 +22,22 @@ struct KeyListing {
     init(_ form: Form, limit: Int? = nil) {
         self.form = form
         remaining = limit
+    }
+
+    init(_ reader: inout ByteReader) throws(MalformedBytes) {
+        guard let form = Form(rawValue: try reader.integer()) else { throw MalformedBytes() }
+        self.form = form
+        (slice, position) = (Int(try reader.integer(UInt32.self)), try reader.integer())
+        let limit: Int = try reader.integer()
+        remaining = limit < 0 ? nil : limit
+        guard slice <= Slice.count else { throw MalformedBytes() }
+    }
+
+    func append(to buffer: inout ByteBuffer) {
+        buffer.append(form.rawValue)
+        buffer.appendInteger(UInt32(slice))
+        buffer.appendInteger(position)
+        buffer.appendInteger(remaining ?? -1)
     }
 
     /// Answers `lru_crawler`, and returns the listing that it begins, if any.

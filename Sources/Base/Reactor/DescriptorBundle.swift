@@ -1,0 +1,73 @@
+import CLinux
+import Glibc
+
+/// Bytes and any number of descriptors, queued in a unix socket. The socket is all that has to be passed to the next process.
+///
+/// systemd's descriptor store would take each descriptor separately, but that takes 0.7 s for a thousand.
+package struct DescriptorBundle: Sendable {
+    package let socket: Int32
+
+    package init(socket: Int32) { self.socket = socket }
+
+    /// The descriptors stay open in this process too.
+    package init(_ bytes: UnsafeRawBufferPointer, descriptors: [Int32]) throws(SystemError) {
+        let operation = SystemError.Operation.other("pass on \(descriptors.count) descriptors")
+        var pair: [Int32] = [-1, -1]
+        guard socketpair(AF_UNIX, Int32(SOCK_SEQPACKET.rawValue | SOCK_CLOEXEC.rawValue), 0, &pair) == 0 else {
+            throw .last(operation)
+        }
+        let file = clinux_memfd_create("henge-manifest")
+        defer {
+            close(pair[0])
+            close(file)
+        }
+        let all = [file] + descriptors
+        let isSent =
+            file >= 0 && WholeFile.write(bytes, to: file)
+            && stride(from: 0, to: all.count, by: Int(CLINUX_DESCRIPTORS_MAX)).allSatisfy { start in
+                let part = Array(all[start...].prefix(Int(CLINUX_DESCRIPTORS_MAX)))
+                return clinux_send_descriptors(pair[0], part, Int32(part.count)) == 0
+            }
+        guard isSent else {
+            let error = SystemError.last(operation)
+            close(pair[1])
+            throw error
+        }
+        socket = pair[1]
+    }
+
+    /// Opens the content and leaves it in the bundle, so that a process that fails early loses nothing. Nil if it is empty.
+    package func peek() throws(SystemError) -> (bytes: [UInt8], descriptors: [Int32])? {
+        let operation = SystemError.Operation.other("receive the descriptors of the previous process")
+        var offset: Int32 = 0
+        guard setsockopt(socket, SOL_SOCKET, SO_PEEK_OFF, &offset, socklen_t(MemoryLayout<Int32>.size)) == 0 else {
+            throw .last(operation)
+        }
+        var all: [Int32] = []
+        var part = [Int32](repeating: -1, count: Int(CLINUX_DESCRIPTORS_MAX))
+        var count: Int32
+        repeat {
+            count = clinux_peek_descriptors(socket, &part)
+            all += part.prefix(Int(max(0, count)))
+        } while count > 0
+        var status = stat()
+        if count == 0, all.isEmpty { return nil }
+        if count == 0, fstat(all[0], &status) == 0 {
+            var bytes = [UInt8](repeating: 0, count: status.st_size)
+            if pread(all[0], &bytes, status.st_size, 0) == status.st_size {
+                close(all.removeFirst())
+                return (bytes, all)
+            }
+        }
+        let error = SystemError.last(operation)
+        for descriptor in all { close(descriptor) }
+        throw error
+    }
+
+    /// Empties the bundle and closes it. Other holders of the socket find nothing in it afterwards.
+    package func discard() {
+        var byte: UInt8 = 0
+        while recv(socket, &byte, 1, Int32(MSG_DONTWAIT)) > 0 {}
+        close(socket)
+    }
+}

@@ -1,0 +1,86 @@
+import CacheNode
+import ClusterCore
+import ClusterLog
+import Membership
+import SliceTable
+
+// Hot restarts, and what a process takes over from the one before it.
+
+extension ControlPlane {
+    // MARK: - The old process
+
+    /// Why a hot restart cannot begin now; nil if it can.
+    ///
+    /// - Parameter mayLoseItems: false if the restart is to be refused when the node has items that cannot be kept or moved.
+    package func restartObstacle(keepsStore: Bool, mayLoseItems: Bool) -> String? {
+        if lifecycle.isStopping || lifecycle.isAnnouncing { return "the node is already stopping or restarting" }
+        if drains.isRunning { return "the node is draining; wait for the drain, or cancel it with 'henge undrain'" }
+        guard case .joined = membership.phase, lifecycle.acceptsClients || membership.ownRecord.isWitness else {
+            return "the node does not serve clients yet; stop and start it instead"
+        }
+        guard keepsStore || mayLoseItems || peers.isAnyoneLeft || replication.summary.items == 0 else {
+            return """
+                the new program or settings cannot use this node's memory, and no other node can take its items; pass \
+                --force to restart with an empty cache
+                """
+        }
+        return nil
+    }
+
+    /// Begins a hot restart. `restartObstacle` must be nil.
+    ///
+    /// - Parameter keepsStore: whether the next process can use this one's arenas.
+    package mutating func restart(keepsStore: Bool, _ call: inout ControlCall) {
+        // Slices without replicas would be copied to other nodes and back.
+        let hasSoleSlices = !membership.ownRecord.isWitness && (replicas == 0 || !peers.isAnyoneLeft)
+        carryOut(lifecycle.restart(now: call.now.instant, keepsSlices: keepsStore && hasSoleSlices), &call)
+    }
+
+    /// No worker has a request in flight since `pauseClients`.
+    package mutating func clientsPaused(_ call: inout ControlCall) { carryOut(lifecycle.clientsPaused(), &call) }
+
+    mutating func note(_ checkpoint: StoreCheckpoint, _ call: inout ControlCall) {
+        // Items that were never checked against the log must not get a new origin.
+        if recovery.keptStore == nil { call.effects.append(.checkpointed(checkpoint)) }
+        carryOut(lifecycle.checkpointed(now: call.now.instant), &call)
+    }
+
+    // MARK: - The new process
+
+    /// The shards continue from a checkpoint. Call it before any event.
+    package mutating func inherit(_ store: KeptStore) {
+        recovery.keptStore = store
+        localLog.log.predecessor = store.origin.life
+    }
+
+    /// A hot restart has started this process. Call it before any event.
+    package mutating func inherit(_ routes: KeptRoutes) {
+        lifecycle.noteSuccessor()
+        let numbers = routes.lives.map { $0.node == log.id ? .none : peers.number(for: $0) }
+        for (slice, route) in routes.routes.enumerated() {
+            let primary = Int(route.primary) < numbers.count ? numbers[Int(route.primary)] : .none
+            publisher.setPrimary(primary, epoch: route.epoch, of: slice)
+        }
+        publisher.keptIndex = routes.appliedIndex
+        localLog.log.savedSlices = SavedSliceWait()
+    }
+
+    /// Decides about kept items once the log has recorded this generation. Call it before the shards get the table.
+    ///
+    /// - Returns: whether the shards have forgotten their slices, and need the whole table.
+    mutating func decideAboutKeptStore(_ call: inout ControlCall) -> Bool {
+        guard let kept = recovery.keptStore, log.table.slot(of: peers.own.life) != nil else { return false }
+        recovery.keptStore = nil
+        switch kept.decide(log.table, now: call.now, rules: configuration.rules) {
+        case .use: return false
+        case .useWithoutExpiring(let milliseconds):
+            call.send(.moveFlushDeadlines(backByMilliseconds: milliseconds))
+            call.send(.discardItems(expiringFrom: 1))
+            return false
+        case .discard(let reason):
+            call.effects.append(.log(.keptItemsDiscarded(reason: reason)))
+            call.send(.forgetSlices)
+            return true
+        }
+    }
+}

@@ -1,0 +1,50 @@
+package import ClusterCore
+import SliceTable
+
+/// The primaries as a process knew them at a hot restart. Its successor forwards by them until its own log has caught up.
+/// An outdated route costs a hop, because the primary checks every request.
+package struct KeptRoutes: Hashable, Sendable {
+    struct Route: Hashable, Sendable {
+        /// An index into `lives`; beyond them if the slice has no primary.
+        var primary: UInt16
+        var epoch: UInt32
+    }
+
+    let appliedIndex: UInt64
+    private(set) var lives: [Life] = []
+    /// One for each slice.
+    private(set) var routes: [Route] = []
+
+    init(_ table: SliceTable) {
+        appliedIndex = table.appliedIndex
+        var places: [NodeSlot: UInt16] = [:]
+        for slice in 0..<table.sliceCount {
+            let row = table[slice]
+            var route = Route(primary: .max, epoch: row.epoch)
+            if !row.copies.isEmpty, let slot = row.holder {
+                route.primary = places[slot] ?? UInt16(lives.count)
+                if Int(route.primary) == lives.count {
+                    places[slot] = route.primary
+                    lives.append(table.life(in: slot))
+                }
+            }
+            routes.append(route)
+        }
+    }
+
+    package init(_ reader: inout ByteReader) throws(MalformedBytes) {
+        appliedIndex = try reader.integer()
+        for _ in 0..<(try reader.integer(UInt16.self)) { lives.append(try reader.life()) }
+        for _ in 0..<Slice.count { routes.append(Route(primary: try reader.integer(), epoch: try reader.integer())) }
+    }
+
+    package func append(to buffer: inout ByteBuffer) {
+        buffer.appendInteger(appliedIndex)
+        buffer.appendInteger(UInt16(lives.count))
+        for life in lives { buffer.append(life) }
+        for route in routes {
+            buffer.appendInteger(route.primary)
+            buffer.appendInteger(route.epoch)
+        }
+    }
+}

@@ -1,0 +1,44 @@
+import CacheStore
+import ClusterCore
+import SliceTable
+
+// A shard's items outlive the process together with what says how current they are: each slice's mark and empty epoch.
+
+extension ShardPlane {
+    /// Makes a checkpoint and gives up every slice. Both happen under one hold of the shard's lock, so the checkpoint has
+    /// every write that this node ever acknowledged.
+    ///
+    /// - Parameter spare: an empty store, which is exchanged for the shard's. Unmapping takes long, so the caller destroys
+    ///   that one after it has released the lock.
+    mutating func checkpoint(exchanging spare: inout Shard, _ turn: inout Turn) -> StoreCheckpoint.Part {
+        var buffer = ByteBuffer()
+        store.appendCheckpoint(to: &buffer)
+        for local in 0..<slices.count {
+            buffer.appendInteger(states[local].keeper.mark.position)
+            buffer.appendInteger(states[local].keeper.mark.sum)
+            buffer.appendInteger(states[local].keeper.emptyEpoch)
+        }
+        requests.appendCheckpoint(to: &buffer, now: turn.now.instant)
+        let part = StoreCheckpoint.Part(touchedBytes: store.touchedBytes, state: buffer.array())
+        if configuration.clusterRules.checkpointEndsService {
+            swap(&store, &spare)
+            forgetSlices(&turn)
+        }
+        return part
+    }
+
+    /// Continues from a checkpoint. The shard has no role in any slice until the log gives it one.
+    mutating func restore(from reader: inout ByteReader, now: Instant) throws(MalformedBytes) {
+        try store.restore(from: &reader)
+        let rules = configuration.clusterRules
+        for local in 0..<slices.count {
+            let mark = SliceMark(position: try reader.integer(), sum: try reader.integer())
+            let emptyEpoch: UInt32 = try reader.integer()
+            states[local].keeper = SliceKeeper(
+                mark: rules.checkpointKeepsMarks ? mark : SliceMark(),
+                emptyEpoch: rules.checkpointKeepsEmptyEpochs ? emptyEpoch : 0
+            )
+        }
+        try requests.restore(from: &reader, now: now)
+    }
+}

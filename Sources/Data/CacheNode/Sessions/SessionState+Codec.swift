@@ -1,0 +1,65 @@
+import Accounts
+package import ClusterCore
+import MemcacheProtocol
+
+// A session's state as a part of the restart manifest. Other releases read it, so fields may only be appended.
+
+extension SessionState {
+    private static let logins: [LoginState] = [.done, .offered, .needed]
+    private static let languages: [Bool?] = [nil, false, true]
+    private static let multiGets: [Request.Command] = [.get, .gets, .gat, .gats]
+
+    /// Whether the session was opened under a users file.
+    package var hasUsers: Bool { credential != nil || login != .done }
+
+    /// Encodes a state from `ClientSession.exportState` of a connection without TLS.
+    package func append(to buffer: inout ByteBuffer) {
+        func append<Value: Equatable>(_ value: Value, of values: [Value]) {
+            guard let index = values.firstIndex(of: value) else { preconditionFailure("cannot encode \(value)") }
+            buffer.append(UInt8(index))
+        }
+        let position = parser.position
+        append(position.isBinary, of: Self.languages)
+        buffer.appendInteger(position.swallowCount)
+        for flag in [position.isClosed, isClosing] { append(flag, of: [false, true]) }
+        append(login, of: Self.logins)
+        buffer.appendBlock { $0.append(credential?.description ?? "") }
+        append(remainder.length == 0 ? .get : remainder.command, of: Self.multiGets)
+        buffer.appendInteger(remainder.exptime)
+        for offset in [remainder.keyOffset, remainder.keysEnd, remainder.length] { buffer.appendInteger(offset) }
+        buffer.appendBlock { listing?.append(to: &$0) }
+    }
+
+    /// The session continues with its unconsumed input at once.
+    package init(_ reader: inout ByteReader, itemBytesMax: Int) throws(MalformedBytes) {
+        func read<Value>(of values: [Value]) throws(MalformedBytes) -> Value {
+            let index = Int(try reader.integer(UInt8.self))
+            guard index < values.count else { throw MalformedBytes() }
+            return values[index]
+        }
+        self.init(itemBytesMax: itemBytesMax)
+        wantsResume = true
+        parser.position = RequestParser.Position(
+            isBinary: try read(of: Self.languages),
+            swallowCount: try reader.integer(),
+            isClosed: try read(of: [false, true])
+        )
+        isClosing = try read(of: [false, true])
+        let login = try read(of: Self.logins)
+        let line = String(decoding: try reader.block(), as: UTF8.self)
+        if !line.isEmpty {
+            guard let credential = try? Users(line).credentials.first else { throw MalformedBytes() }
+            admit(credential)
+        }
+        self.login = login
+        remainder = Remainder(
+            command: try read(of: Self.multiGets),
+            exptime: try reader.integer(),
+            keyOffset: try reader.integer(),
+            keysEnd: try reader.integer(),
+            length: try reader.integer()
+        )
+        var dump = ByteReader(try reader.block())
+        if dump.remaining > 0 { listing = try KeyListing(&dump) }
+    }
+}

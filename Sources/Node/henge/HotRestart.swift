@@ -1,0 +1,139 @@
+import ClusterControl
+import ClusterCore
+import Dispatch
+import Glibc
+import HengeCommands
+import Logging
+import NodeRuntime
+import Reactor
+import Synchronization
+import SystemdSupport
+
+/// The old process's part of a hot restart: the preflight, the bundle, and the start of the next program.
+final class HotRestart: Sendable {
+    private struct Plan {
+        var keepsStore: Bool
+        /// systemd starts the next process. Otherwise this one executes the program.
+        var isBySystemd: Bool
+        /// The generation that is on disk for the next process.
+        var generation: UInt64?
+    }
+
+    private let image: ProcessImage
+    private let files: NodeFiles
+    private let listeners: Listeners
+    private let memory: StoreMemory
+    private let fixed: [String: String]
+    private let notifier: ServiceNotifier
+    private let logger: Logger
+    private let plan = Mutex<Plan?>(nil)
+    /// The preflight and the disk block.
+    private let queue = DispatchQueue(label: "henge.restart")
+
+    init(
+        image: ProcessImage,
+        files: NodeFiles,
+        listeners: Listeners,
+        memory: StoreMemory,
+        fixed: [String: String],
+        notifier: ServiceNotifier,
+        logger: Logger
+    ) {
+        self.image = image
+        self.files = files
+        self.listeners = listeners
+        self.memory = memory
+        self.fixed = fixed
+        self.notifier = notifier
+        self.logger = logger
+    }
+
+    /// Whether a restart is under way that needs the store's memory.
+    var keepsStore: Bool { plan.withLock { $0?.keepsStore ?? false } }
+
+    /// Throws why the node cannot restart now. Returns whether it would keep its store.
+    func check(_ node: Node, mayLoseItems: Bool) async throws(CommandError) -> Bool {
+        let request = Preflight.Request(
+            manifestVersion: RestartManifest.versions.upperBound,
+            storeFormat: memory.format,
+            shardCount: memory.shardCount,
+            sockets: Array(listeners.inUse.keys),
+            fixed: fixed
+        )
+        let reply = await offThread { [image] in
+            Result { () throws(CommandError) in try Preflight.ask(image.program, request) }
+        }
+        let keepsStore = try reply.get().keepsStore && memory.arena != nil
+        if let obstacle = await node.restartObstacle(keepsStore: keepsStore, mayLoseItems: mayLoseItems) {
+            throw CommandError(.refused, obstacle)
+        }
+        return keepsStore
+    }
+
+    /// Begins the restart that `check` has allowed. The node ends with `restarting`, unless a stop comes in between.
+    func begin(_ node: Node, keepsStore: Bool, mayLoseItems: Bool, isBySystemd: Bool) async throws(CommandError) {
+        let generation = await offThread { [files] in files.reserveGeneration() }
+        let next = Plan(keepsStore: keepsStore, isBySystemd: isBySystemd, generation: generation)
+        let previous = plan.withLock { exchange(&$0, with: next) }
+        if let obstacle = await node.restart(keepsStore: keepsStore, mayLoseItems: mayLoseItems) {
+            plan.withLock { $0 = previous }
+            throw CommandError(.refused, obstacle)
+        }
+        logger.notice("restarting", metadata: ["program": "\(image.program.path)", "keeps-items": "\(keepsStore)"])
+    }
+
+    private func offThread<Value: Sendable>(_ body: @escaping @Sendable () -> Value) async -> Value {
+        await withCheckedContinuation { continuation in queue.async { continuation.resume(returning: body()) } }
+    }
+
+    /// Passes everything to the next process, after the node has ended. Returns only with an error.
+    ///
+    /// - Parameter tasks: the restart tasks as JSON; if it gets a failure, it reports the running ones as failed.
+    func finish(
+        _ node: Node,
+        routes: KeptRoutes,
+        tasks: (_ failure: String?) -> [UInt8],
+        flushLog: () -> Void
+    ) -> CommandError {
+        guard let plan = plan.withLock({ $0 }) else { preconditionFailure("a restart without a plan") }
+        var manifest = RestartManifest(life: files.life, madeAt: SystemClock.monotonic())
+        manifest.routes = routes
+        manifest.tasks = tasks(nil)
+        memory.add(to: &manifest)
+        var buffer = ByteBuffer()
+        for connection in node.keptConnections() {
+            buffer.removeAll()
+            connection.append(to: &buffer)
+            manifest.connections.append((connection.descriptor, buffer.array()))
+        }
+        files.finishSaving()
+        manifest.isGenerationUnused = plan.generation == manifest.life.generation
+        manifest.sockets = listeners.inUse
+        manifest.lock = files.lock
+        do throws(SystemError) {
+            let bundle = try pack(manifest)
+            flushLog()
+            if plan.isBySystemd {
+                guard notifier.store(bundle.socket, named: Predecessor.storedName) else {
+                    return CommandError(.failed, "cannot pass the connections to systemd; the node will start empty")
+                }
+                _exit(0)
+            }
+            notifier.watchdog()
+            let error = image.execute(passing: bundle)
+            logger.error("restart failed; continuing with the running program", metadata: ["reason": "\(error)"])
+            bundle.discard()
+            manifest.tasks = tasks("\(error)")
+            flushLog()
+            throw image.execute(passing: try pack(manifest), isFallback: true)
+        } catch {
+            return CommandError(.failed, "restart failed: \(error); start henge again")
+        }
+    }
+
+    private func pack(_ manifest: RestartManifest) throws(SystemError) -> DescriptorBundle {
+        var buffer = ByteBuffer()
+        let descriptors = manifest.append(to: &buffer)
+        return try DescriptorBundle(buffer.bytes, descriptors: descriptors)
+    }
+}

@@ -1,0 +1,76 @@
+import CacheNode
+import ClusterCore
+import Glibc
+import Logging
+import NodeRuntime
+import Reactor
+import SystemdSupport
+
+/// What the previous process has left for this one in a hot restart.
+struct Predecessor {
+    /// The bundle's name in systemd's descriptor store.
+    static let storedName = "bundle"
+    /// Clients give up on their requests after about this long, and their writes must not take effect later.
+    private static let connectionMillisecondsMax: UInt64 = 5000
+
+    private let bundle: DescriptorBundle?
+    /// Nil if there is no bundle, or it cannot be read.
+    private(set) var manifest: RestartManifest?
+    private var problem: String?
+
+    /// Opens the bundle without emptying it. Call it before there are threads: they make a growing descriptor table slow.
+    init(_ image: ProcessImage) {
+        bundle = image.bundle ?? ServiceNotifier.storedDescriptor(named: Self.storedName).map { .init(socket: $0) }
+        guard let bundle else { return }
+        _ = Descriptors.raiseLimit(to: 1 << 20)
+        var descriptors: [Int32] = []
+        do {
+            guard let content = try bundle.peek() else { return }
+            descriptors = content.descriptors
+            manifest = try ByteReader.read(content.bytes) { reader throws(MalformedBytes) in
+                try RestartManifest(&reader, descriptors: content.descriptors)
+            }
+        } catch {
+            problem = error is MalformedBytes ? "the restart manifest is damaged or of an unknown version" : "\(error)"
+        }
+        for descriptor in Set(descriptors).subtracting(manifest?.descriptors ?? []) { close(descriptor) }
+        // It would keep the ports and the data directory's lock.
+        if manifest == nil { while recv(bundle.socket, nil, 0, Int32(MSG_DONTWAIT | MSG_TRUNC)) > 0 {} }
+    }
+
+    /// Empties the bundle. Call it before anything is changed, or a later start would use an outdated checkpoint and
+    /// repeat the clients' saved input.
+    func consume(notifier: ServiceNotifier, logger: Logger) {
+        if let problem {
+            logger.error(
+                "cannot take over from the previous process; starting empty",
+                metadata: ["reason": "\(problem)"]
+            )
+        }
+        guard let bundle else { return }
+        bundle.discard()
+        notifier.removeStoredDescriptor(named: Self.storedName)
+    }
+
+    /// The client connections that can be continued. The others are closed.
+    func connections(itemBytesMax: Int, logger: Logger) -> [KeptConnection] {
+        guard let manifest else { return [] }
+        let age = SystemClock.monotonic().milliseconds(since: manifest.madeAt)
+        let kept = manifest.connections.compactMap { descriptor, state in
+            let connection = try? ByteReader.read(state) { reader throws(MalformedBytes) in
+                try KeptConnection(&reader, descriptor: descriptor, itemBytesMax: itemBytesMax)
+            }
+            if let connection, age <= Self.connectionMillisecondsMax { return connection }
+            close(descriptor)
+            return nil as KeptConnection?
+        }
+        logger.notice(
+            "took over from the previous process",
+            metadata: [
+                "connections": "\(kept.count)", "closed": "\(manifest.connections.count - kept.count)",
+                "milliseconds": "\(age)",
+            ]
+        )
+        return kept
+    }
+}

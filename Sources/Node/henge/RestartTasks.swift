@@ -1,0 +1,283 @@
+import AdminServer
+import ClusterControl
+import ClusterCore
+import FoundationEssentials
+import HengeCommands
+import Logging
+import Membership
+import NodeRuntime
+import PeerProtocol
+import Reactor
+import Synchronization
+
+/// Hot restarts as tasks: of this node, of another one, and of all nodes in turn.
+///
+/// Each node keeps the tasks of its own restarts and passes them to its successor. The node that is asked to restart all
+/// keeps that task too, and restarts itself last.
+final class RestartTasks: Sendable {
+    /// Begins a member's question that asks for a restart. No route does, so the admin port cannot forward one.
+    static let questionPrefix = "restart "
+
+    private static let checking = "checking the new program"
+    private static let pollMilliseconds = 50
+    /// How long a node may take to be in sync again, and how long it may be silent, before its restart has failed.
+    private static let syncSecondsMax = 600
+    private static let silenceSecondsMax = 15
+
+    private let node: Node
+    private let name: String
+    private let restart: HotRestart
+    private let logger: Logger
+    private let tasks: Mutex<[TaskReport]>
+
+    /// - Parameter inherited: what `encoded` returned in the previous process.
+    init(node: Node, name: String, restart: HotRestart, inherited: [UInt8], logger: Logger) {
+        self.node = node
+        self.name = name
+        self.restart = restart
+        self.logger = logger
+        tasks = Mutex(
+            inherited.isEmpty ? [] : (try? JSONDecoder().decode([TaskReport].self, from: Data(inherited))) ?? []
+        )
+    }
+
+    var all: [TaskReport] { tasks.withLock { $0 } }
+
+    /// - Parameter failure: ends the running tasks.
+    func encoded(failure: String?) -> [UInt8] {
+        if let failure { for task in all { end(task.id, failure: failure) } }
+        return (try? JSONEncoder().encode(all)).map(Array.init) ?? []
+    }
+
+    // MARK: - Requests
+
+    func start(_ request: RestartRequest) async throws(AdministrationError) -> TaskReport {
+        var request = request
+        request.caller += " at \(name)"
+        if request.isAll { return try await startAll(request) }
+        if request.isDryRun {
+            do throws(CommandError) {
+                _ = try await restart.check(node, mayLoseItems: request.isForced)
+            } catch {
+                throw .refused(check: "restart", detail: error.description)
+            }
+            var task = newTask(name, total: 1, by: request.caller)
+            task.state = .done
+            return task
+        }
+        let members = await node.members()
+        let target = request.node ?? name
+        guard let member = members.first(where: { $0.record.isCalled(target) }) else {
+            throw .unknownNode(target, members: members.map(\.record.name))
+        }
+        let first = try await begin(at: member.record.name, request)
+        let task = await follow(first) { $0.step != Self.checking }
+        if task.state == .failed { throw .refused(check: "restart", detail: task.blocked ?? "") }
+        return task
+    }
+
+    /// Answers a member's question that begins with `questionPrefix`.
+    func answer(_ question: String) -> PeerAnswer {
+        let text = Data(question.dropFirst(Self.questionPrefix.count).utf8)
+        guard let request = try? JSONDecoder().decode(RestartRequest.self, from: text),
+            let body = try? JSONEncoder().encode(beginOwn(request))
+        else { return PeerAnswer(status: 400, body: []) }
+        return PeerAnswer(status: 200, body: Array(body))
+    }
+
+    /// SIGUSR2. systemd waits for the process to end, so there a refusal means a plain stop.
+    func startBySignal(isBySystemd: Bool) {
+        let request = RestartRequest(node: nil, isForced: isBySystemd, caller: isBySystemd ? "systemd" : "SIGUSR2")
+        let task = beginOwn(request, isBySystemd: isBySystemd)
+        if isBySystemd, task.state == .failed { node.stopByHandOver() }
+    }
+
+    /// Ends the tasks that the previous process has left running, once this node is in sync.
+    func finishInherited() async {
+        let running = all.filter { $0.state == .running }
+        if running.isEmpty { return }
+        for task in running { update(task.id) { $0.step = task.node == name ? "resyncing" : "\(name): resyncing" } }
+        let obstacle = await waitUntilInSync()
+        for task in running { end(task.id, failure: obstacle.map { "\(name) \($0)" }) }
+    }
+
+    // MARK: - One node
+
+    private func begin(at member: String, _ request: RestartRequest) async throws(AdministrationError) -> TaskReport {
+        if member == name { return beginOwn(request) }
+        let text = (try? JSONEncoder().encode(request)).map { String(decoding: $0, as: UTF8.self) } ?? ""
+        guard case let answer?? = await node.ask(node: member, Self.questionPrefix + text) else {
+            throw .unavailable("\(member) does not answer")
+        }
+        guard answer.status == 200, let task = try? JSONDecoder().decode(TaskReport.self, from: Data(answer.body))
+        else {
+            throw .refused(
+                check: "restart",
+                detail: "\(member) runs a release without hot restarts; stop and start it instead"
+            )
+        }
+        return task
+    }
+
+    private func beginOwn(_ request: RestartRequest, isBySystemd: Bool = false) -> TaskReport {
+        var task = newTask(name, total: 1, by: request.caller)
+        task.step = Self.checking
+        guard add(task) else {
+            (task.state, task.step, task.blocked) = (.failed, nil, "\(name) is already restarting")
+            return task
+        }
+        Task { [id = task.id] in
+            do throws(CommandError) {
+                let keepsStore = try await restart.check(node, mayLoseItems: request.isForced)
+                update(id) { $0.step = "handing off slices" }
+                // Whoever waits for the preflight must get the answer from this process.
+                if !isBySystemd { try? await Task.sleep(for: .milliseconds(2 * Self.pollMilliseconds)) }
+                try await restart.begin(
+                    node,
+                    keepsStore: keepsStore,
+                    mayLoseItems: request.isForced,
+                    isBySystemd: isBySystemd
+                )
+            } catch {
+                logger.error("restart refused", metadata: ["reason": "\(error)"])
+                end(id, failure: error.description)
+                if isBySystemd { node.stopByHandOver() }
+            }
+        }
+        return task
+    }
+
+    /// Polls a node's task until it has ended or `isEnough` says so. It counts as failed if the node is silent for long.
+    private func follow(_ first: TaskReport, until isEnough: (TaskReport) -> Bool) async -> TaskReport {
+        var (task, lastSeen) = (first, ContinuousClock.now)
+        while task.state == .running, !isEnough(task) {
+            try? await Task.sleep(for: .milliseconds(task.node == name ? 10 : Self.pollMilliseconds))
+            if let newer = await reports(of: task.node).first(where: { $0.id == first.id }) {
+                (task, lastSeen) = (newer, .now)
+            } else if lastSeen.duration(to: .now) > .seconds(Self.silenceSecondsMax) {
+                task.state = .failed
+                task.blocked = "it has not come back within \(Self.silenceSecondsMax) s; check its log"
+            }
+        }
+        return task
+    }
+
+    private func reports(of member: String) async -> [TaskReport] {
+        if member == name { return all }
+        guard case let answer?? = await node.ask(node: member, "/v1/tasks") else { return [] }
+        return (try? JSONDecoder().decode(TaskList.self, from: Data(answer.body)))?.tasks ?? []
+    }
+
+    /// Returns what is still wrong when the time is over.
+    private func waitUntilInSync() async -> String? {
+        let deadline = ContinuousClock.now + .seconds(Self.syncSecondsMax)
+        while true {
+            guard let snapshot = await node.snapshot() else { return "has stopped" }
+            let own = snapshot.members.first(where: \.isOwn)
+            let hasItsSlices = own.map { Int($0.report.primaries) >= $0.wantedPrimaries } ?? false
+            // Slices of a member that is down stay under-replicated, whatever this node does.
+            let isWhole = snapshot.members.allSatisfy(\.record.isLiving)
+            if snapshot.isReady, hasItsSlices, !isWhole || snapshot.settled >= Slice.count { return nil }
+            guard ContinuousClock.now < deadline,
+                (try? await Task.sleep(for: .milliseconds(Self.pollMilliseconds))) != nil
+            else { return "is not in sync after \(Self.syncSecondsMax) s; run 'henge status'" }
+        }
+    }
+
+    // MARK: - All nodes
+
+    private func startAll(_ request: RestartRequest) async throws(AdministrationError) -> TaskReport {
+        if !request.isForced, let trouble = await trouble() {
+            throw .refused(check: "restart", detail: "\(trouble); wait until the cluster is healthy, or pass --force")
+        }
+        let others = await node.members().filter { !$0.isOwn && $0.record.isLiving }.map(\.record.name)
+        let task = newTask("all", total: others.count + 1, by: request.caller)
+        guard add(task, isExclusive: true) else {
+            throw .refused(check: "restart", detail: "a restart is already running")
+        }
+        Task {
+            for member in others + [name] {
+                if let failure = await restartInTurn(member, request, of: task.id) {
+                    return end(task.id, failure: "\(member): \(failure)")
+                }
+                update(task.id) { $0.done += 1 }
+            }
+        }
+        return task
+    }
+
+    /// Returns why the member's restart has failed. This node's own restart returns only if it fails.
+    private func restartInTurn(_ member: String, _ request: RestartRequest, of id: String) async -> String? {
+        // Reports of the last restart may still be on their way.
+        let deadline = ContinuousClock.now + .seconds(Self.silenceSecondsMax)
+        while !request.isForced, let trouble = await trouble() {
+            guard ContinuousClock.now < deadline else { return "not restarted, because \(trouble)" }
+            try? await Task.sleep(for: .milliseconds(Self.pollMilliseconds))
+        }
+        do throws(AdministrationError) {
+            let task = await follow(try await begin(at: member, request)) { task in
+                update(id) { $0.step = "\(member): \(task.step ?? "")" }
+                return false
+            }
+            return task.state == .done ? nil : task.blocked ?? task.state.rawValue
+        } catch {
+            switch error {
+            case .refused(_, let text), .unavailable(let text): return text
+            default: return "\(error)"
+            }
+        }
+    }
+
+    /// Why no node should restart now.
+    private func trouble() async -> String? {
+        guard let snapshot = await node.snapshot() else { return "\(name) has stopped" }
+        if let member = snapshot.members.first(where: { !$0.record.isLiving || $0.record.lifecycle != .up }) {
+            return "\(member.record.name) is \(member.record.isLiving ? "\(member.record.lifecycle)" : "down")"
+        }
+        return snapshot.short + snapshot.unavailable > 0 ? "some slices are under-replicated" : nil
+    }
+
+    // MARK: - The list
+
+    private func newTask(_ target: String, total: Int, by caller: String) -> TaskReport {
+        var task = TaskReport(
+            id: "r" + hexadecimal(UInt64.random(in: 0...UInt64.max)).suffix(7),
+            kind: TaskReport.restartKind,
+            node: target,
+            state: .running,
+            done: 0,
+            total: total,
+            bytes: 0
+        )
+        (task.by, task.startedUnixMilliseconds) = (caller, SystemClock.wallMilliseconds())
+        return task
+    }
+
+    /// False if a task for the same target is running; with `isExclusive`, if any is.
+    private func add(_ task: TaskReport, isExclusive: Bool = false) -> Bool {
+        tasks.withLock { tasks in
+            let isSame = { (other: TaskReport) in other.node == task.node && other.total == task.total }
+            if tasks.contains(where: { $0.state == .running && (isExclusive || isSame($0)) }) { return false }
+            if tasks.count >= TaskList.tasksMax, let oldest = tasks.firstIndex(where: { $0.state != .running }) {
+                tasks.remove(at: oldest)
+            }
+            tasks.append(task)
+            return true
+        }
+    }
+
+    /// Changes a task if it is running.
+    private func update(_ id: String, _ change: (inout TaskReport) -> Void) {
+        tasks.withLock { tasks in
+            if let index = tasks.firstIndex(where: { $0.id == id && $0.state == .running }) { change(&tasks[index]) }
+        }
+    }
+
+    private func end(_ id: String, failure: String?) {
+        update(id) { task in
+            (task.state, task.step, task.blocked) = (failure == nil ? .done : .failed, nil, failure)
+            task.endedUnixMilliseconds = SystemClock.wallMilliseconds()
+            if failure == nil { task.done = task.total }
+        }
+    }
+}

@@ -1,0 +1,195 @@
+import CacheNode
+import CacheStore
+import ClusterCore
+import Dispatch
+import Glibc
+import Logging
+import NodeRuntime
+import Reactor
+import Settings
+import Synchronization
+
+/// The store's memory from the start of a process to its end: where it comes from, and where it goes.
+final class StoreMemory: Sendable {
+    private typealias Refusal = SavedStore.Refusal
+
+    /// The memory, with its content if it has any.
+    struct Opened {
+        var shardCount: Int
+        var arena: SharedArena?
+        var kept: (checkpoint: StoreCheckpoint, validUntil: Instant)?
+    }
+
+    let shardCount: Int
+    let format: UInt64
+    /// Nil if the store is in private memory, and cannot be kept.
+    let arena: SharedArena?
+    private let file: SavedStore
+    private let logger: Logger
+    private let checkpoint = Mutex<StoreCheckpoint?>(nil)
+
+    init(_ opened: Opened, _ settings: NodeSettings, logger: Logger) {
+        shardCount = opened.shardCount
+        format = Self.format(shardCount: opened.shardCount, settings)
+        arena = opened.arena
+        file = SavedStore(in: settings.dataDirectory)
+        self.logger = logger
+    }
+
+    // MARK: - The start
+
+    /// The number of shards of a blank store: a power of two.
+    static func newShardCount(_ settings: NodeSettings) -> Int {
+        1 << (Int.bitWidth - 1 - settings.shardCount.leadingZeroBitCount)
+    }
+
+    /// Whether these settings can use a store. Its number of shards stays, even if `workers` has changed.
+    static func canUse(format: UInt64, shardCount: Int, _ settings: NodeSettings) -> Bool {
+        (1...min(settings.shardCountMax, Slice.count)).contains(shardCount) && shardCount.nonzeroBitCount == 1
+            && format == Self.format(shardCount: shardCount, settings)
+    }
+
+    private static func format(shardCount: Int, _ settings: NodeSettings) -> UInt64 {
+        StoreCheckpoint.format(shardCount: shardCount, StoreConfiguration(memoryBytes: settings.memoryBytes))
+    }
+
+    /// Takes the previous process's memory or a saved store, if there is one that can be trusted; else blank memory.
+    ///
+    /// - Parameter last: the node and its generation, as the data directory had them before this start.
+    static func open(
+        _ settings: NodeSettings,
+        after last: Life?,
+        _ manifest: RestartManifest?,
+        logger: Logger,
+        progress: () -> Void
+    ) -> Opened {
+        do throws(Refusal) {
+            let file = try SavedStore(in: settings.dataDirectory).take()
+            defer { if let file { close(file) } }
+            if let manifest, manifest.store != nil { return try inherit(manifest, settings, after: last) }
+            if let file {
+                let opened = try load(file, settings, after: last, progress: progress)
+                logger.notice("loaded the saved store")
+                return opened
+            }
+        } catch {
+            logger.warning("starting empty: the previous items cannot be used", metadata: ["reason": "\(error)"])
+            // Before other memory is filled.
+            if let arena = manifest?.store?.arena { close(arena) }
+        }
+        let shardCount = newShardCount(settings)
+        do throws(SystemError) {
+            return Opened(shardCount: shardCount, arena: try arena(shardCount: shardCount, settings))
+        } catch {
+            logger.warning("the items of this node will not survive a restart", metadata: ["reason": "\(error)"])
+            return Opened(shardCount: shardCount)
+        }
+    }
+
+    private static func arena(
+        shardCount: Int,
+        _ settings: NodeSettings,
+        inherited: Int32? = nil
+    ) throws(SystemError) -> SharedArena {
+        try SharedArena(regions: shardCount, regionBytes: settings.memoryBytes / shardCount, inherited: inherited)
+    }
+
+    private static func inherit(
+        _ manifest: RestartManifest,
+        _ settings: NodeSettings,
+        after last: Life?
+    ) throws(Refusal) -> Opened {
+        guard let store = manifest.store else { preconditionFailure("the manifest has no store") }
+        let kept = try check(
+            (manifest.life, store.format, store.shardCount, store.checkpoint),
+            ageMilliseconds: SystemClock.monotonic().milliseconds(since: manifest.madeAt),
+            settings,
+            after: last
+        )
+        let arena = try? arena(shardCount: store.shardCount, settings, inherited: store.arena)
+        return Opened(shardCount: store.shardCount, arena: arena, kept: kept)
+    }
+
+    private static func load(
+        _ file: Int32,
+        _ settings: NodeSettings,
+        after last: Life?,
+        progress: () -> Void
+    ) throws(Refusal) -> Opened {
+        let header = try SavedStore.readHeader(from: file)
+        let now = SystemClock.wallMilliseconds()
+        guard header.savedAtUnixMilliseconds <= now else {
+            throw Refusal(description: "the clock is behind the time at which they were saved")
+        }
+        let kept = try check(
+            (header.life, header.format, header.shardCount, header.checkpoint),
+            ageMilliseconds: now - header.savedAtUnixMilliseconds,
+            settings,
+            after: last
+        )
+        let memory: SharedArena
+        do throws(SystemError) {
+            memory = try arena(shardCount: header.shardCount, settings)
+        } catch {
+            throw Refusal(description: "\(error)")
+        }
+        try SavedStore.readArenas(from: file, after: header, kept.checkpoint, into: memory, progress: progress)
+        return Opened(shardCount: header.shardCount, arena: memory, kept: kept)
+    }
+
+    /// Every start raises the generation in the data directory, so a checkpoint passes at most once.
+    private static func check(
+        _ store: (life: Life, format: UInt64, shardCount: Int, checkpoint: [UInt8]),
+        ageMilliseconds: UInt64,
+        _ settings: NodeSettings,
+        after last: Life?
+    ) throws(Refusal) -> (checkpoint: StoreCheckpoint, validUntil: Instant) {
+        guard store.life.node == last?.node else { throw Refusal(description: "they belong to another node") }
+        guard store.life == last else { throw Refusal(description: "they are not from the node's last stop") }
+        let lifetime = UInt64(settings.savedLifetimeSeconds) * 1000
+        guard ageMilliseconds < lifetime else { throw Refusal(description: "they are older than store.saved-lifetime") }
+        guard canUse(format: store.format, shardCount: store.shardCount, settings),
+            let checkpoint = try? ByteReader.read(store.checkpoint, StoreCheckpoint.init)
+        else { throw Refusal(description: "store.memory or the program's store format has changed") }
+        return (checkpoint, SystemClock.monotonic().advanced(byMilliseconds: lifetime - ageMilliseconds))
+    }
+
+    // MARK: - The end
+
+    /// Takes the shards' checkpoint.
+    ///
+    /// - Parameter isNeeded: false frees the memory now, which would otherwise delay the exit.
+    func note(_ checkpoint: StoreCheckpoint, isNeeded: Bool) {
+        if isNeeded {
+            self.checkpoint.withLock { $0 = checkpoint }
+        } else {
+            DispatchQueue.global().async { [arena] in arena?.discard() }
+        }
+    }
+
+    /// Puts the store into a manifest, if there is a checkpoint.
+    func add(to manifest: inout RestartManifest) {
+        guard let arena, let checkpoint = checkpoint.withLock({ $0 }) else { return }
+        var buffer = ByteBuffer()
+        checkpoint.append(to: &buffer)
+        manifest.store = (arena.descriptor, format, shardCount, buffer.array())
+    }
+
+    /// Writes the saved store, if there is a checkpoint. A failure is only logged.
+    func save(as life: Life, progress: () -> Void) {
+        guard let arena, let checkpoint = checkpoint.withLock({ $0 }) else { return }
+        let began = SystemClock.monotonic()
+        do throws(SystemError) {
+            try file.save(checkpoint, arena, as: life, progress: progress)
+            logger.notice(
+                "saved the store",
+                metadata: [
+                    "bytes": "\(checkpoint.parts.reduce(0) { $0 + $1.touchedBytes })",
+                    "milliseconds": "\(SystemClock.monotonic().milliseconds(since: began))",
+                ]
+            )
+        } catch {
+            logger.error("cannot save the store; the node will start empty", metadata: ["reason": "\(error)"])
+        }
+    }
+}

@@ -1,0 +1,124 @@
+import CacheNode
+import ClusterControl
+import ClusterCore
+import SimulationSupport
+
+// Hot restarts and saved stores.
+
+/// A checkpoint with a copy of its arenas.
+struct KeptMemory {
+    var checkpoint: StoreCheckpoint
+    var contents: [[UInt8]]
+}
+
+/// What a hot restart passes to the next process, apart from the memory.
+struct HandOver {
+    var routes: KeptRoutes
+    /// `life` tells whether the client is still on that connection.
+    var clients: [(client: Client, life: Int, state: [UInt8])]
+}
+
+extension World {
+    /// `henge restart`. Nothing happens if the node refuses.
+    package func restart(_ index: Int) {
+        guard let process = nodes[index].process, !process.isPaused else { return }
+        if let obstacle = process.control.restartObstacle(keepsStore: true, mayLoseItems: false) {
+            return log("\(nodes[index].name) refuses to restart: \(obstacle)")
+        }
+        log("\(nodes[index].name) is told to restart")
+        noteStop(of: index, keepsItems: true)
+        tell(process) { $0.restart(keepsStore: true, &$1) }
+        finishTurn(process, process.threads[0])
+    }
+
+    /// Runs until the successor of a hot restart has started.
+    func awaitSuccessor(_ index: Int, within limit: UInt64) {
+        let old = nodes[index].process
+        if !run(atMostMilliseconds: limit, until: { nodes[index].process != nil && nodes[index].process !== old }) {
+            fail("\(nodes[index].name) has not restarted after \(limit) ms")
+        }
+    }
+
+    /// All machines reload `store.save-on-stop = true`.
+    func saveOnStop() {
+        for node in nodes {
+            node.savesOnStop = true
+            node.process?.control.adopt(changeableSettings(of: node))
+        }
+    }
+
+    /// The saved store of a stopped node is deleted.
+    func loseSavedStore(_ index: Int) {
+        nodes[index].keptMemory = nil
+        monitor.isLossAllowed = true
+    }
+
+    func noteStop(of index: Int, keepsItems: Bool) {
+        if !monitor.impaired.contains(index) { monitor.stopped.insert(index) }
+        monitor.impaired.insert(index)
+        monitor.doubted.remove(index)
+        if keepsItems { monitor.keeping.insert(index) } else { monitor.keeping.remove(index) }
+    }
+
+    // MARK: - The old process
+
+    func setClientsPaused(_ arePaused: Bool, _ process: Process) {
+        process.areClientsPaused = arePaused
+        if arePaused { return reportPause(process) }
+        for client in process.clients where !client.input.isEmpty {
+            schedule(.clientInput(client, life: client.life), after: 1000)
+        }
+    }
+
+    /// Wakes the control thread if no request is in flight any more.
+    func reportPause(_ process: Process) {
+        guard isQuiet(process) else { return }
+        process.threads[0].wakeAt = time + 1000
+        queue.schedule(.wake(process, thread: 0), at: time + 1000)
+    }
+
+    func isQuiet(_ process: Process) -> Bool {
+        process.areClientsPaused && process.workers.allSatisfy { $0.plane.requestCount == 0 }
+            && process.clients.allSatisfy { $0.session?.isExportable ?? true }
+    }
+
+    func handOver(_ routes: KeptRoutes, _ process: Process) {
+        log("\(process.node.name) is replaced")
+        var next = HandOver(routes: routes, clients: [])
+        for client in process.clients {
+            guard let state = client.session?.exportState(), client.session?.output.isEmpty == true else { continue }
+            var buffer = ByteBuffer()
+            state.append(to: &buffer)
+            next.clients.append((client, client.life, buffer.array()))
+            (client.process, client.session) = (nil, nil)
+        }
+        process.clients.removeAll { $0.process == nil }
+        end(process, isOrderly: true)
+        process.node.handOver = next
+        process.node.keptMemory = process.checkpoint
+        schedule(.restart(node: process.node.index), after: UInt64.random(in: 5...60, using: &random) * 1_000_000)
+    }
+
+    /// A kill between two programs. Returns false if the node is not there.
+    func dropHandOver(_ node: SimulatedNode) -> Bool {
+        guard let lost = node.handOver.take() else { return false }
+        node.keptMemory = nil
+        for (client, life, _) in lost.clients where client.life == life { client.lose(history, at: time) }
+        return true
+    }
+
+    // MARK: - The new process
+
+    func adoptClients(_ handOver: HandOver, _ process: Process) {
+        for (client, life, bytes) in handOver.clients where client.life == life {
+            let state = try? ByteReader.read(bytes) { reader throws(MalformedBytes) in
+                try SessionState(&reader, itemBytesMax: 1 << 20)
+            }
+            guard let state else { preconditionFailure("the state of client \(client.index) cannot be read back") }
+            client.process = process
+            client.session = process.workers[client.thread - 1].plane.restoreSession(state, token: client.index)
+            process.clients.append(client)
+            schedule(.clientInput(client, life: life), after: 1000)
+        }
+    }
+}

@@ -1,0 +1,28 @@
+import Glibc
+import Reactor
+import Testing
+
+@Suite(.timeLimit(.minutes(1))) struct DescriptorBundleTests {
+    @Test func `a bundle can be read twice, and is empty for all holders once it is discarded`() throws {
+        var ends: [Int32] = [-1, -1]
+        try #require(pipe(&ends) == 0)
+        defer { for end in ends { close(end) } }
+        let text = Array("manifest".utf8)
+        // More than one message can carry.
+        let bundle = try text.withUnsafeBytes {
+            try DescriptorBundle($0, descriptors: Array(repeating: ends[1], count: 260))
+        }
+        for number in [UInt8(1), 2] {
+            let content = try #require(try bundle.peek())
+            defer { for descriptor in content.descriptors { close(descriptor) } }
+            try #require(content.bytes == text && content.descriptors.count == 260)
+            var byte: UInt8 = 0
+            try #require(write(content.descriptors[259], [number], 1) == 1)
+            #expect(read(ends[0], &byte, 1) == 1 && byte == number)
+        }
+        let other = DescriptorBundle(socket: dup(bundle.socket))
+        defer { close(other.socket) }
+        bundle.discard()
+        #expect(try other.peek() == nil)
+    }
+}

@@ -1,0 +1,142 @@
+"""The cases of `cluster/bench` for restarts. They report figures beside aims, like those of `bench_overload`."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import pathlib
+import resource
+import shutil
+import socket
+import statistics
+import time
+
+from .bench_context import Bench
+from .bench_figures import Figure
+from .bench_trial import LIGHT_KEYS, PATIENCE_SECONDS, SEED, Trial, survival, trial
+from .cluster_watch import TRANSFERRED
+from .full_cache import FullCache
+from .generator import Generator
+from .nodes import Cluster, ClusterError, size_bytes
+from .pace import Pace
+from .periodic import periodically
+
+CONNECTIONS = 1000
+PROBE_SECONDS = 0.002
+
+
+def hot_restart(bench: Bench) -> list[Figure]:
+    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+    with trial(bench) as ours, contextlib.ExitStack() as stack:
+        cache = ours.cache()
+        cache.fill(ours.cluster.clients(), 0.75)
+        before = ours.census(cache)
+        address = ours.cluster.node("n1").client
+        idle = [stack.enter_context(socket.create_connection(address, 10)) for _ in range(CONNECTIONS)]
+        pauses, waits, seconds, moved = zip(*(_restart_once(ours) for _ in range(bench.rounds)), strict=True)
+        closed = sum(not _answers(connection) for connection in idle)
+        lost = survival(before, ours.census(cache)).lost
+    return [
+        Figure("longest pause at the node, ms", statistics.median(pauses), at_most=50),
+        Figure("  greatest of the rounds", max(pauses)),
+        Figure("longest wait at the other nodes, ms", statistics.median(waits), at_most=35),
+        Figure("  greatest of the rounds", max(waits)),
+        Figure("from the command until all replicas are in sync, s", max(seconds), 1, at_most=2),
+        Figure("copied to the node, MB", max(moved) / 1e6, 2),
+        Figure("connections closed", closed, at_most=0),
+        Figure("items lost", lost, at_most=0),
+    ]
+
+
+def _restart_once(ours: Trial) -> tuple[float, float, float, int]:
+    """The longest request at n1 and at the others in ms, the seconds until all is in sync, and the bytes moved."""
+    with ours.observed("n2", "n3") as seen, Pace(ours.cluster.clients("n1"), LIGHT_KEYS) as own:
+        own.wait_started()
+        began = time.monotonic()
+        done = ours.cluster.run("restart", via="n1", timeout=PATIENCE_SECONDS)
+        seconds = time.monotonic() - began
+        if done.returncode != 0:
+            raise ClusterError(f"the restart failed: {done.stderr}{ours.cluster.log_tail('n1')}")
+    return own.figures["longest"], seen.light.figures["longest"], seconds, seen.cluster.increase(TRANSFERRED, but="n1")
+
+
+def _answers(connection: socket.socket) -> bool:
+    try:
+        connection.sendall(b"mn\r\n")
+        return connection.recv(16) == b"MN\r\n"
+    except OSError:
+        return False
+
+
+def stop_and_start(bench: Bench) -> list[Figure]:
+    with trial(bench) as ours:
+        ours.cache().fill(ours.cluster.clients(), 0.75)
+        refused = [_refused_ms(ours) for _ in range(bench.rounds)]
+    return [
+        Figure("connects refused, ms", statistics.median(refused), at_most=50),
+        Figure("  greatest of the rounds", max(refused)),
+    ]
+
+
+def _refused_ms(ours: Trial) -> float:
+    """From the first refused connect of a stop and start until the last."""
+    node = ours.cluster.node("n1")
+    refusals: list[float] = []
+
+    def probe() -> None:
+        try:
+            socket.create_connection(node.client, 5).close()
+        except ConnectionError:
+            refusals.append(time.monotonic())
+
+    ours.settle()
+    with periodically(PROBE_SECONDS, probe):
+        assert node.process is not None
+        node.process.terminate()
+        # Without a timeout, the wait does not poll.
+        node.process.wait()
+        ours.cluster.start("n1")
+        ours.cluster.wait_ready(["n1"], PATIENCE_SECONDS)
+    return (refusals[-1] - refusals[0] + PROBE_SECONDS) * 1e3 if refusals else 0.0
+
+
+def saved_store(bench: Bench) -> list[Figure]:
+    saves, loads = [], []
+    with Cluster(bench.henge, 1, replicas=0, memory=bench.memory, arguments=("--save-on-stop",)) as cluster:
+        cluster.start_first(1, PATIENCE_SECONDS)
+        cache = FullCache(Generator(bench.programs), size_bytes(bench.memory), seed=SEED)
+        cache.fill(cluster.clients(), 1.2)
+        before = cache.census(cluster.clients())
+        for _ in range(bench.rounds):
+            began = time.monotonic()
+            cluster.stop("n1", PATIENCE_SECONDS)
+            saving = time.monotonic() - began
+            copying = _copy_seconds(cluster.node("n1").data / "store")
+            began = time.monotonic()
+            cluster.start("n1")
+            cluster.wait_ready(timeout=PATIENCE_SECONDS)
+            loads.append((time.monotonic() - began) / copying)
+            saves.append(saving / copying)
+        lost = survival(before, cache.census(cluster.clients())).lost
+        cluster.kill("n1")
+    # The aim is for 2 GiB. With much less, the process's own start and stop take most of the time.
+    aim = 1.5 if size_bytes(bench.memory) >= 2 << 30 else None
+    return [
+        Figure("the whole stop, over a copy of the file", statistics.median(saves), 2, at_most=aim),
+        Figure("the whole start, over a copy of the file", statistics.median(loads), 2, at_most=aim),
+        Figure("items lost", lost, at_most=0),
+    ]
+
+
+def _copy_seconds(file: pathlib.Path) -> float:
+    """The time to copy the file and sync the copy."""
+    copy = file.with_name("copy")
+    began = time.monotonic()
+    with open(file, "rb") as source, open(copy, "wb") as target:
+        shutil.copyfileobj(source, target, 2 << 20)
+        target.flush()
+        os.fsync(target.fileno())
+    seconds = time.monotonic() - began
+    copy.unlink()
+    return seconds
