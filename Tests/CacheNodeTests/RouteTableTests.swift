@@ -18,6 +18,15 @@ import Testing
         #expect(roles(nil) == [.none, .none])
     }
 
+    @Test func `replicas do not respond to writes while a member stops`() {
+        var routes = RouteTable(topology, reads: nil)
+        for peer in 2...4 as ClosedRange<UInt32> { routes.connect(PeerNumber(peer)) }
+        let before = routes.mayReplicasRespond
+        routes.adopt(TestWorker.topology(2, topology.holders, isAnyoneStopping: true))
+        let after = routes.mayReplicasRespond
+        #expect(before && !after)
+    }
+
     @Test func `all are connected when every other member of the topology is`() {
         var routes = RouteTable(topology, reads: nil)
         var seen: [Bool] = []

@@ -50,7 +50,12 @@ final class TestWorker {
         Life(node: NodeID(high: 0, low: UInt64(peer.value)), generation: 1)
     }
 
-    static func topology(_ version: UInt64, _ holders: [PeerNumber], without gone: UInt32? = nil) -> Topology {
+    static func topology(
+        _ version: UInt64,
+        _ holders: [PeerNumber],
+        without gone: UInt32? = nil,
+        isAnyoneStopping: Bool = false
+    ) -> Topology {
         Topology(
             version: version,
             own: own,
@@ -66,7 +71,8 @@ final class TestWorker {
             holders: holders,
             epochs: Array(repeating: 1, count: Slice.count),
             copies: 1,
-            wanted: Array(repeating: own, count: Slice.count)
+            wanted: Array(repeating: own, count: Slice.count),
+            isAnyoneStopping: isAnyoneStopping
         )
     }
 

@@ -95,6 +95,9 @@ class ApiTest(ClusterTest):
         self.ask("ring", key="a")
         self.assertEqual(self.ask("log", node="n2")["node"], "n2")
         self.assertNotIn("secret", json.dumps([self.ask("log"), self.ask("events"), self.ask("figures")]))
+        restart = self.ask("restart", {"force": True}, status=202)
+        self.assertIn("step", restart)
+        self.until("the restart", lambda: "took over" in self.nodes.node("n1").log.read_text())
         self.assertEqual(self.answered, set(API["paths"]))
 
     def items(self) -> None:

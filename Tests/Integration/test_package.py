@@ -12,6 +12,7 @@ import subprocess
 import tempfile
 
 import documents
+import steady
 import support
 import test_containers
 from documents import TOP, blocks
@@ -127,6 +128,20 @@ class PackageTest(ClusterTest):
         for page in pages:
             shown = subprocess.run(["man", "--warnings", "-l", page], capture_output=True, text=True)
             self.assertEqual((shown.returncode, shown.stderr), (0, ""), page.name)
+
+    @support.long
+    def test_libraries_at_their_defaults_do_not_notice_installations(self) -> None:
+        (machine,) = self.machines("served")
+        self.addCleanup(Wire([machine]).close)
+        shutil.copy(self.packages[0], machine.root / "root/henge.deb")
+        self.shell(machine, "apt-get install -y ./henge.deb")
+        (machine.root / "etc/henge/henge.toml").write_text(f'[client]\nlisten = "{NETWORK}1"\n')
+        self.shell(machine, "systemctl start henge\nhenge status --wait --timeout 30s")
+        with steady.running([(f"{NETWORK}1", 11_211)]) as lines:
+            for _ in range(20):
+                self.shell(machine, "dpkg --install henge.deb")
+        self.assertEqual(steady.faults(lines), {})
+        self.assertEqual(machine.said("journalctl", "-u", "henge", "-o", "cat").count("took over"), 20)
 
     def test_package_is_installed_and_upgraded_and_leaves_nothing(self) -> None:
         (machine,) = self.machines("alone")

@@ -19,6 +19,10 @@ package enum HengeProgram {
     package static func run(_ arguments: [String], in context: CommandContext) async -> Int32 {
         let arguments = arguments == ["--version"] ? ["version"] : arguments
         do {
+            // Clients wait for a hot restart, and the tree of all commands takes milliseconds to build.
+            if arguments.first == "serve", let serve = try? Serve.parse(Array(arguments.dropFirst())) {
+                return try await serve.run(in: context).rawValue
+            }
             if let error = strangeCommand(arguments[...], of: Henge.self) { throw error }
             var command = try Henge.parseAsRoot(arguments)
             if let command = command as? any ContextCommand {

@@ -5,6 +5,7 @@ import Settings
 /// Runs a node.
 struct Serve: ContextCommand {
     static let configuration = CommandConfiguration(
+        commandName: "serve",
         abstract: "Run a node.",
         discussion: """
             Flags override environment variables (such as HENGE_CLUSTER_SEEDS), which override the --config file. \

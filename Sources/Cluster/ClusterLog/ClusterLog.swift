@@ -585,6 +585,11 @@ package struct ClusterLog: ~Copyable, Sendable {
         news.concernsAll = true
     }
 
+    /// Makes a snapshot with the next call, unless the log is short. The next process then has less to replay.
+    package mutating func compactSoon() {
+        if appliedBytes >= configuration.snapshotBytes / 16 { appliedBytes = configuration.snapshotBytes }
+    }
+
     /// What is due at the end of each call.
     private mutating func finish(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
         guard unreadable == nil else { return }

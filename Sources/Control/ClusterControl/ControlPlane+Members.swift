@@ -179,6 +179,7 @@ extension ControlPlane {
             ring: ring,
             clusterVersion: version,
             replicas: replicas,
+            isDeparting: lifecycle.isDeparting,
             now: call.now
         )
         call.effects.append(.publish(topology))

@@ -55,6 +55,7 @@ struct TopologyPublisher: Sendable {
         ring: WantedRing,
         clusterVersion: ClusterVersion,
         replicas: Int,
+        isDeparting: Bool = false,
         now: Now
     ) -> Topology {
         var shown: [Topology.Peer] = []
@@ -90,7 +91,8 @@ struct TopologyPublisher: Sendable {
             wanted: ring.owners,
             clients: clients,
             clusterVersion: clusterVersion,
-            replicas: replicas
+            replicas: replicas,
+            isAnyoneStopping: isDeparting || shown.contains { peers[Int($0.number.value)].isStopping }
         )
         isOutdated = false
         publishAt = now.instant.advanced(byMilliseconds: Self.intervalMilliseconds)

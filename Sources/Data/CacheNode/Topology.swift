@@ -50,6 +50,8 @@ package final class Topology: Sendable {
     package let clusterVersion: ClusterVersion
     /// The cluster's setting; `copies` is lower if there are too few nodes.
     package let replicas: Int
+    /// Whether a member, this one included, is handing off its slices.
+    package let isAnyoneStopping: Bool
 
     package init(
         version: UInt64,
@@ -62,7 +64,8 @@ package final class Topology: Sendable {
         wanted: [PeerNumber],
         clients: Clients = Clients(),
         clusterVersion: ClusterVersion = .first,
-        replicas: Int = 1
+        replicas: Int = 1,
+        isAnyoneStopping: Bool = false
     ) {
         self.version = version
         self.own = own
@@ -75,6 +78,7 @@ package final class Topology: Sendable {
         self.clients = clients
         self.clusterVersion = clusterVersion
         self.replicas = replicas
+        self.isAnyoneStopping = isAnyoneStopping
     }
 
     package func peer(_ number: PeerNumber) -> Peer? {

@@ -459,7 +459,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             return
         }
         let isAnswerable =
-            routes.areAllConnected && request.pointee.isCarriedOutOnce && !request.pointee.mayBeDone
+            routes.mayReplicasRespond && request.pointee.isCarriedOutOnce && !request.pointee.mayBeDone
             && worker < UInt16(UInt8.max)
             && answerableFrom <= turn.now.instant
         // A new number for every try: a late answer to an earlier one finds nothing.
