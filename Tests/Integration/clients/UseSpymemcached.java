@@ -243,7 +243,12 @@ public final class UseSpymemcached {
             PlainCallbackHandler login = new PlainCallbackHandler(user, System.getenv("MEMCACHE_PASSWORD"));
             builder.setAuthDescriptor(new AuthDescriptor(new String[] {"PLAIN"}, login));
         }
-        return new MemcachedClient(builder.build(), AddrUtil.getAddresses(address));
+        MemcachedClient library = new MemcachedClient(builder.build(), AddrUtil.getAddresses(address));
+        // The library never sends a getBulk that is called during the login. A get waits for the login.
+        if (user != null) {
+            library.get("login");
+        }
+        return library;
     }
 
     public static void main(String[] arguments) throws Exception {
