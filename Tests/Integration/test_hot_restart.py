@@ -305,7 +305,7 @@ class LibrariesThroughRestartsTest(HotRestarts):
                 self.restart(cluster, via=cluster.nodes[number % 3].name)
         reports.append(f"{len(lines)} programs, 100 restarts")
         self.report(running.counts, checker, "load")
-        self.assertEqual(steady.faults(lines), {})
+        self.assertFalse(steady.faults(lines))
         self.assertEqual((running.counts.errors, running.counts.moved), (0, 0), running.trouble)
         self.assert_true_to(checker, cluster)
 

@@ -140,7 +140,7 @@ class PackageTest(ClusterTest):
         with steady.running([(f"{NETWORK}1", 11_211)]) as lines:
             for _ in range(20):
                 self.shell(machine, "dpkg --install henge.deb")
-        self.assertEqual(steady.faults(lines), {})
+        self.assertFalse(steady.faults(lines))
         self.assertEqual(machine.said("journalctl", "-u", "henge", "-o", "cat").count("took over"), 20)
 
     def test_package_is_installed_and_upgraded_and_leaves_nothing(self) -> None:

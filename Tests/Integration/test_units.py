@@ -104,7 +104,7 @@ class UnitsTest(ClusterTest):
             for _ in range(100):
                 self.assertEqual(self.inside("systemctl", "restart", "henge"), "")
                 self.assertEqual(self.machine.run("henge", "status", "--wait", "--timeout", "30s").returncode, 0)
-        self.assertEqual(steady.faults(lines), {})
+        self.assertFalse(steady.faults(lines))
 
     def test_a_unit_reads_a_key_of_its_group_and_only_its_group_may_drain(self) -> None:
         key = "/etc/henge/cluster.key"

@@ -1,7 +1,7 @@
 # frozen_string_literal: true
 
 # steady.py for Dalli and Rails.
-require "logger"
+require 'logger'
 require 'dalli'
 name, *addresses = ARGV
 login = ENV['MEMCACHE_USERNAME'] ? { username: ENV['MEMCACHE_USERNAME'], password: ENV['MEMCACHE_PASSWORD'] } : {}
