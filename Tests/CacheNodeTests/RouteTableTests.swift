@@ -22,7 +22,7 @@ import Testing
         var routes = RouteTable(topology, reads: nil)
         for peer in 2...4 as ClosedRange<UInt32> { routes.connect(PeerNumber(peer)) }
         let before = routes.mayReplicasRespond
-        routes.adopt(TestWorker.topology(2, topology.holders, isAnyoneStopping: true))
+        routes.adopt(TestWorker.topology(2, topology.holders, needsPrimaryResponses: true))
         let after = routes.mayReplicasRespond
         #expect(before && !after)
     }

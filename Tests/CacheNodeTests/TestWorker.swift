@@ -54,7 +54,7 @@ final class TestWorker {
         _ version: UInt64,
         _ holders: [PeerNumber],
         without gone: UInt32? = nil,
-        isAnyoneStopping: Bool = false
+        needsPrimaryResponses: Bool = false
     ) -> Topology {
         Topology(
             version: version,
@@ -72,7 +72,7 @@ final class TestWorker {
             epochs: Array(repeating: 1, count: Slice.count),
             copies: 1,
             wanted: Array(repeating: own, count: Slice.count),
-            isAnyoneStopping: isAnyoneStopping
+            needsPrimaryResponses: needsPrimaryResponses
         )
     }
 
@@ -215,7 +215,8 @@ final class TestClient {
         let state = try? ByteReader.read(buffer.array()) { reader throws(MalformedBytes) in
             try SessionState(&reader, itemBytesMax: worker.plane.configuration.itemBytesMax)
         }
-        guard let state else { return nil }
+        guard var state else { return nil }
+        if client.input.isEmpty { state.noteInputEmpty() }
         self.worker = worker
         session = worker.plane.restoreSession(state, token: 0)
         input = client.input

@@ -102,7 +102,9 @@ import Testing
         #expect(lifecycle.advance(to: .at(100), handedOver) == .stepBack)
         #expect(lifecycle.advance(to: .at(105), nothing) == nil)
         #expect(lifecycle.advance(to: .at(110), ended) == .checkpoint)
-        #expect(lifecycle.checkpointed(now: .at(111)) == .pauseClients(closesStuck: false))
+        #expect(lifecycle.checkpointed(now: .at(111)) == nil)
+        #expect(lifecycle.advance(to: .at(211), .init(isLogWriting: true)) == nil)
+        #expect(lifecycle.advance(to: .at(212), nothing) == .pauseClients(closesStuck: false))
         #expect(lifecycle.clientsPaused() == .restart)
     }
 

@@ -1,5 +1,6 @@
 import CacheNode
 import ClusterCore
+import Membership
 import Testing
 
 @testable import ClusterControl
@@ -32,5 +33,14 @@ import Testing
         #expect(second.holders[7] == PeerNumber(2) && second.epochs[7] == 4)
         #expect(second.peers.map(\.name) == ["n1", "n2"])
         #expect(second.version == first.version + 1)
+    }
+
+    @Test(arguments: [true, false]) func `a node that joins lets only primaries respond`(isJoining: Bool) {
+        var publisher = TopologyPublisher(own: PeerNumber(1), version: .first, replicas: 1)
+        var peers = PeerTable.sample(members: 3)
+        var own = MemberRecord.sample(1)
+        own.lifecycle = isJoining ? .joining : .up
+        peers.update(PeerTable.ownIndex, record: own, now: .at(0))
+        #expect(publish(&publisher, peers, at: 10).needsPrimaryResponses == isJoining)
     }
 }

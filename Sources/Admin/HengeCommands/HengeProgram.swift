@@ -1,6 +1,6 @@
 import AdminServer
 package import ArgumentParser
-import Settings
+package import Settings
 
 // The command line.
 //
@@ -19,10 +19,6 @@ package enum HengeProgram {
     package static func run(_ arguments: [String], in context: CommandContext) async -> Int32 {
         let arguments = arguments == ["--version"] ? ["version"] : arguments
         do {
-            // Clients wait for a hot restart, and the tree of all commands takes milliseconds to build.
-            if arguments.first == "serve", let serve = try? Serve.parse(Array(arguments.dropFirst())) {
-                return try await serve.run(in: context).rawValue
-            }
             if let error = strangeCommand(arguments[...], of: Henge.self) { throw error }
             var command = try Henge.parseAsRoot(arguments)
             if let command = command as? any ContextCommand {
@@ -30,6 +26,15 @@ package enum HengeProgram {
             }
             try command.run()
             return ExitStatus.done.rawValue
+        } catch {
+            return await report(error, in: context).rawValue
+        }
+    }
+
+    /// Runs `serve` with a command line that is parsed already. Returns the exit code.
+    package static func serve(_ flags: NodeFlags, in context: CommandContext) async -> Int32 {
+        do {
+            return try await Serve.run(flags, in: context).rawValue
         } catch {
             return await report(error, in: context).rawValue
         }

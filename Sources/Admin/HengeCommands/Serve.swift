@@ -16,7 +16,9 @@ struct Serve: ContextCommand {
 
     @OptionGroup var flags: SettingsFlags
 
-    func run(in context: CommandContext) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus { try await Self.run(flags.parsed(), in: context) }
+
+    static func run(_ flags: NodeFlags, in context: CommandContext) async throws -> ExitStatus {
         let resolved = try flags.resolve(in: context)
         for warning in resolved.settings.warnings { context.complain("henge: warning: \(warning)\n") }
         try await context.start(resolved)

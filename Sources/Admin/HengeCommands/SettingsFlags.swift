@@ -104,21 +104,17 @@ struct SettingsFlags: ParsableArguments {
         return ArgumentHelp(stringLiteral: setting.help).named(value)
     }
 
-    /// The settings of a node: these flags over the environment over the file over defaults.
-    func resolve(in context: CommandContext) throws -> ResolvedSettings {
-        var layers = SettingsLayers(host: context.host)
-        if let config {
-            layers.file = try SettingsFile(name: config, text: context.readFile(config, SettingsFile.bytesMax))
-        }
-        layers.environment = context.environment
-        layers.flags = try values()
+    func resolve(in context: CommandContext) throws -> ResolvedSettings { try parsed().resolve(in: context) }
+
+    func parsed() throws(SettingsError) -> NodeFlags {
+        var flags = NodeFlags(file: config, values: try values())
         if let port, listenAddress == nil {
             guard listen == nil else {
                 throw SettingsError("-p and --listen set the same thing: specify the port in --listen")
             }
-            layers.clientPort = try Self.port(port)
+            flags.clientPort = try Self.port(port)
         }
-        return try layers.resolve()
+        return flags
     }
 
     private func values() throws(SettingsError) -> [FlagValue] {
@@ -196,6 +192,18 @@ struct SettingsFlags: ParsableArguments {
             throw SettingsError("-p: '\(text)' is not a port from 1 to 65535")
         }
         return port
+    }
+}
+
+extension NodeFlags {
+    /// The settings of a node: these flags over the environment over the file over defaults.
+    func resolve(in context: CommandContext) throws -> ResolvedSettings {
+        var layers = SettingsLayers(host: context.host)
+        if let file { layers.file = try SettingsFile(name: file, text: context.readFile(file, SettingsFile.bytesMax)) }
+        layers.environment = context.environment
+        layers.flags = values
+        layers.clientPort = clientPort
+        return try layers.resolve()
     }
 }
 

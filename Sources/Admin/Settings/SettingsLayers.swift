@@ -19,7 +19,7 @@ package enum SettingOrigin: Hashable, Sendable, CustomStringConvertible {
 }
 
 /// A value given by a flag.
-package struct FlagValue: Hashable, Sendable {
+package struct FlagValue: Codable, Hashable, Sendable {
     /// The key path of the setting.
     package var key: String
     /// The flag as it was given, for messages: `--memory`, `-m`.
@@ -30,6 +30,21 @@ package struct FlagValue: Hashable, Sendable {
         self.key = key
         self.flag = flag
         self.text = text
+    }
+}
+
+/// What a node's command line says.
+package struct NodeFlags: Codable, Hashable, Sendable {
+    /// The path of the settings file.
+    package var file: String?
+    /// See `SettingsLayers.clientPort`.
+    package var clientPort: UInt16?
+    package var values: [FlagValue]
+
+    package init(file: String?, clientPort: UInt16? = nil, values: [FlagValue] = []) {
+        self.file = file
+        self.clientPort = clientPort
+        self.values = values
     }
 }
 
@@ -137,6 +152,10 @@ package struct ResolvedSettings: Sendable {
     fileprivate init(settings: NodeSettings, layers: SettingsLayers) {
         self.settings = settings
         self.layers = layers
+    }
+
+    package var flags: NodeFlags {
+        NodeFlags(file: layers.file?.name, clientPort: layers.clientPort, values: layers.flags)
     }
 
     /// The same layers with the file as it is now.

@@ -12,22 +12,18 @@ package struct DescriptorBundle: Sendable {
     /// The descriptors stay open in this process too.
     package init(_ bytes: UnsafeRawBufferPointer, descriptors: [Int32]) throws(SystemError) {
         let operation = SystemError.Operation.other("pass on \(descriptors.count) descriptors")
+        let file = try MemoryFile.create(named: "henge-manifest", bytes)
+        defer { close(file) }
         var pair: [Int32] = [-1, -1]
         guard socketpair(AF_UNIX, Int32(SOCK_SEQPACKET.rawValue | SOCK_CLOEXEC.rawValue), 0, &pair) == 0 else {
             throw .last(operation)
         }
-        let file = clinux_memfd_create("henge-manifest")
-        defer {
-            close(pair[0])
-            close(file)
-        }
+        defer { close(pair[0]) }
         let all = [file] + descriptors
-        let isSent =
-            file >= 0 && WholeFile.write(bytes, to: file)
-            && stride(from: 0, to: all.count, by: Int(CLINUX_DESCRIPTORS_MAX)).allSatisfy { start in
-                let part = Array(all[start...].prefix(Int(CLINUX_DESCRIPTORS_MAX)))
-                return clinux_send_descriptors(pair[0], part, Int32(part.count)) == 0
-            }
+        let isSent = stride(from: 0, to: all.count, by: Int(CLINUX_DESCRIPTORS_MAX)).allSatisfy { start in
+            let part = Array(all[start...].prefix(Int(CLINUX_DESCRIPTORS_MAX)))
+            return clinux_send_descriptors(pair[0], part, Int32(part.count)) == 0
+        }
         guard isSent else {
             let error = SystemError.last(operation)
             close(pair[1])
@@ -50,14 +46,10 @@ package struct DescriptorBundle: Sendable {
             count = clinux_peek_descriptors(socket, &part)
             all += part.prefix(Int(max(0, count)))
         } while count > 0
-        var status = stat()
         if count == 0, all.isEmpty { return nil }
-        if count == 0, fstat(all[0], &status) == 0 {
-            var bytes = [UInt8](repeating: 0, count: status.st_size)
-            if pread(all[0], &bytes, status.st_size, 0) == status.st_size {
-                close(all.removeFirst())
-                return (bytes, all)
-            }
+        if count == 0, let bytes = MemoryFile.read(all[0]) {
+            close(all.removeFirst())
+            return (bytes, all)
         }
         let error = SystemError.last(operation)
         for descriptor in all { close(descriptor) }

@@ -13,7 +13,8 @@ package enum WholeFile {
             throw .last(operation)
         }
         defer { close(descriptor) }
-        var bytes: [UInt8] = []
+        var (bytes, status) = ([UInt8](), stat())
+        if fstat(descriptor, &status) == 0 { bytes.reserveCapacity(min(status.st_size, bytesMax)) }
         var part = [UInt8](repeating: 0, count: 64 << 10)
         while bytes.count <= bytesMax {
             let count = Glibc.read(descriptor, &part, min(part.count, bytesMax + 1 - bytes.count))

@@ -12,10 +12,16 @@ package enum StoredFormat: Hashable, Sendable {
 }
 
 extension ClusterLog {
-    package static func checkFormat(of stored: StoredLog, sliceCount: Int = Slice.count) -> StoredFormat {
+    /// - Parameter wasRead: this program has just checked the same log in a preflight, so only the layout is looked at.
+    package static func checkFormat(
+        of stored: StoredLog,
+        sliceCount: Int = Slice.count,
+        wasRead: Bool = false
+    ) -> StoredFormat {
         if let layout = stored.snapshot.state.first, layout > SliceTable.newestLayout {
             return .newer(found: Int(layout), supported: Int(SliceTable.newestLayout))
         }
+        if wasRead { return .readable }
         var configuration = ClusterLogConfiguration()
         configuration.sliceCount = sliceCount
         return (try? table(of: stored.snapshot, configuration)) == nil ? .damaged : .readable

@@ -239,17 +239,12 @@ package struct ClusterLog: ~Copyable, Sendable {
         of snapshot: LogSnapshot,
         _ configuration: ClusterLogConfiguration
     ) throws(MalformedBytes) -> SliceTable {
-        var table = SliceTable(sliceCount: configuration.sliceCount)
-        table.rules = configuration.rules
-        if snapshot.index == 0 { return table }
-        let read: Result<SliceTable, MalformedBytes> = snapshot.state.withUnsafeBytes { bytes in
-            do throws(MalformedBytes) {
-                return .success(try SliceTable(decoding: bytes))
-            } catch {
-                return .failure(error)
-            }
-        }
-        table = try read.get()
+        var table =
+            snapshot.index == 0
+            ? SliceTable(sliceCount: configuration.sliceCount)
+            : try snapshot.state.withUnsafeBytes { bytes in
+                Result { () throws(MalformedBytes) in try SliceTable(decoding: bytes) }
+            }.get()
         guard table.sliceCount == configuration.sliceCount,
             table.profile?.version ?? .first <= configuration.newestVersion
         else { throw MalformedBytes() }
@@ -585,10 +580,12 @@ package struct ClusterLog: ~Copyable, Sendable {
         news.concernsAll = true
     }
 
-    /// Makes a snapshot with the next call, unless the log is short. The next process then has less to replay.
-    package mutating func compactSoon() {
-        if appliedBytes >= configuration.snapshotBytes / 16 { appliedBytes = configuration.snapshotBytes }
-    }
+    /// Makes a snapshot with the next call. The next process then has nothing to replay: even a short entry can change every
+    /// slice.
+    package mutating func compactSoon() { appliedBytes = max(appliedBytes, configuration.snapshotBytes) }
+
+    /// Whether a write to the disk is under way.
+    package var isWriting: Bool { raft.isWriting }
 
     /// What is due at the end of each call.
     private mutating func finish(_ now: Instant, _ effects: inout [ClusterLogEffect]) {

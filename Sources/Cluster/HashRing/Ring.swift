@@ -74,7 +74,7 @@ package struct Ring: Sendable {
     package let hash: UInt64
 
     /// The owners of all slices, `copies` entries each.
-    private let ownerTable: [UInt16]
+    package let ownerTable: [UInt16]
     private let primaryCounts: [Int]
     private let copyCounts: [Int]
 
@@ -96,6 +96,10 @@ package struct Ring: Sendable {
             ownerTable = []
             primaryCounts = []
             copyCounts = []
+        } else if members.count == 1 {
+            // The clients of a single node wait for this in a hot restart.
+            ownerTable = Array(repeating: 0, count: Slice.count)
+            (primaryCounts, copyCounts) = ([Slice.count], [Slice.count])
         } else {
             var placement = Placement(members: members, copies: copies)
             primaryCounts = placement.choosePrimaries()

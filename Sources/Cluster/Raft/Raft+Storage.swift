@@ -49,4 +49,7 @@ extension Raft {
         disk.noteSnapshot()
         finish(now, effects: &effects)
     }
+
+    /// Whether a write to the disk is under way.
+    package var isWriting: Bool { disk.writingSince != nil }
 }

@@ -58,15 +58,14 @@ extension SliceTable {
         let branches = try reader.branches()
         let count = try reader.count(ofBytes: 43)
         guard count > 0, count <= Slice.count else { throw MalformedBytes() }
-        var rows: [SliceRow] = []
-        rows.reserveCapacity(count)
-        for _ in 0..<count {
+        try self.init(appliedIndex: appliedIndex, lives: lives, branches: branches, profile: profile, sliceCount: count)
+        {
+            () throws(MalformedBytes) in
             let row = try Self.row(&reader, nodeCount: lives.nodes.count)
             guard row.revision <= appliedIndex, row.endNumber <= lives.endCount else { throw MalformedBytes() }
-            rows.append(row)
+            return row
         }
         guard reader.remaining == 0 else { throw MalformedBytes() }
-        self.init(appliedIndex: appliedIndex, lives: lives, branches: branches, profile: profile, rows: rows)
     }
 
     private static func lives(_ reader: inout ByteReader) throws(MalformedBytes) -> LifeTable {

@@ -52,17 +52,25 @@ package struct SliceTable: Hashable, Sendable {
         lives: LifeTable,
         branches: BranchTable,
         profile: ClusterProfile? = nil,
-        rows: [SliceRow]
-    ) {
-        self.init(sliceCount: rows.count)
+        sliceCount: Int,
+        nextRow: () throws(MalformedBytes) -> SliceRow
+    ) throws(MalformedBytes) {
+        self.sliceCount = sliceCount
         self.appliedIndex = appliedIndex
         self.lives = lives
         self.branches = branches
         self.profile = profile
-        for (slice, row) in rows.enumerated() {
-            blocks[slice / Self.blockSize][slice % Self.blockSize] = row
-            rowsDigest &+= row.digest(slice: slice)
-            countMoving(from: row.previous, 1)
+        blocks = []
+        for start in stride(from: 0, to: sliceCount, by: Self.blockSize) {
+            var block: [SliceRow] = []
+            block.reserveCapacity(Self.blockSize)
+            for slice in start..<min(start + Self.blockSize, sliceCount) {
+                let row = try nextRow()
+                block.append(row)
+                rowsDigest &+= row.digest(slice: slice)
+                countMoving(from: row.previous, 1)
+            }
+            blocks.append(block)
         }
     }
 

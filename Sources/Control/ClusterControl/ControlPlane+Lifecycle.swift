@@ -81,13 +81,16 @@ extension ControlPlane {
             guard lifecycle.isAnnouncing else { return }
         }
         var held = 0
-        var progress = NodeLifecycle.Progress(hasLifeEnded: log.table.hasEnded(peers.own.life))
+        var progress = NodeLifecycle.Progress(
+            hasLifeEnded: log.table.hasEnded(peers.own.life),
+            isLogWriting: log.isWriting
+        )
         if lifecycle.isHandingOver, lifecycle.isDeparting {
             held = log.table.heldCount(by: peers.own.life)
             progress.isHandOverDone = (held == 0 && !log.hasVoteToPassOn) || !peers.isAnyoneLeft
             progress.canOnlyForward = held == 0 && peers.isAnyoneLeft
         } else if lifecycle.isHandingOver {
-            progress.isHandOverDone = log.leader != log.id || log.appliedVoters.all == [log.id]
+            progress.isHandOverDone = (log.leader != log.id || log.appliedVoters.all == [log.id]) && !log.isWriting
         }
         guard let action = lifecycle.advance(to: call.now.instant, progress) else { return }
         if held > 0 { call.effects.append(.log(.leftBehind(slices: held))) }
@@ -106,6 +109,7 @@ extension ControlPlane {
             hasten(call.now.instant)
             advanceLifecycle(&call)
         case .handOverLead:
+            localLog.log.compactSoon()
             withLog(&call) { $0.handOverLead(now: $1, effects: &$2) }
             hasten(call.now.instant)
             advanceLifecycle(&call)
@@ -113,7 +117,10 @@ extension ControlPlane {
         case .stepBack:
             refreshLease(&call)
             endOwnLife(&call)
-        case .checkpoint: call.send(.checkpoint)
+        case .checkpoint:
+            // A node that keeps its slices has paused its clients by now.
+            if lifecycle.isRestarting, lifecycle.isDeparting { localLog.log.compactSoon() }
+            call.send(.checkpoint)
         case .pauseClients(let closesStuck): call.effects.append(.pauseClients(closesStuck: closesStuck))
         case .resumeClients: call.effects.append(.resumeClients)
         case .restart: call.effects.append(.restart(KeptRoutes(log.table)))

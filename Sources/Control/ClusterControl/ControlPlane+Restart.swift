@@ -31,7 +31,6 @@ extension ControlPlane {
     ///
     /// - Parameter keepsStore: whether the next process can use this one's arenas.
     package mutating func restart(keepsStore: Bool, _ call: inout ControlCall) {
-        localLog.log.compactSoon()
         // Slices without replicas would be copied to other nodes and back.
         let hasSoleSlices = !membership.ownRecord.isWitness && (replicas == 0 || !peers.isAnyoneLeft)
         carryOut(lifecycle.restart(now: call.now.instant, keepsSlices: keepsStore && hasSoleSlices), &call)

@@ -17,14 +17,15 @@ package struct KeptRoutes: Hashable, Sendable {
 
     init(_ table: SliceTable) {
         appliedIndex = table.appliedIndex
-        var places: [NodeSlot: UInt16] = [:]
+        var slots: [NodeSlot] = []
+        routes.reserveCapacity(table.sliceCount)
         for slice in 0..<table.sliceCount {
             let row = table[slice]
             var route = Route(primary: .max, epoch: row.epoch)
             if !row.copies.isEmpty, let slot = row.holder {
-                route.primary = places[slot] ?? UInt16(lives.count)
+                route.primary = UInt16(slots.firstIndex(of: slot) ?? slots.count)
                 if Int(route.primary) == lives.count {
-                    places[slot] = route.primary
+                    slots.append(slot)
                     lives.append(table.life(in: slot))
                 }
             }

@@ -73,14 +73,19 @@ package struct NodeLifecycle: Sendable {
         /// Other nodes serve all slices.
         var canOnlyForward = false
         var hasLifeEnded = false
+        /// A restart would wait for the disk while its clients are paused.
+        var isLogWriting = false
     }
 
+    /// How long a restart goes on forwarding after its checkpoint. The members are still busy with the end of its generation
+    /// then, and would be slow to admit the next one.
+    static let settleMilliseconds: UInt64 = 100
     /// How long clients wait for the requests in flight, before the node serves on and tries again.
     static let pauseMilliseconds: UInt64 = 20
     static let pauseRetryMilliseconds: UInt64 = 50
     /// The same for the last attempt, after which busy connections are closed.
     static let lastPauseMilliseconds: UInt64 = 500
-    /// How long a restart waits for the log to end this generation, or to get another leader.
+    /// How long a restart waits for the log to end this generation, to get another leader, or to reach the disk.
     static let logMilliseconds: UInt64 = 1000
 
     private(set) var state = State.starting
@@ -248,7 +253,7 @@ package struct NodeLifecycle: Sendable {
         guard case .checkpointing(let until) = state else { return nil }
         hasCheckpoint = true
         guard let until else { return conclude() }
-        state = .forwarding(until: isRestarting ? now : until)
+        state = .forwarding(until: isRestarting ? now.advanced(byMilliseconds: Self.settleMilliseconds) : until)
         return advance(to: now, Progress())
     }
 
@@ -265,7 +270,9 @@ package struct NodeLifecycle: Sendable {
         case .endingLife(let until) where progress.hasLifeEnded || until <= now:
             state = .checkpointing(forwardsUntil: until)
             return .checkpoint
-        case .forwarding(let until) where until <= now: return endService(now: now)
+        case .forwarding(let until) where until <= now:
+            if isRestarting, progress.isLogWriting, now.milliseconds(since: until) < Self.logMilliseconds { return nil }
+            return endService(now: now)
         case .pausingClients(let until, let isLast) where until <= now:
             if isLast { return conclude() }
             state = .forwarding(until: now.advanced(byMilliseconds: Self.pauseRetryMilliseconds))

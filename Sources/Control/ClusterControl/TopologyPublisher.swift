@@ -92,7 +92,8 @@ struct TopologyPublisher: Sendable {
             clients: clients,
             clusterVersion: clusterVersion,
             replicas: replicas,
-            isAnyoneStopping: isDeparting || shown.contains { peers[Int($0.number.value)].isStopping }
+            needsPrimaryResponses: isDeparting || peers.own.record?.lifecycle == .joining
+                || shown.contains { peers[Int($0.number.value)].isStopping }
         )
         isOutdated = false
         publishAt = now.instant.advanced(byMilliseconds: Self.intervalMilliseconds)

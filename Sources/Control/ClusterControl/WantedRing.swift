@@ -49,10 +49,8 @@ struct WantedRing: Sendable {
 
     /// The same for the cluster log, which names lives.
     func wish(_ life: (PeerNumber) -> Life) -> SliceWish {
-        if numbers.isEmpty || owners.contains(.none) { return .none }
-        var places: [PeerNumber: UInt16] = [:]
-        for (place, number) in numbers.enumerated() { places[number] = UInt16(place) }
-        return SliceWish(owners: numbers.map(life), width: copies, places: owners.compactMap { places[$0] })
+        if numbers.isEmpty || numbers.contains(.none) { return .none }
+        return SliceWish(owners: numbers.map(life), width: copies, places: ring.ownerTable)
     }
 
     /// `wish`, made anew only after a change of the ring or `invalidateWish`.
@@ -104,14 +102,7 @@ struct WantedRing: Sendable {
         self.ring = ring
         self.numbers = numbers
         cachedWish = nil
-        var owners: [PeerNumber] = Array(repeating: .none, count: Slice.count * copies)
-        if !numbers.isEmpty {
-            for slice in 0..<Slice.count {
-                for (place, owner) in ring.owners(of: slice).enumerated() {
-                    owners[slice * copies + place] = numbers[Int(owner)]
-                }
-            }
-        }
-        self.owners = owners
+        owners =
+            numbers.isEmpty ? Array(repeating: .none, count: Slice.count) : ring.ownerTable.map { numbers[Int($0)] }
     }
 }

@@ -50,8 +50,9 @@ package final class Topology: Sendable {
     package let clusterVersion: ClusterVersion
     /// The cluster's setting; `copies` is lower if there are too few nodes.
     package let replicas: Int
-    /// Whether a member, this one included, is handing off its slices.
-    package let isAnyoneStopping: Bool
+    /// Whether a replica might fail to respond in the primary's place, so that a write would wait until it is repeated. A
+    /// member that stops may be gone by then. While this node joins, a replica may not know its generation yet.
+    package let needsPrimaryResponses: Bool
 
     package init(
         version: UInt64,
@@ -65,7 +66,7 @@ package final class Topology: Sendable {
         clients: Clients = Clients(),
         clusterVersion: ClusterVersion = .first,
         replicas: Int = 1,
-        isAnyoneStopping: Bool = false
+        needsPrimaryResponses: Bool = false
     ) {
         self.version = version
         self.own = own
@@ -78,7 +79,7 @@ package final class Topology: Sendable {
         self.clients = clients
         self.clusterVersion = clusterVersion
         self.replicas = replicas
-        self.isAnyoneStopping = isAnyoneStopping
+        self.needsPrimaryResponses = needsPrimaryResponses
     }
 
     package func peer(_ number: PeerNumber) -> Peer? {

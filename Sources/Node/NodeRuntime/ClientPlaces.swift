@@ -20,7 +20,7 @@ struct ArrivingClient: Sendable {
         /// From this process, for somebody at the admin port.
         case administrator(tenant: String?)
         /// From the previous process.
-        case kept(KeptConnection)
+        indirect case kept(KeptConnection)
     }
 
     var descriptor: Int32

@@ -5,10 +5,29 @@ package import Reactor
 
 /// What a node starts with besides its configuration.
 package struct Inheritance: Sendable {
+    /// The items in the arena.
+    package struct Store: Sendable {
+        package var origin: StoreCheckpoint.Origin
+        /// Until when they may be used.
+        package var validUntil: Instant
+        /// Reads the checkpoint, which can have megabytes. It is called once.
+        package var load: @Sendable () -> StoreCheckpoint
+
+        package init(
+            origin: StoreCheckpoint.Origin,
+            validUntil: Instant,
+            load: @escaping @Sendable () -> StoreCheckpoint
+        ) {
+            self.origin = origin
+            self.validUntil = validUntil
+            self.load = load
+        }
+    }
+
     /// The store's memory. Nil: private memory, which cannot be passed on.
     package var arena: SharedArena?
-    /// What the arena holds, and until when it may be used; nil if it is blank.
-    package var store: (checkpoint: StoreCheckpoint, validUntil: Instant)?
+    /// Nil if the arena is blank.
+    package var store: Store?
     /// Nil unless a hot restart has started the process.
     package var routes: KeptRoutes?
     package var connections: [KeptConnection] = []

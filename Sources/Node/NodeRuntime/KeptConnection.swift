@@ -32,5 +32,6 @@ extension KeptConnection {
         session = try SessionState(&state, itemBytesMax: itemBytesMax)
         input = Array(try reader.block())
         output = Array(try reader.block())
+        if input.isEmpty { session.noteInputEmpty() }
     }
 }

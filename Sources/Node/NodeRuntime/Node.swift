@@ -126,10 +126,8 @@ package final class Node: Sendable {
         let replicationLoop = try EventLoop()
         let loginLoop = configuration.dataPlane.users == nil ? nil : try EventLoop()
         let shards = ShardTable(
-            count: configuration.shards,
+            unfilled: configuration.shards,
             store: configuration.store,
-            memory: inheritance.arena ?? MappedMemory(),
-            kept: inheritance.store.map { ($0.checkpoint, SystemClock.monotonic()) },
             configuration: configuration.control.replication,
             locks: RuntimeLocks(count: configuration.shards)
         )
@@ -141,6 +139,27 @@ package final class Node: Sendable {
             replication: ReplicationPort(waker: replicationLoop.waker),
             logins: loginLoop.flatMap { loop in configuration.dataPlane.users.map { Logins($0, waker: loop.waker) } }
         )
+        let replicationParcel = Parcel(replicationLoop)
+        let shardsLocked = Promise<Void>()
+        let (arena, store) = (inheritance.arena, inheritance.store)
+        let firstTopology = Promise<Topology>()
+        var workers: [ThreadHandle] = [
+            try ThreadHandle(name: "henge-replicas") {
+                // This takes milliseconds, in which the other threads of a successor already forward requests.
+                shards.fill(from: arena ?? MappedMemory()) {
+                    shardsLocked.fulfill(())
+                    return store.map { ($0.load(), SystemClock.monotonic()) }
+                }
+                let pages = arena.map { HugePages(arena: $0, shards: shards, isBlank: store == nil) }
+                let plane = ReplicationPlane(
+                    shards: shards,
+                    life: Life(node: configuration.own.id, generation: configuration.own.generation),
+                    topology: firstTopology.wait(),
+                    configuration: configuration.control.replication
+                )
+                ReplicationLoop(loop: replicationParcel.open(), shared: shared, plane: plane, pages: pages).run()
+            }
+        ]
         var plane = ControlPlane(
             configuration: configuration.control,
             membership: configuration.membership,
@@ -155,27 +174,13 @@ package final class Node: Sendable {
         )
         if let ring = configuration.keyRing { plane.begin(with: ring) }
         if let kept = inheritance.store {
-            plane.inherit(KeptStore(origin: kept.checkpoint.origin, validUntil: kept.validUntil))
+            plane.inherit(KeptStore(origin: kept.origin, validUntil: kept.validUntil))
         }
         if let routes = inheritance.routes { plane.inherit(routes) }
-        let pages = inheritance.arena.map { HugePages(arena: $0, shards: shards, isBlank: inheritance.store == nil) }
         let connections = Parcel(inheritance.connections)
         let topology = plane.topology
-        let replicationParcel = Parcel(replicationLoop)
-        let replication = Parcel(
-            ReplicationPlane(
-                shards: shards,
-                life: Life(node: configuration.own.id, generation: configuration.own.generation),
-                topology: topology,
-                configuration: configuration.control.replication
-            )
-        )
-        var workers: [ThreadHandle] = [
-            try ThreadHandle(name: "henge-replicas") {
-                ReplicationLoop(loop: replicationParcel.open(), shared: shared, plane: replication.open(), pages: pages)
-                    .run()
-            }
-        ]
+        firstTopology.fulfill(topology)
+        shardsLocked.wait()
         for (index, loop) in loops.enumerated() {
             let parcel = Parcel(loop)
             workers.append(
@@ -249,10 +254,9 @@ package final class Node: Sendable {
         return outcome.state.withLock { $0.end }
     }
 
-    /// After `NodeEnd.restarting`: waits for the threads, and returns the client connections. Call it once.
+    /// After `NodeEnd.restarting`: waits for the workers, and returns the client connections. Call it once.
     package func keptConnections() -> [KeptConnection] {
-        for thread in workers.prefix(1 + shared.workers.count) { thread.join() }
-        return shared.workers.flatMap { worker in worker.kept.withLock { $0 } }
+        shared.workers.flatMap { $0.kept.wait() }
     }
 
     /// Begins a hot restart; returns why not. The arguments are those of `ControlPlane.restartObstacle`.

@@ -243,7 +243,7 @@ final class WorkerPort: Sendable {
     /// Client connections that the worker has, or is about to get.
     let connections = Atomic<Int>(0)
     let open = OpenConnections()
-    let kept = Mutex<[KeptConnection]>([])
+    let kept = Promise<[KeptConnection]>()
 
     init(waker: Waker) {
         self.waker = waker

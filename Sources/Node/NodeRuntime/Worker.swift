@@ -125,9 +125,9 @@ final class Worker: LinkOwner, ValueSender {
         for connection in connections.reversed() {
             if keepsClients, let exported = connection.export() { kept.append(exported) } else { close(connection) }
         }
-        port.kept.withLock { $0 = kept }
         links.flush()
         links.closeAll()
+        port.kept.fulfill(kept)
     }
 
     /// For a call of the data plane or the shards at this moment.

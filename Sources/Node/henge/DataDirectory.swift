@@ -36,7 +36,7 @@ struct DataDirectory {
         }
         lock = try Self.lock(path, inherited: manifest?.lock)
         let stored = try IdentityFile.read(in: path)
-        let contents = try LogFile.read(in: path)
+        let contents = try LogFile.read(in: path, wasRead: manifest?.flags != nil)
         keyRing = stored?.hasCopiedKeyRing == true ? nil : try KeyRingFile.load(from: path)
 
         var next = stored ?? NodeIdentity()

@@ -12,7 +12,7 @@ import SystemdSupport
 /// The old process's part of a hot restart: the preflight, the bundle, and the start of the next program.
 final class HotRestart: Sendable {
     private struct Plan {
-        var keepsStore: Bool
+        var reply: Preflight.Reply
         /// systemd starts the next process. Otherwise this one executes the program.
         var isBySystemd: Bool
         /// The generation that is on disk for the next process.
@@ -49,10 +49,10 @@ final class HotRestart: Sendable {
     }
 
     /// Whether a restart is under way that needs the store's memory.
-    var keepsStore: Bool { plan.withLock { $0?.keepsStore ?? false } }
+    var keepsStore: Bool { plan.withLock { $0?.reply.keepsStore ?? false } }
 
-    /// Throws why the node cannot restart now. Returns whether it would keep its store.
-    func check(_ node: Node, mayLoseItems: Bool) async throws(CommandError) -> Bool {
+    /// Throws why the node cannot restart now.
+    func check(_ node: Node, mayLoseItems: Bool) async throws(CommandError) -> Preflight.Reply {
         let request = Preflight.Request(
             manifestVersion: RestartManifest.versions.upperBound,
             storeFormat: memory.format,
@@ -60,20 +60,23 @@ final class HotRestart: Sendable {
             sockets: Array(listeners.inUse.keys),
             fixed: fixed
         )
-        let reply = await offThread { [image] in
+        let result = await offThread { [image] in
             Result { () throws(CommandError) in try Preflight.ask(image.program, request) }
         }
-        let keepsStore = try reply.get().keepsStore && memory.arena != nil
-        if let obstacle = await node.restartObstacle(keepsStore: keepsStore, mayLoseItems: mayLoseItems) {
+        var reply = try result.get()
+        if memory.arena == nil { reply.keepsStore = false }
+        if let obstacle = await node.restartObstacle(keepsStore: reply.keepsStore, mayLoseItems: mayLoseItems) {
             throw CommandError(.refused, obstacle)
         }
-        return keepsStore
+        return reply
     }
 
     /// Begins the restart that `check` has allowed. The node ends with `restarting`, unless a stop comes in between.
-    func begin(_ node: Node, keepsStore: Bool, mayLoseItems: Bool, isBySystemd: Bool) async throws(CommandError) {
+    func begin(_ node: Node, _ reply: Preflight.Reply, mayLoseItems: Bool, isBySystemd: Bool) async throws(CommandError)
+    {
+        let keepsStore = reply.keepsStore
         let generation = await offThread { [files] in files.reserveGeneration() }
-        let next = Plan(keepsStore: keepsStore, isBySystemd: isBySystemd, generation: generation)
+        let next = Plan(reply: reply, isBySystemd: isBySystemd, generation: generation)
         let previous = plan.withLock { exchange(&$0, with: next) }
         if let obstacle = await node.restart(keepsStore: keepsStore, mayLoseItems: mayLoseItems) {
             plan.withLock { $0 = previous }
@@ -99,7 +102,8 @@ final class HotRestart: Sendable {
         var manifest = RestartManifest(life: files.life, madeAt: SystemClock.monotonic())
         manifest.routes = routes
         manifest.tasks = tasks(nil)
-        memory.add(to: &manifest)
+        manifest.store = memory.forManifest
+        manifest.flags = plan.reply.flags.map { (image.program.arguments, $0) }
         var buffer = ByteBuffer()
         for connection in node.keptConnections() {
             buffer.removeAll()
@@ -124,6 +128,7 @@ final class HotRestart: Sendable {
             logger.error("restart failed; continuing with the running program", metadata: ["reason": "\(error)"])
             bundle.discard()
             manifest.tasks = tasks("\(error)")
+            manifest.flags = nil
             flushLog()
             throw image.execute(passing: try pack(manifest), isFallback: true)
         } catch {

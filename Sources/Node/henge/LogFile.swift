@@ -35,7 +35,9 @@ final class LogFile: Sendable {
     private let state: Mutex<State>
 
     /// Reads the directory's log and changes nothing. Throws if it cannot be read or has a newer format.
-    static func read(in directory: String) throws(CommandError) -> Contents {
+    ///
+    /// - Parameter wasRead: see `ClusterLog.checkFormat`.
+    static func read(in directory: String, wasRead: Bool = false) throws(CommandError) -> Contents {
         let path = directory + "/" + name
         guard let bytes = try DataDirectory.contents(of: path) else { return .missing }
         let decoded = bytes.withUnsafeBytes { bytes in
@@ -53,7 +55,7 @@ final class LogFile: Sendable {
                 supported: supported
             )
         case .success(let journal):
-            switch ClusterLog.checkFormat(of: journal.stored) {
+            switch ClusterLog.checkFormat(of: journal.stored, wasRead: wasRead) {
             case .readable: return .readable(journal)
             case .damaged: return .damaged
             case .newer(let found, let newest):

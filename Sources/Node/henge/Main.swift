@@ -12,18 +12,24 @@ enum Main {
     static func main() async {
         var arguments = Array(CommandLine.arguments.dropFirst())
         let start: @Sendable (ResolvedSettings) async throws -> Void
+        var flags: NodeFlags?
         if arguments.first?.hasPrefix(Preflight.flag) == true {
             let request = arguments.removeFirst().dropFirst(Preflight.flag.count)
             start = { try Preflight.answer(request, $0) }
         } else if arguments.first == "serve" {
             let image = ProcessImage()
             let predecessor = Predecessor(image)
+            // systemd may have started this process with other arguments.
+            if let known = predecessor.manifest?.flags, known.arguments == CommandLine.arguments {
+                flags = known.parsed
+            }
             start = { try await Server.run($0, image, predecessor) }
         } else {
             start = { _ in preconditionFailure("only 'serve' starts a node") }
         }
         var context = CommandContext.process(version: version, start: start)
         context.protocolVersions = Int(Frame.oldestVersion)...Int(Frame.version)
+        if let flags { exit(await HengeProgram.serve(flags, in: context)) }
         exit(await HengeProgram.run(arguments, in: context))
     }
 }

@@ -40,7 +40,7 @@ final class Observer: NodeObserver {
     }
 
     func checkpointed(_ checkpoint: StoreCheckpoint) {
-        memory.note(checkpoint, isNeeded: restart.keepsStore || running.savesOnStop)
+        memory.note(checkpoint, isForRestart: restart.keepsStore, isForSaving: running.savesOnStop)
     }
 
     func endsAtOnce() {

@@ -25,6 +25,8 @@ enum Preflight {
 
     struct Reply: Codable {
         var keepsStore: Bool
+        /// Parsing the command line takes the next process milliseconds, in which clients would wait.
+        var flags: NodeFlags?
     }
 
     static let flag = "--preflight="
@@ -117,7 +119,8 @@ enum Preflight {
             }
         }
         let reply = Reply(
-            keepsStore: StoreMemory.canUse(format: request.storeFormat, shardCount: request.shardCount, settings)
+            keepsStore: StoreMemory.canUse(format: request.storeFormat, shardCount: request.shardCount, settings),
+            flags: resolved.flags
         )
         guard let encoded = try? JSONEncoder().encode(reply) else { preconditionFailure("cannot encode \(reply)") }
         print(replyPrefix + String(decoding: encoded, as: UTF8.self))

@@ -1,6 +1,7 @@
 import CacheNode
 import ClusterControl
 import ClusterCore
+import Settings
 
 /// Describes the descriptors of a hot restart's bundle, and carries the state that goes with them.
 ///
@@ -14,7 +15,17 @@ struct RestartManifest {
 
     private enum Tag: UInt8 {
         case node = 1
-        case socket, lock, store, routes, connection, tasks
+        case socket, lock, store, routes, connection, tasks, flags
+    }
+
+    /// The store's memory and its checkpoint.
+    struct Store {
+        var arena: Int32
+        var format: UInt64
+        var shardCount: Int
+        var origin: StoreCheckpoint.Origin
+        /// A memfd with the encoded `StoreCheckpoint`. It is written before the clients' pause and read after it.
+        var checkpoint: Int32
     }
 
     /// The node, with the generation that its data directory holds.
@@ -26,13 +37,14 @@ struct RestartManifest {
     /// By the names of `Listeners`.
     var sockets: [String: Int32] = [:]
     var lock: Int32?
-    /// The arena, and an encoded `StoreCheckpoint`. The format comes first, so that no other one is ever parsed.
-    var store: (arena: Int32, format: UInt64, shardCount: Int, checkpoint: [UInt8])?
+    var store: Store?
     var routes: KeptRoutes?
     /// Encoded `KeptConnection`s.
     var connections: [(descriptor: Int32, state: [UInt8])] = []
     /// The restart tasks, as JSON.
     var tasks: [UInt8] = []
+    /// A command line, and what the preflight made of it.
+    var flags: (arguments: [String], parsed: NodeFlags)?
 
     init(life: Life, madeAt: Instant) {
         self.life = life
@@ -42,10 +54,10 @@ struct RestartManifest {
     /// Appends the manifest, and returns the descriptors in the order in which it numbers them.
     func append(to buffer: inout ByteBuffer) -> [Int32] {
         var descriptors: [Int32] = []
-        func field(_ tag: Tag, _ descriptor: Int32? = nil, _ body: (inout ByteBuffer) -> Void = { _ in }) {
+        func field(_ tag: Tag, _ passed: Int32..., body: (inout ByteBuffer) -> Void = { _ in }) {
             buffer.append(tag.rawValue)
             buffer.appendBlock { buffer in
-                if let descriptor {
+                for descriptor in passed {
                     buffer.appendInteger(UInt32(descriptors.count))
                     descriptors.append(descriptor)
                 }
@@ -64,15 +76,26 @@ struct RestartManifest {
         for (name, descriptor) in sockets { field(.socket, descriptor) { $0.appendBlock { $0.append(name) } } }
         if let lock { field(.lock, lock) }
         if let store {
-            field(.store, store.arena) {
+            field(.store, store.arena, store.checkpoint) {
                 $0.appendInteger(store.format)
                 $0.appendInteger(store.shardCount)
-                $0.appendBlock { $0.append(store.checkpoint) }
+                store.origin.append(to: &$0)
             }
         }
         if let routes { field(.routes) { routes.append(to: &$0) } }
         for (descriptor, state) in connections { field(.connection, descriptor) { $0.append(state) } }
         field(.tasks) { $0.appendBlock { $0.append(tasks) } }
+        if let flags {
+            field(.flags) {
+                $0.append(texts: flags.arguments)
+                $0.append(texts: flags.parsed.file.map { [$0] } ?? [])
+                $0.appendInteger(flags.parsed.clientPort ?? 0)
+                $0.appendInteger(UInt32(flags.parsed.values.count))
+                for value in flags.parsed.values {
+                    for text in [value.key, value.flag, value.text] { $0.appendBlock { $0.append(text) } }
+                }
+            }
+        }
         buffer.replaceInteger(
             at: start - 8,
             with: KeyHash.hash(UnsafeRawBufferPointer(rebasing: buffer.bytes[start...]))
@@ -103,17 +126,54 @@ struct RestartManifest {
             case nil, .node: break
             case .socket:
                 let socket = try descriptor()
-                sockets[String(decoding: try field.block(), as: UTF8.self)] = socket
+                sockets[try field.text()] = socket
             case .lock: lock = try descriptor()
-            case .store: store = (try descriptor(), try field.integer(), try field.integer(), Array(try field.block()))
+            case .store:
+                let (arena, checkpoint) = (try descriptor(), try descriptor())
+                store = Store(
+                    arena: arena,
+                    format: try field.integer(),
+                    shardCount: try field.integer(),
+                    origin: try StoreCheckpoint.Origin(&field),
+                    checkpoint: checkpoint
+                )
             case .routes: routes = try KeptRoutes(&field)
             case .connection: connections.append((try descriptor(), Array(try field.bytes(field.remaining))))
             case .tasks: tasks = Array(try field.block())
+            case .flags:
+                let (arguments, file, port) = (
+                    try field.texts(), try field.texts().first, try field.integer(UInt16.self)
+                )
+                var parsed = NodeFlags(file: file, clientPort: port == 0 ? nil : port)
+                for _ in 0..<(try field.integer(UInt32.self)) {
+                    parsed.values.append(
+                        FlagValue(key: try field.text(), flag: try field.text(), text: try field.text())
+                    )
+                }
+                flags = (arguments, parsed)
             }
         }
     }
 
     var descriptors: [Int32] {
-        Array(sockets.values) + [lock, store?.arena].compactMap(\.self) + connections.map(\.descriptor)
+        Array(sockets.values) + [lock, store?.arena, store?.checkpoint].compactMap(\.self)
+            + connections.map(\.descriptor)
+    }
+}
+
+extension ByteBuffer {
+    fileprivate mutating func append(texts: [String]) {
+        appendInteger(UInt32(texts.count))
+        for text in texts { appendBlock { $0.append(text) } }
+    }
+}
+
+extension ByteReader {
+    fileprivate mutating func text() throws(MalformedBytes) -> String { String(decoding: try block(), as: UTF8.self) }
+
+    fileprivate mutating func texts() throws(MalformedBytes) -> [String] {
+        var texts: [String] = []
+        for _ in 0..<(try integer(UInt32.self)) { texts.append(try text()) }
+        return texts
     }
 }

@@ -128,13 +128,13 @@ final class RestartTasks: Sendable {
         }
         Task { [id = task.id] in
             do throws(CommandError) {
-                let keepsStore = try await restart.check(node, mayLoseItems: request.isForced)
+                let reply = try await restart.check(node, mayLoseItems: request.isForced)
                 update(id) { $0.step = "handing off slices" }
                 // Whoever waits for the preflight must get the answer from this process.
                 if !isBySystemd { try? await Task.sleep(for: .milliseconds(2 * Self.pollMilliseconds)) }
                 try await restart.begin(
                     node,
-                    keepsStore: keepsStore,
+                    reply,
                     mayLoseItems: request.isForced,
                     isBySystemd: isBySystemd
                 )

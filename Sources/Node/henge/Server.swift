@@ -13,6 +13,9 @@ import SystemdSupport
 
 /// `henge serve`: from settings to a running node, and to its end.
 enum Server {
+    /// After a hot restart, waiting clients get the processor before the admin ports do. Admin connections queue meanwhile.
+    private static let adminDelay = Duration.milliseconds(50)
+
     /// Runs a node until it is stopped or drained. Throws what ends the process with a code other than 0.
     static func run(_ resolved: ResolvedSettings, _ image: ProcessImage, _ predecessor: Predecessor) async throws {
         try await run(resolved.settings, resolved, image, predecessor)
@@ -118,6 +121,7 @@ enum Server {
             by: AdminRouter(administration: administration, gate: gate, version: Main.version, hostNames: []),
             restarts
         )
+        if manifest != nil { try? await Task.sleep(for: adminDelay) }
         let history = Task { await administration.keepHistory() }
         let admins = try await openAdminPorts(settings, listeners, administration, gate, logger)
         Task { await restarts.finishInherited() }

@@ -17,7 +17,7 @@ final class StoreMemory: Sendable {
     struct Opened {
         var shardCount: Int
         var arena: SharedArena?
-        var kept: (checkpoint: StoreCheckpoint, validUntil: Instant)?
+        var kept: Inheritance.Store?
     }
 
     let shardCount: Int
@@ -27,6 +27,7 @@ final class StoreMemory: Sendable {
     private let file: SavedStore
     private let logger: Logger
     private let checkpoint = Mutex<StoreCheckpoint?>(nil)
+    private let passed = Mutex<RestartManifest.Store?>(nil)
 
     init(_ opened: Opened, _ settings: NodeSettings, logger: Logger) {
         shardCount = opened.shardCount
@@ -75,7 +76,7 @@ final class StoreMemory: Sendable {
         } catch {
             logger.warning("starting empty: the previous items cannot be used", metadata: ["reason": "\(error)"])
             // Before other memory is filled.
-            if let arena = manifest?.store?.arena { close(arena) }
+            if let store = manifest?.store { for descriptor in [store.arena, store.checkpoint] { close(descriptor) } }
         }
         let shardCount = newShardCount(settings)
         do throws(SystemError) {
@@ -100,12 +101,19 @@ final class StoreMemory: Sendable {
         after last: Life?
     ) throws(Refusal) -> Opened {
         guard let store = manifest.store else { preconditionFailure("the manifest has no store") }
-        let kept = try check(
-            (manifest.life, store.format, store.shardCount, store.checkpoint),
+        let validUntil = try check(
+            (manifest.life, store.format, store.shardCount),
             ageMilliseconds: SystemClock.monotonic().milliseconds(since: manifest.madeAt),
             settings,
             after: last
         )
+        let kept = Inheritance.Store(origin: store.origin, validUntil: validUntil) {
+            defer { close(store.checkpoint) }
+            guard let bytes = MemoryFile.read(store.checkpoint),
+                let checkpoint = try? ByteReader.read(bytes, StoreCheckpoint.init)
+            else { preconditionFailure("cannot read the previous process's checkpoint of the format \(store.format)") }
+            return checkpoint
+        }
         let arena = try? arena(shardCount: store.shardCount, settings, inherited: store.arena)
         return Opened(shardCount: store.shardCount, arena: arena, kept: kept)
     }
@@ -121,59 +129,71 @@ final class StoreMemory: Sendable {
         guard header.savedAtUnixMilliseconds <= now else {
             throw Refusal(description: "the clock is behind the time at which they were saved")
         }
-        let kept = try check(
-            (header.life, header.format, header.shardCount, header.checkpoint),
+        let validUntil = try check(
+            (header.life, header.format, header.shardCount),
             ageMilliseconds: now - header.savedAtUnixMilliseconds,
             settings,
             after: last
         )
+        guard let checkpoint = try? ByteReader.read(header.checkpoint, StoreCheckpoint.init) else {
+            throw Refusal(description: "their checkpoint cannot be read")
+        }
         let memory: SharedArena
         do throws(SystemError) {
             memory = try arena(shardCount: header.shardCount, settings)
         } catch {
             throw Refusal(description: "\(error)")
         }
-        try SavedStore.readArenas(from: file, after: header, kept.checkpoint, into: memory, progress: progress)
+        try SavedStore.readArenas(from: file, after: header, checkpoint, into: memory, progress: progress)
+        let kept = Inheritance.Store(origin: checkpoint.origin, validUntil: validUntil) { checkpoint }
         return Opened(shardCount: header.shardCount, arena: memory, kept: kept)
     }
 
     /// Every start raises the generation in the data directory, so a checkpoint passes at most once.
+    ///
+    /// - Returns: until when the items may be used.
     private static func check(
-        _ store: (life: Life, format: UInt64, shardCount: Int, checkpoint: [UInt8]),
+        _ store: (life: Life, format: UInt64, shardCount: Int),
         ageMilliseconds: UInt64,
         _ settings: NodeSettings,
         after last: Life?
-    ) throws(Refusal) -> (checkpoint: StoreCheckpoint, validUntil: Instant) {
+    ) throws(Refusal) -> Instant {
         guard store.life.node == last?.node else { throw Refusal(description: "they belong to another node") }
         guard store.life == last else { throw Refusal(description: "they are not from the node's last stop") }
         let lifetime = UInt64(settings.savedLifetimeSeconds) * 1000
         guard ageMilliseconds < lifetime else { throw Refusal(description: "they are older than store.saved-lifetime") }
-        guard canUse(format: store.format, shardCount: store.shardCount, settings),
-            let checkpoint = try? ByteReader.read(store.checkpoint, StoreCheckpoint.init)
-        else { throw Refusal(description: "store.memory or the program's store format has changed") }
-        return (checkpoint, SystemClock.monotonic().advanced(byMilliseconds: lifetime - ageMilliseconds))
+        guard canUse(format: store.format, shardCount: store.shardCount, settings) else {
+            throw Refusal(description: "store.memory or the program's store format has changed")
+        }
+        return SystemClock.monotonic().advanced(byMilliseconds: lifetime - ageMilliseconds)
     }
 
     // MARK: - The end
 
-    /// Takes the shards' checkpoint.
-    ///
-    /// - Parameter isNeeded: false frees the memory now, which would otherwise delay the exit.
-    func note(_ checkpoint: StoreCheckpoint, isNeeded: Bool) {
-        if isNeeded {
-            self.checkpoint.withLock { $0 = checkpoint }
-        } else {
-            DispatchQueue.global().async { [arena] in arena?.discard() }
+    /// Takes the shards' checkpoint. Memory that is not needed is freed now, because that would delay the exit.
+    func note(_ checkpoint: StoreCheckpoint, isForRestart: Bool, isForSaving: Bool) {
+        guard let arena else { return }
+        guard isForRestart || isForSaving else { return DispatchQueue.global().async { arena.discard() } }
+        self.checkpoint.withLock { $0 = checkpoint }
+        guard isForRestart else { return }
+        var buffer = ByteBuffer()
+        checkpoint.append(to: &buffer)
+        do throws(SystemError) {
+            let store = RestartManifest.Store(
+                arena: arena.descriptor,
+                format: format,
+                shardCount: shardCount,
+                origin: checkpoint.origin,
+                checkpoint: try MemoryFile.create(named: "henge-checkpoint", buffer.bytes)
+            )
+            passed.withLock { $0 = store }
+        } catch {
+            logger.error("cannot keep the store; the node will start empty", metadata: ["reason": "\(error)"])
         }
     }
 
-    /// Puts the store into a manifest, if there is a checkpoint.
-    func add(to manifest: inout RestartManifest) {
-        guard let arena, let checkpoint = checkpoint.withLock({ $0 }) else { return }
-        var buffer = ByteBuffer()
-        checkpoint.append(to: &buffer)
-        manifest.store = (arena.descriptor, format, shardCount, buffer.array())
-    }
+    /// What a manifest passes on; nil without a checkpoint.
+    var forManifest: RestartManifest.Store? { passed.withLock { $0 } }
 
     /// Writes the saved store, if there is a checkpoint. A failure is only logged.
     func save(as life: Life, progress: () -> Void) {

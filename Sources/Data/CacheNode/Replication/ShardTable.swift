@@ -19,14 +19,16 @@ package final class ShardTable: @unchecked Sendable {
     private let memory: UnsafeMutableRawPointer
     private let locks: (any ShardLocks)?
 
+    private let store: StoreConfiguration
+    private let configuration: ReplicationConfiguration
     private let format: UInt64
-    /// The applied index of the checkpoint that the shards continue from; 0 if they started empty.
-    let restoredIndex: UInt64
+    /// The applied index of the checkpoint that the shards continue from; 0 if they started empty. Only `fill` sets it.
+    private(set) var restoredIndex: UInt64 = 0
 
     /// `count` is a power of two; `memoryBytes` is shared evenly.
     ///
     /// - Parameter kept: a checkpoint of the same format, whose arenas `source` returns in order; and the present time.
-    package init(
+    package convenience init(
         count: Int,
         store: StoreConfiguration,
         memory source: any MemorySource = HeapMemory(),
@@ -34,14 +36,40 @@ package final class ShardTable: @unchecked Sendable {
         configuration: ReplicationConfiguration,
         locks: (any ShardLocks)?
     ) {
+        self.init(unfilled: count, store: store, configuration: configuration, locks: locks)
+        fill(from: source) { kept }
+    }
+
+    /// A table without shards. `fill` must follow.
+    package init(
+        unfilled count: Int,
+        store: StoreConfiguration,
+        configuration: ReplicationConfiguration,
+        locks: (any ShardLocks)?
+    ) {
         precondition(count > 0 && count & (count - 1) == 0 && count <= Slice.count, "\(count) shards")
         self.count = count
+        self.store = store
+        self.configuration = configuration
         reads = configuration.reads
         sliceShift = (Slice.count / count).trailingZeroBitCount
         self.locks = locks
         format = StoreCheckpoint.format(shardCount: count, store)
-        restoredIndex = kept?.checkpoint.origin.appliedIndex ?? 0
         memory = .allocate(byteCount: count * Self.strideBytes, alignment: Self.lineBytes)
+    }
+
+    /// Creates the shards. This is the only call that holds several of their locks.
+    ///
+    /// - Parameter whenLocked: returns the checkpoint to continue from, if there is one. From its call on, other threads may
+    ///   use the table, and wait until the shards exist.
+    package func fill(
+        from source: any MemorySource,
+        whenLocked: () -> (checkpoint: StoreCheckpoint, now: Instant)?
+    ) {
+        for index in 0..<count { locks?.lock(index) }
+        defer { for index in 0..<count { locks?.unlock(index) } }
+        let kept = whenLocked()
+        restoredIndex = kept?.checkpoint.origin.appliedIndex ?? 0
         let size = Slice.count / count
         var each = store
         each.memoryBytes = store.memoryBytes / count

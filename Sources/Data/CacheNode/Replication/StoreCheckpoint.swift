@@ -16,6 +16,17 @@ package struct StoreCheckpoint: Sendable {
             self.appliedIndex = appliedIndex
             self.clusterMilliseconds = clusterMilliseconds
         }
+
+        package init(_ reader: inout ByteReader) throws(MalformedBytes) {
+            life = try reader.life()
+            (branch, appliedIndex) = (try reader.integer(), try reader.integer())
+            clusterMilliseconds = try reader.integer()
+        }
+
+        package func append(to buffer: inout ByteBuffer) {
+            buffer.append(life)
+            for number in [branch, appliedIndex, clusterMilliseconds] { buffer.appendInteger(number) }
+        }
     }
 
     package struct Part: Sendable {
@@ -46,12 +57,7 @@ package struct StoreCheckpoint: Sendable {
 
     package init(_ reader: inout ByteReader) throws(MalformedBytes) {
         format = try reader.integer()
-        origin = Origin(
-            life: try reader.life(),
-            branch: try reader.integer(),
-            appliedIndex: try reader.integer(),
-            clusterMilliseconds: try reader.integer()
-        )
+        origin = try Origin(&reader)
         parts = []
         for _ in 0..<(try reader.integer(UInt32.self)) {
             parts.append(Part(touchedBytes: try reader.integer(), state: Array(try reader.block())))
@@ -60,8 +66,7 @@ package struct StoreCheckpoint: Sendable {
 
     package func append(to buffer: inout ByteBuffer) {
         buffer.appendInteger(format)
-        buffer.append(origin.life)
-        for number in [origin.branch, origin.appliedIndex, origin.clusterMilliseconds] { buffer.appendInteger(number) }
+        origin.append(to: &buffer)
         buffer.appendInteger(UInt32(parts.count))
         for part in parts {
             buffer.appendInteger(part.touchedBytes)

@@ -26,9 +26,8 @@ struct RouteTable: ~Copyable {
     /// Whether these are all that the topology names: then copies may answer in a holder's place, whichever they are.
     private(set) var areAllConnected = false
 
-    /// Whether a replica may respond to a write in the primary's place. One that stops might not, and the request would
-    /// wait until it is repeated.
-    var mayReplicasRespond: Bool { areAllConnected && !topology.isAnyoneStopping }
+    /// Whether a replica may respond to a write in the primary's place.
+    var mayReplicasRespond: Bool { areAllConnected && !topology.needsPrimaryResponses }
 
     init(_ topology: Topology, reads: ReadPlace?) {
         self.topology = topology

@@ -62,4 +62,7 @@ extension SessionState {
         var dump = ByteReader(try reader.block())
         if dump.remaining > 0 { listing = try KeyListing(&dump) }
     }
+
+    /// For a decoded state without unconsumed input. An idle session then takes no buffer until its client sends something.
+    package mutating func noteInputEmpty() { wantsResume = remainder.length > 0 || listing != nil }
 }

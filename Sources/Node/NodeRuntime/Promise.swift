@@ -1,0 +1,20 @@
+import Dispatch
+import Synchronization
+
+/// A value that one thread provides once, and another waits for once.
+final class Promise<Value: Sendable>: Sendable {
+    private let value = Mutex<Value?>(nil)
+    private let isFulfilled = DispatchSemaphore(value: 0)
+
+    func fulfill(_ value: Value) {
+        self.value.withLock { $0 = value }
+        isFulfilled.signal()
+    }
+
+    /// Blocks the thread until there is a value.
+    func wait() -> Value {
+        isFulfilled.wait()
+        guard let value = value.withLock({ $0.take() }) else { preconditionFailure("a promise was awaited twice") }
+        return value
+    }
+}
