@@ -75,6 +75,25 @@ class Wire:
         os.close(self._outside)
 
 
+def start_three_nodes(machine: Machine) -> dict[str, tuple[str, int]]:
+    """Runs henge@n1 to henge@n3 on the first machine of a `Wire`, and returns their client addresses."""
+    seeds = ", ".join(f'"127.0.0.1:{number}1212"' for number in (1, 2, 3))
+    for number in (1, 2, 3):
+        (machine.root / f"etc/henge/n{number}.toml").write_text(
+            f'name = "n{number}"\nworkers = 1\n[client]\nlisten = "{NETWORK}1:{number}1211"\n'
+            f'[cluster]\nlisten = "127.0.0.1:{number}1212"\nseeds = [{seeds}]\n'
+            f'[admin]\nlisten = "127.0.0.1:{number}1213"\n'
+        )
+    machine.run("systemctl", "start", "henge@n1", "henge@n2", "henge@n3").check_returncode()
+    wait_for_three_nodes(machine, "n1")
+    return {f"n{number}": (f"{NETWORK}1", number * 10_000 + 1211) for number in (1, 2, 3)}
+
+
+def wait_for_three_nodes(machine: Machine, via: str) -> None:
+    status = ("henge", "status", "--wait", "--nodes", "3", "--timeout", "30s")
+    machine.run(*status, "-n", f"unix:/run/henge/{via}/admin.sock").check_returncode()
+
+
 def clean_debian(directory: pathlib.Path, packages: list[str]) -> pathlib.Path:
     """An unpacked Debian 12 with nothing but systemd and these packages. Takes half a minute."""
     root = directory / "debian"

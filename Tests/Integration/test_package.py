@@ -18,7 +18,7 @@ import test_containers
 from documents import TOP, blocks
 from harness import load
 from harness.checker import Checker
-from machines import NETWORK, Machine, Wire, clean_debian
+from machines import NETWORK, Machine, Wire, clean_debian, start_three_nodes
 from support import ClusterTest, reports
 
 INSTALL = "docs/install.md"
@@ -135,13 +135,11 @@ class PackageTest(ClusterTest):
         self.addCleanup(Wire([machine]).close)
         shutil.copy(self.packages[0], machine.root / "root/henge.deb")
         self.shell(machine, "apt-get install -y ./henge.deb")
-        (machine.root / "etc/henge/henge.toml").write_text(f'[client]\nlisten = "{NETWORK}1"\n')
-        self.shell(machine, "systemctl start henge\nhenge status --wait --timeout 30s")
-        with steady.running([(f"{NETWORK}1", 11_211)]) as lines:
-            for _ in range(20):
+        with steady.running(list(start_three_nodes(machine).values())) as lines:
+            for _ in range(34):
                 self.shell(machine, "dpkg --install henge.deb")
         self.assertFalse(steady.faults(lines))
-        self.assertEqual(machine.said("journalctl", "-u", "henge", "-o", "cat").count("took over"), 20)
+        self.assertEqual(machine.said("journalctl", "-u", "henge@*", "-o", "cat").count("took over"), 3 * 34)
 
     def test_package_is_installed_and_upgraded_and_leaves_nothing(self) -> None:
         (machine,) = self.machines("alone")

@@ -5,7 +5,10 @@ from __future__ import annotations
 import os
 import pathlib
 import re
+import resource
 import shutil
+import socket
+import statistics
 import subprocess
 import tempfile
 import time
@@ -13,8 +16,9 @@ import time
 import steady
 import support
 from harness import nodes, ports
-from machines import NETWORK, Machine, Wire
-from support import ClusterTest
+from harness.pace import Pace
+from machines import NETWORK, Machine, Wire, start_three_nodes, wait_for_three_nodes
+from support import ClusterTest, reports
 from test_tls import Authority
 from test_users import Talk
 
@@ -100,11 +104,34 @@ class UnitsTest(ClusterTest):
 
     @support.long
     def test_libraries_at_their_defaults_do_not_notice_restarts_of_the_unit(self) -> None:
-        with steady.running([self.served_at()]) as lines:
-            for _ in range(100):
-                self.assertEqual(self.inside("systemctl", "restart", "henge"), "")
-                self.assertEqual(self.machine.run("henge", "status", "--wait", "--timeout", "30s").returncode, 0)
+        self.addCleanup(Wire([self.machine]).close)
+        addresses = start_three_nodes(self.machine)
+        with steady.running(list(addresses.values())) as lines:
+            for number in range(100):
+                self.restart_unit(f"n{number % 3 + 1}")
         self.assertFalse(steady.faults(lines))
+
+    @support.long
+    def test_a_thousand_connections_survive_restarts_of_the_unit(self) -> None:
+        self.addCleanup(Wire([self.machine]).close)
+        address = start_three_nodes(self.machine)["n1"]
+        _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+        resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+        idle = [self.enterContext(socket.create_connection(address, 10)) for _ in range(1000)]
+        pauses = []
+        for _ in range(9):
+            with Pace({"n1": address}) as pace:
+                pace.wait_started()
+                self.restart_unit("n1")
+            pauses.append(pace.figures["longest"])
+        reports.append(f"longest pause: median {statistics.median(pauses):.0f} ms, greatest {max(pauses):.0f} ms")
+        for connection in idle:
+            connection.sendall(b"mn\r\n")
+            self.assertEqual(connection.recv(16), b"MN\r\n")
+
+    def restart_unit(self, name: str) -> None:
+        self.assertEqual(self.inside("systemctl", "restart", f"henge@{name}"), "")
+        wait_for_three_nodes(self.machine, name)
 
     def test_a_unit_reads_a_key_of_its_group_and_only_its_group_may_drain(self) -> None:
         key = "/etc/henge/cluster.key"
