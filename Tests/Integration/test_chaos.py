@@ -21,7 +21,7 @@ from harness.checker import Verdict
 from support import reports
 
 
-def first_faults(seed: int, count: int = 70) -> list[Fault]:
+def first_faults(seed: int, count: int = 10 * len(Kind)) -> list[Fault]:
     return list(itertools.islice(series(seed), count))
 
 

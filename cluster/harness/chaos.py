@@ -1,7 +1,7 @@
 """Runs a random series of faults against a full cluster while a load checks every read.
 
-The faults are kills, pauses, partitions, floods of large writes, restarts, joins and drains. Each begins when the
-cluster has recovered from the one before. The nodes run in network namespaces, so this needs root.
+The faults are kills, pauses, partitions, floods of large writes, plain and hot restarts, joins and drains. Each
+begins when the cluster has recovered from the one before. The nodes run in network namespaces, so this needs root.
 
 Exits with 1 if Henge returned a stale or wrong value, and with 2 if the run could not be completed.
 """

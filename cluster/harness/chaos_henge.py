@@ -41,6 +41,11 @@ class HengeTarget:
         if code := self._cluster.stop(name, PATIENCE_SECONDS):
             raise ClusterError(f"{name} exited with {code} after SIGTERM\n{self._cluster.log_tail(name)}")
 
+    def hot_restart(self, name: str) -> None:
+        done = self._cluster.run("restart", via=name, timeout=PATIENCE_SECONDS)
+        if done.returncode != 0:
+            raise ClusterError(f"the restart of {name} failed: {done.stderr}{self._cluster.log_tail(name)}")
+
     def kill(self, name: str) -> None:
         self._cluster.kill(name)
 

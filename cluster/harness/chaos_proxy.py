@@ -65,6 +65,11 @@ class ProxyTarget:
             if name in processes:
                 processes.pop(name).end()
 
+    def hot_restart(self, name: str) -> None:
+        """Neither program has one."""
+        self.stop(name)
+        self.start(name)
+
     def kill(self, name: str) -> None:
         self._signal(name, signal.SIGKILL)
         self.stop(name)

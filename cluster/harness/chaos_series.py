@@ -19,6 +19,7 @@ class Kind(enum.Enum):
     PARTITION = "partition"
     FLOOD = "flood"
     RESTART = "restart"
+    HOT_RESTART = "hot-restart"
     JOIN = "join"
     DRAIN = "drain"
 

@@ -34,6 +34,8 @@ class Target(Protocol):
 
     def stop(self, name: str) -> None: ...
 
+    def hot_restart(self, name: str) -> None: ...
+
     def kill(self, name: str) -> None: ...
 
     def pause(self, name: str) -> None: ...
@@ -74,6 +76,8 @@ def apply(fault: Fault, target: Target, generator: Generator, seed: int) -> None
         case Kind.RESTART:
             target.stop(fault.node)
             target.start(fault.node)
+        case Kind.HOT_RESTART:
+            target.hot_restart(fault.node)
         case Kind.JOIN:
             target.join(fault.node)
         case Kind.DRAIN:

@@ -98,7 +98,9 @@ class ClusterWatch:
                 self._transfers.append(self._sampled_at.get(name, now))
             self._sampled_at[name] = now
             for counter in (FENCED, EMPTIED, TRANSFERRED):
-                self._increase[name, counter] += int(metrics[counter] - self._latest.get((name, pid, counter), 0))
+                before = self._latest.get((name, pid, counter), 0)
+                # A hot restart resets the counters and keeps the process id.
+                self._increase[name, counter] += int(metrics[counter] - (before if before <= metrics[counter] else 0))
                 self._latest[name, pid, counter] = metrics[counter]
             if (since := self._short_since.pop(name, None)) is not None:
                 self._short.append((since, min(now, since + VALID_SECONDS)))
