@@ -80,7 +80,7 @@ import Testing
         }
         #expect(configuration.contains("| `HENGE_CLUSTER_REPLICAS` | `1` | yes | yes |\n"))
         #expect(configuration.contains("| `HENGE_CLIENT_USERS_FILE` | not set | file contents | yes |\n"))
-        #expect(configuration.contains("| `HENGE_WORKERS` | the number of processors | no | no |\n"))
+        #expect(configuration.contains("| `HENGE_WORKERS` | the number of processors, within "))
     }
 
     @Test func `a Markdown page is printed by name`() async {

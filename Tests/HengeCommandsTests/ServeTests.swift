@@ -25,7 +25,7 @@ import Testing
     }
 
     @Test func `the flags of serve and config print are those of the table`() throws {
-        let table = Set(SettingsTable.all.map(\.flag)).union(["--config"])
+        let table = Set(SettingsTable.all.map(\.flag)).union(["--config", "--memcached-config"])
         #expect(try longFlags(of: Serve.self) == table)
         #expect(try longFlags(of: Config.Print.self) == table.union(["--node", "--timeout", "--ca"]))
     }
@@ -91,7 +91,7 @@ import Testing
         ("serve --replica 2", "henge: Unknown option '--replica'. Did you mean '--replicas'?"),
         ("serve --replicas 9", "henge: --replicas: '9' is not a whole number from 0 to 4"),
         ("serve --config none.toml", "henge: cannot read none.toml: no such file"),
-        ("serve -p 0", "henge: -p: '0' is not a port"), ("serve -p 5 --listen 1.2.3.4", "henge: -p and --listen set"),
+        ("serve -p x", "henge: -p: 'x' is not a port"), ("serve -p 5 --listen 1.2.3.4", "henge: -p and --listen set"),
         ("serve -l 1.2.3.4 --listen 1.2.3.4", "henge: --listen and -l set the same thing"),
         ("serve -m x", "henge: -m: 'x' is not a size"), ("serve -v --log-level info", "henge: --log-level and -v set"),
         ("sreve", "henge: unknown command 'sreve'; did you mean 'serve'?"),

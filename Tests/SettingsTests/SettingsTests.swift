@@ -3,9 +3,9 @@ import Testing
 
 @testable import Settings
 
-private let host = HostFacts(name: "host1", processors: 3, isRoot: true)
+let host = HostFacts(name: "host1", processors: 3, isRoot: true)
 
-private func resolve(
+func resolve(
     file: String? = nil,
     environment: [String: String] = [:],
     flags: [FlagValue] = [],
@@ -18,11 +18,11 @@ private func resolve(
     return try layers.resolve()
 }
 
-private func flag(_ key: String, _ text: String) -> FlagValue {
+func flag(_ key: String, _ text: String) -> FlagValue {
     FlagValue(key: key, flag: SettingsTable.setting(key)?.flag ?? "", text: text)
 }
 
-private func message(_ body: () throws -> Void) -> String {
+func message(_ body: () throws -> Void) -> String {
     do {
         try body()
         return ""
@@ -174,7 +174,7 @@ private func expectOthers(_ settings: NodeSettings) {
     @Test func `a client port replaces the port of every place`() throws {
         var layers = SettingsLayers(host: host)
         layers.file = try SettingsFile(name: "f", text: "[client]\nlisten = [\"10.0.0.1\", \"10.0.0.2:9\"]")
-        layers.clientPort = 11300
+        layers.memcachedArguments = ["-p", "11300"]
         #expect(try layers.resolve().settings.clientListen.map(\.description) == ["10.0.0.1:11300", "10.0.0.2:11300"])
     }
 }
@@ -196,8 +196,8 @@ private func expectOthers(_ settings: NodeSettings) {
             "n1.toml:2:1: cluster.replicas: 9 is not a whole number from 0 to 4"
         ),
         (
-            "[cluster]\nreplicas = \"1\"",
-            "n1.toml:2:1: cluster.replicas: \"1\" is not a whole number from 0 to 4"
+            "[cluster]\nreplicas = \"one\"",
+            "n1.toml:2:1: cluster.replicas: \"one\" is not a whole number from 0 to 4"
         ),
         ("name = 5", "n1.toml:1:1: name: 5 is not a string"),
         ("name = true", "n1.toml:1:1: name: true is not a string"),
@@ -383,13 +383,13 @@ private func expectOthers(_ settings: NodeSettings) {
         #expect(Units.bytes(Units.text(bytes: bytes)) == bytes)
     }
 
-    @Test(arguments: ["", "M", "-1", "1.5M", "1 M", "1MM", "9999999999999T", "99999999999999999999", "+1", "٣"])
+    @Test(arguments: ["", "M", "-1", "1.5", "1,5M", "1.M", "1MM", "9999999999999T", "99999999999999999999", "+1", "٣"])
     func `what is no size`(_ text: String) {
         #expect(Units.bytes(text) == nil)
         #expect(Units.seconds(text) == nil)
     }
 
-    @Test(arguments: ["599ms", "11s", "2", "700", "1.5s", "1m", "-1s", "ms", "99999999999999999999s"])
+    @Test(arguments: ["599ms", "11s", "2", "700", "0.5s", "1m", "-1s", "ms", "99999999999999999999s"])
     func `a fence delay needs a unit and must be in range`(_ text: String) {
         let error = message { _ = try resolve(flags: [flag("cluster.fence-delay", text)]) }
         #expect(error.contains("a duration such as 1500ms or 2s, from 600ms to 10s"), "\(error)")
@@ -404,7 +404,7 @@ private func expectOthers(_ settings: NodeSettings) {
 
     @Test func `times and decimals`() {
         #expect(Units.seconds("30") == 30 && Units.seconds("30s") == 30 && Units.seconds("5m") == 300)
-        #expect(Units.seconds("2h") == 7200 && Units.seconds("2d") == nil)
+        #expect(Units.seconds("2h") == 7200 && Units.seconds("2w") == nil)
         #expect(Units.decimal(thousandths: 1000) == "1.0" && Units.decimal(thousandths: 1) == "0.001")
         #expect(Units.decimal(thousandths: 12_340) == "12.34" && Units.decimal(thousandths: 50) == "0.05")
     }

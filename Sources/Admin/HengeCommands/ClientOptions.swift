@@ -57,7 +57,12 @@ struct ClientOptions: ParsableArguments {
     private func place(in context: CommandContext) throws(CommandError) -> AdminPlace {
         let fromEnvironment = context.environment["HENGE_NODE"].flatMap { $0.isEmpty ? nil : $0 }
         if let text = node ?? fromEnvironment {
-            if let place = AdminPlace(text, defaultPort: Self.defaultPort) { return place }
+            switch AdminPlace(text, defaultPort: Self.defaultPort) {
+            case .address(let address) where !address.hasValidHost, .secured(let address) where !address.hasValidHost:
+                break
+            case nil: break
+            case let place?: return place
+            }
             let source = node == nil ? "HENGE_NODE" : "--node"
             throw CommandError(
                 .usage,

@@ -13,7 +13,7 @@ package enum ExitStatus: Int32, CaseIterable, Hashable, Sendable {
     case refused = 4
     /// No node answered.
     case unreachable = 5
-    /// `serve`: a port is taken, perhaps only for a moment.
+    /// `serve`: a port is taken or an address is missing, perhaps only for a moment.
     case portTaken = 6
     /// Waiting took too long; what was begun goes on.
     case timedOut = 124
@@ -29,7 +29,8 @@ package enum ExitStatus: Int32, CaseIterable, Hashable, Sendable {
         case .degraded: "The cluster is degraded or down ('status'), or a check found a problem ('doctor')."
         case .refused: "Refused by a safety check, or permission denied. Nothing was changed."
         case .unreachable: "No node could be reached."
-        case .portTaken: "For 'serve': a port is already in use, possibly only temporarily."
+        case .portTaken:
+            "For 'serve': a port is in use, an address is not up, or the name server is unreachable. A retry may succeed."
         case .timedOut: "The --timeout expired. An operation that has started continues."
         case .interrupted: "Interrupted. An operation that has started continues."
         }
@@ -59,6 +60,8 @@ package struct CommandContext: Sendable {
     package var protocolVersions = 1...1
     package var environment: [String: String]
     package var host: HostFacts
+    /// The options of memcached on the command line, which the argument parser does not see.
+    var memcachedArguments: [String] = []
     /// Writes to standard output, as given.
     package var output: @Sendable (String) -> Void
     /// Writes to standard error, as given.
@@ -80,6 +83,10 @@ package struct CommandContext: Sendable {
     package var replaceFile: @Sendable (_ path: String, _ text: String) throws -> Void = { path, _ in
         throw CommandError(.failed, "cannot write \(path) here")
     }
+    /// Runs `body` while no other command edits that file.
+    var lockingFile: @Sendable (_ path: String, _ body: () throws -> Void) throws -> Void = { try $1() }
+    /// Reads all that a node with these settings would read before it starts, and throws what is wrong.
+    package var checkStart: @Sendable (ResolvedSettings) throws(CommandError) -> Void = { _ in }
     /// The admin sockets of this machine where a node answers to this user.
     package var adminSockets: @Sendable () -> [String] = { [] }
     /// The terminal, for commands that draw on it; nil where there is none.
@@ -136,5 +143,17 @@ extension CommandContext {
         let variable = SettingsTable.setting(setting)?.environmentName ?? ""
         if let path = given ?? environment[variable], !path.isEmpty { return path }
         throw CommandError(.usage, "no file specified; pass \(flag) FILE or set \(variable)")
+    }
+}
+
+extension CommandContext {
+    /// Reads, changes and writes a users or tokens file, while no other command does.
+    ///
+    /// - Parameter initial: the text of a file that does not exist yet; nil if it must exist.
+    func editFile(_ path: String, initial: String? = nil, _ change: (String) throws -> String) throws {
+        try lockingFile(path) {
+            let text = if let initial, !hasFile(path) { initial } else { try readFile(path, Self.accessFileBytesMax) }
+            try replaceFile(path, try change(text))
+        }
     }
 }

@@ -17,7 +17,12 @@ package enum HengeProgram {
     /// - Parameter arguments: without the program's name.
     /// - Returns: the exit code; all messages are written.
     package static func run(_ arguments: [String], in context: CommandContext) async -> Int32 {
-        let arguments = arguments == ["--version"] ? ["version"] : arguments
+        var (arguments, context) = (arguments == ["--version"] ? ["version"] : arguments, context)
+        if arguments.starts(with: ["serve"]) || arguments.starts(with: ["config", "print"]) {
+            let reserved: Set<String> = arguments[0] == "serve" ? [] : ["-n"]
+            (context.memcachedArguments, arguments) = MemcachedOptions.split(arguments, reserved: reserved)
+            if MemcachedOptions.asksForVersion(context.memcachedArguments) { arguments = ["version"] }
+        }
         do {
             if let error = strangeCommand(arguments[...], of: Henge.self) { throw error }
             var command = try Henge.parseAsRoot(arguments)

@@ -54,7 +54,16 @@ enum ManualText {
 
     static let settings = """
         'henge serve --config FILE' reads its settings from a TOML file. You can also give each setting as a flag or \
-        an environment variable. Flags override variables, and variables override the file.
+        an environment variable. Flags override variables, and variables override the file. The options of a \
+        '--memcached-config' file rank between the variables and the file.
+
+        Sizes have a unit of 1024, as in '512M', '1.5GiB' or '2Gi'. Durations are written as '30s', '5min' or \
+        '1h30m'. Booleans are 'true', 'yes', 'on' or '1', and their opposites. Commas or whitespace separate the \
+        elements of a list, and a repeated flag adds to it. A host name to listen on stands for all its addresses.
+
+        Files may be UTF-8, or UTF-16 with a byte order mark, with either line ending. A relative path to a key, \
+        users, tokens or certificate file starts at the working directory if the file is there, and otherwise at the \
+        settings file's directory.
 
         'henge config sample' prints a file with every setting. 'henge config check FILE' reports all errors in a \
         file. 'henge config print' shows the effective value of each setting and its source.

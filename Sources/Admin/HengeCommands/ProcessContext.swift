@@ -29,13 +29,10 @@ extension CommandContext {
             if case .success = Resolver.look(up: HostAndPort(host: host, port: 0)) { true } else { false }
         }
         context.hasFile = { access($0, F_OK) == 0 }
-        context.replaceFile = { path, text in
-            do throws(SystemError) {
-                try WholeFile.replace(path, with: Array(text.utf8), mode: 0o600)
-            } catch {
-                throw CommandError(.failed, "\(error)")
-            }
+        context.replaceFile = { [complain = context.complain] path, text in
+            if let advice = try EditedFile(path).replace(with: text) { complain("henge: warning: \(advice)\n") }
         }
+        context.lockingFile = { path, body in try EditedFile(path).locking(body) }
         if context.isInputTerminal, context.isOutputTerminal { context.screen = .process }
         context.isErrorTerminal = isatty(STDERR_FILENO) == 1
         context.size = Screen.processSize
@@ -118,9 +115,10 @@ extension CommandContext {
         }
         guard let bytes else { throw CommandError(.usage, "cannot read \(path): no such file") }
         guard bytes.count <= bytesMax else { throw CommandError(.usage, "\(path) is larger than \(bytesMax) bytes") }
-        guard let text = String(validating: bytes, as: UTF8.self) else {
-            throw CommandError(.usage, "\(path) is not valid UTF-8")
+        do throws(SettingsError) {
+            return try TextFile.decode(bytes, name: path)
+        } catch {
+            throw CommandError(.usage, error.description)
         }
-        return text
     }
 }

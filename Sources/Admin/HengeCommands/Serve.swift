@@ -10,17 +10,20 @@ struct Serve: ContextCommand {
         discussion: """
             Flags override environment variables (such as HENGE_CLUSTER_SEEDS), which override the --config file. \
             'henge config sample' documents every setting. 'henge config print' shows the effective values and their \
-            sources.
+            sources. memcached's options, such as -p, -l, -m, -c, -t, -I, -v and -o, are accepted too; those that Henge \
+            cannot follow are ignored with a warning, or refused.
             """
     )
 
     @OptionGroup var flags: SettingsFlags
 
-    func run(in context: CommandContext) async throws -> ExitStatus { try await Self.run(flags.parsed(), in: context) }
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await Self.run(flags.parsed(in: context), in: context)
+    }
 
     static func run(_ flags: NodeFlags, in context: CommandContext) async throws -> ExitStatus {
         let resolved = try flags.resolve(in: context)
-        for warning in resolved.settings.warnings { context.complain("henge: warning: \(warning)\n") }
+        for warning in resolved.warnings { context.complain("henge: warning: \(warning)\n") }
         try await context.start(resolved)
         return .done
     }
@@ -37,8 +40,9 @@ struct Config: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Validate a settings file and print every error.",
             discussion: """
-                Exits with 2 if a setting is invalid on this machine. It checks that the key, users, tokens and \
-                certificate files exist, but not their contents or permissions.
+                Exits with 2 if a node with this file would not start on this machine. It reads the key, users, tokens \
+                and certificate files, and checks the listen addresses. A port may be in use. Run it as the node's user \
+                to check the files' permissions too.
                 """
         )
 
@@ -47,13 +51,19 @@ struct Config: ParsableCommand {
         func run(in context: CommandContext) async throws -> ExitStatus {
             var layers = SettingsLayers(host: context.host)
             layers.file = try SettingsFile(name: file, text: context.readFile(file, SettingsFile.bytesMax))
+            layers.hasFile = context.hasFile
             var faults = layers.faults.map(\.description)
             if faults.isEmpty {
-                let settings = try layers.resolve().settings
-                let missing = settings.files.filter { !context.hasFile($0.path) }
+                let resolved = try layers.resolve()
+                let missing = resolved.settings.files.filter { !context.hasFile($0.path) }
                 faults += missing.map { "\($0.key): file not found: \($0.path)" }
-                let unknown = settings.hosts.filter { !context.resolves($0.host) }
-                for warning in settings.warnings
+                do throws(CommandError) {
+                    if faults.isEmpty { try context.checkStart(resolved) }
+                } catch {
+                    faults.append(error.description)
+                }
+                let unknown = resolved.settings.hosts.filter { !context.resolves($0.host) }
+                for warning in resolved.warnings
                     + unknown.map({ "\($0.key): '\($0.host)' does not currently resolve on this machine" })
                 {
                     context.complain("henge: warning: \(warning)\n")
@@ -85,8 +95,8 @@ struct Config: ParsableCommand {
                 }
                 return .done
             }
-            let resolved = try flags.resolve(in: context)
-            for warning in resolved.settings.warnings { context.complain("henge: warning: \(warning)\n") }
+            let resolved = try flags.parsed(in: context).resolve(in: context)
+            for warning in resolved.warnings { context.complain("henge: warning: \(warning)\n") }
             context.output(resolved.printed())
             return .done
         }

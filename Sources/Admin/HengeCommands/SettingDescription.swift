@@ -32,7 +32,7 @@ struct SettingDescription {
         '$STATE_DIRECTORY' under systemd, '/var/lib/henge/NAME' for root, otherwise '$XDG_STATE_HOME/henge/NAME' \
         or '~/.local/state/henge/NAME'
         """,
-        "workers": "the number of processors",
+        "workers": "the number of processors, within the CPU affinity and the cgroup's quota",
         "admin.socket": "'admin.sock' in '$RUNTIME_DIRECTORY' under systemd, otherwise in the data directory",
     ]
 

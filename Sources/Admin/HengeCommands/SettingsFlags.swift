@@ -1,8 +1,7 @@
 import ArgumentParser
-import ClusterCore
 import Settings
 
-/// The flags that set a node up: one for each row of `SettingsTable`, and memcached's short ones.
+/// The flags that set a node up: one for each row of `SettingsTable`. `MemcachedOptions` reads memcached's.
 ///
 /// All are optional text without defaults: what is not given must not hide what the file or the environment says, and
 /// values of one form are read in one place.
@@ -14,8 +13,8 @@ struct SettingsFlags: ParsableArguments {
     @Option(name: .long, help: help("zone", "ZONE")) var zone: String?
     @Option(name: .long, help: help("weight", "W")) var weight: String?
     @Flag(name: .long, help: help("witness", "")) var witness = false
-    @Option(name: .long, help: help("client.listen", "ADDR,…")) var listen: String?
-    @Option(name: .customLong("listen-tls"), help: help("client.listen-tls", "ADDR,…")) var listenTLS: String?
+    @Option(name: .long, help: help("client.listen", "ADDR,…")) var listen: [String] = []
+    @Option(name: .customLong("listen-tls"), help: help("client.listen-tls", "ADDR,…")) var listenTLS: [String] = []
     @Option(name: .customLong("tls-certificate"), help: help("client.tls-certificate", "FILE"), completion: .file())
     var tlsCertificate: String?
     @Option(name: .customLong("tls-key"), help: help("client.tls-key", "FILE"), completion: .file()) var tlsKey: String?
@@ -36,7 +35,7 @@ struct SettingsFlags: ParsableArguments {
     @Flag(name: .long, help: help("cluster.insecure", "")) var insecure = false
     @Option(name: .long, help: help("cluster.listen", "ADDR")) var cluster: String?
     @Option(name: .long, help: help("cluster.advertise", "ADDR")) var advertise: String?
-    @Option(name: .long, help: help("cluster.seeds", "ADDR,…")) var seeds: String?
+    @Option(name: .long, help: help("cluster.seeds", "ADDR,…")) var seeds: [String] = []
     @Option(name: .long, help: help("cluster.replicas", "N")) var replicas: String?
     @Option(name: .long, help: help("cluster.partition", "POLICY")) var partition: String?
     @Option(name: .customLong("fence-delay"), help: help("cluster.fence-delay", "TIME")) var fenceDelay: String?
@@ -74,63 +73,38 @@ struct SettingsFlags: ParsableArguments {
     var config: String?
 
     @Option(
-        name: .customShort("p", allowingJoined: true),
-        help: ArgumentHelp("as in memcached: the client port", valueName: "PORT")
-    ) var port: String?
-    @Option(
-        name: .customShort("l", allowingJoined: true),
-        help: ArgumentHelp("as in memcached: the addresses to listen on for clients", valueName: "ADDR,…")
-    ) var listenAddress: String?
-    @Option(
-        name: .customShort("m", allowingJoined: true),
-        help: ArgumentHelp("as in memcached: the memory limit in MiB", valueName: "MIB")
-    ) var megabytes: String?
-    @Option(
-        name: .customShort("c", allowingJoined: true),
-        help: ArgumentHelp("as in memcached: the maximum number of client connections", valueName: "N")
-    ) var connections: String?
-    @Option(
-        name: .customShort("t", allowingJoined: true),
-        help: ArgumentHelp("as in memcached: the number of worker threads", valueName: "N")
-    ) var threads: String?
-    @Option(
-        name: .customShort("I", allowingJoined: true),
-        help: ArgumentHelp("as in memcached: the maximum item size", valueName: "SIZE")
-    ) var itemSize: String?
-    @Flag(name: .customShort("v"), help: "as in memcached: verbose logging (-v debug, -vv trace)") var verbosity: Int
+        name: .long,
+        help: ArgumentHelp("a file with memcached's options, such as /etc/memcached.conf", valueName: "FILE"),
+        completion: .file()
+    ) var memcachedConfig: String?
 
     private static func help(_ key: String, _ value: String) -> ArgumentHelp {
         guard let setting = SettingsTable.setting(key) else { preconditionFailure("no setting '\(key)'") }
         return ArgumentHelp(stringLiteral: setting.help).named(value)
     }
 
-    func resolve(in context: CommandContext) throws -> ResolvedSettings { try parsed().resolve(in: context) }
-
-    func parsed() throws(SettingsError) -> NodeFlags {
-        var flags = NodeFlags(file: config, values: try values())
-        if let port, listenAddress == nil {
-            guard listen == nil else {
-                throw SettingsError("-p and --listen set the same thing: specify the port in --listen")
-            }
-            flags.clientPort = try Self.port(port)
-        }
+    func parsed(in context: CommandContext) -> NodeFlags {
+        var flags = NodeFlags()
+        (flags.file, flags.memcachedFile) = (config, memcachedConfig)
+        (flags.values, flags.memcachedArguments) = (values(), context.memcachedArguments)
         return flags
     }
 
-    private func values() throws(SettingsError) -> [FlagValue] {
+    private func values() -> [FlagValue] {
         var values: [FlagValue] = []
         func add(_ key: String, _ flag: String, _ text: String?) {
             if let text { values.append(FlagValue(key: key, flag: flag, text: text)) }
         }
+        func add(_ key: String, _ flag: String, _ repeated: [String]) {
+            add(key, flag, repeated.isEmpty ? nil : repeated.joined(separator: ","))
+        }
         add("name", "--name", name)
         add("data-dir", "--data-dir", dataDirectory)
         add("workers", "--workers", workers)
-        add("workers", "-t", threads)
         add("zone", "--zone", zone)
         add("weight", "--weight", weight)
         add("witness", "--witness", witness ? "true" : nil)
         add("client.listen", "--listen", listen)
-        add("client.listen", "-l", try listenAddress.map { text throws(SettingsError) in try placesWithPort(text) })
         add("client.listen-tls", "--listen-tls", listenTLS)
         add("client.tls-certificate", "--tls-certificate", tlsCertificate)
         add("client.tls-key", "--tls-key", tlsKey)
@@ -140,7 +114,6 @@ struct SettingsFlags: ParsableArguments {
         add("client.unix-mode", "--unix-mode", unixMode)
         add("client.users-file", "--users-file", usersFile)
         add("client.max-connections", "--max-connections", maxConnections)
-        add("client.max-connections", "-c", connections)
         add("client.idle-timeout", "--idle-timeout", idleTimeout)
         add("cluster.name", "--cluster-name", clusterName)
         add("cluster.key-file", "--cluster-key-file", clusterKeyFile)
@@ -157,11 +130,8 @@ struct SettingsFlags: ParsableArguments {
         add("cluster.rebalance-rate", "--rebalance-rate", rebalanceRate)
         add("cluster.finalize-delay", "--finalize-delay", finalizeDelay)
         add("store.memory", "--memory", memory)
-        // memcached takes a plain number of MiB; a unit says the same more clearly and is not refused.
-        add("store.memory", "-m", megabytes.map { Int($0) == nil ? $0 : $0 + "MiB" })
         add("store.buffer-memory", "--buffer-memory", bufferMemory)
         add("store.max-item-size", "--max-item-size", maxItemSize)
-        add("store.max-item-size", "-I", itemSize)
         add("store.save-on-stop", "--save-on-stop", saveOnStop ? "true" : nil)
         add("store.saved-lifetime", "--saved-lifetime", savedLifetime)
         add("stop.on-stop", "--on-stop", onStop)
@@ -175,23 +145,7 @@ struct SettingsFlags: ParsableArguments {
         add("admin.prefix-separator", "--prefix-separator", prefixSeparator)
         add("admin.insecure", "--admin-insecure", adminInsecure ? "true" : nil)
         add("log.level", "--log-level", logLevel)
-        add("log.level", "-v", verbosity == 0 ? nil : verbosity == 1 ? "debug" : "trace")
         return values
-    }
-
-    /// What `-l` names, with the port of `-p` where it names none.
-    private func placesWithPort(_ text: String) throws(SettingsError) -> String {
-        let port = try port.map { text throws(SettingsError) in try Self.port(text) } ?? 11211
-        return text.split(separator: ",").map { part in
-            HostAndPort(String(part), defaultPort: port)?.description ?? String(part)
-        }.joined(separator: ",")
-    }
-
-    private static func port(_ text: String) throws(SettingsError) -> UInt16 {
-        guard let port = UInt16(text), port > 0 else {
-            throw SettingsError("-p: '\(text)' is not a port from 1 to 65535")
-        }
-        return port
     }
 }
 
@@ -199,10 +153,8 @@ extension NodeFlags {
     /// The settings of a node: these flags over the environment over the file over defaults.
     func resolve(in context: CommandContext) throws -> ResolvedSettings {
         var layers = SettingsLayers(host: context.host)
-        if let file { layers.file = try SettingsFile(name: file, text: context.readFile(file, SettingsFile.bytesMax)) }
-        layers.environment = context.environment
-        layers.flags = values
-        layers.clientPort = clientPort
+        try layers.take(self) { try context.readFile($0, SettingsFile.bytesMax) }
+        (layers.environment, layers.hasFile) = (context.environment, context.hasFile)
         return try layers.resolve()
     }
 }

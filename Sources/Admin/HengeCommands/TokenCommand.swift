@@ -61,18 +61,16 @@ struct TokenCommand: ParsableCommand {
 
         func run(in context: CommandContext) async throws -> ExitStatus {
             let path = try file.path(in: context)
-            let text =
-                context.hasFile(path)
-                ? try context.readFile(path, CommandContext.accessFileBytesMax)
-                : "# Tokens for the admin port: NAME ROLE HASH. 'henge token' edits this file.\n"
-            _ = try TokenCommand.tokens(text, path)
             var random = SystemRandomNumberGenerator()
             let token = Tokens.text(of: (0..<Tokens.bytes).map { _ in UInt8.random(in: 0...255, using: &random) })
-            let separator = text.isEmpty || text.hasSuffix("\n") ? "" : "\n"
-            let changed = text + separator + "\(TokenHolder(name: name, role: role, token: token))\n"
-            // Nothing is written that a node would refuse.
-            _ = try TokenCommand.tokens(changed, path)
-            try context.replaceFile(path, changed)
+            let head = "# Tokens for the admin port: NAME ROLE HASH. 'henge token' edits this file.\n"
+            try context.editFile(path, initial: head) { text in
+                let separator = text.isEmpty || text.hasSuffix("\n") ? "" : "\n"
+                let changed = text + separator + "\(TokenHolder(name: name, role: role, token: token))\n"
+                // Nothing is written that a node would refuse.
+                _ = try TokenCommand.tokens(changed, path)
+                return changed
+            }
             context.output(token + "\n")
             context.complain("henge: added \(name) to \(path); run 'henge reload' on each node\n")
             return .done
@@ -87,14 +85,13 @@ struct TokenCommand: ParsableCommand {
 
         func run(in context: CommandContext) async throws -> ExitStatus {
             let path = try file.path(in: context)
-            let text = try context.readFile(path, CommandContext.accessFileBytesMax)
-            guard try TokenCommand.tokens(text, path).holders.contains(where: { $0.name == name }) else {
-                throw CommandError(.failed, "\(path) has no token named \(name)")
+            try context.editFile(path) { text in
+                guard try TokenCommand.tokens(text, path).holders.contains(where: { $0.name == name }) else {
+                    throw CommandError(.failed, "\(path) has no token named \(name)")
+                }
+                let lines = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
+                return lines.filter { AccessLine.fields($0).first != name[...] }.joined(separator: "\n")
             }
-            let lines = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
-            let kept = lines.filter { line in line.split(whereSeparator: { $0 == " " || $0 == "\t" }).first != name[...]
-            }
-            try context.replaceFile(path, kept.joined(separator: "\n"))
             context.output("removed \(name) from \(path); run 'henge reload' on each node\n")
             return .done
         }

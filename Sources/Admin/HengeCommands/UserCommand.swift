@@ -25,9 +25,8 @@ struct UserCommand: ParsableCommand {
             try context.path(file, flag: "--users-file", setting: "client.users-file")
         }
 
-        fileprivate func read(_ path: String, in context: CommandContext) throws -> (text: String, users: Users) {
-            let text = try context.readFile(path, CommandContext.accessFileBytesMax)
-            return (text, try UserCommand.users(text, path))
+        fileprivate func read(_ path: String, in context: CommandContext) throws -> Users {
+            try UserCommand.users(context.readFile(path, CommandContext.accessFileBytesMax), path)
         }
     }
 
@@ -47,7 +46,7 @@ struct UserCommand: ParsableCommand {
         @OptionGroup var file: FileOptions
 
         func run(in context: CommandContext) async throws -> ExitStatus {
-            let users = try file.read(try file.path(in: context), in: context).users
+            let users = try file.read(try file.path(in: context), in: context)
             var table = TextTable(["USER", "TENANT", "RIGHTS", "PASSWORDS"])
             var shown: Set<String> = []
             for credential in users.credentials where shown.insert(credential.user.name).inserted {
@@ -83,8 +82,8 @@ struct UserCommand: ParsableCommand {
 
         func run(in context: CommandContext) async throws -> ExitStatus {
             let path = try file.path(in: context)
-            let text = context.hasFile(path) ? try file.read(path, in: context).text : UserCommand.head
-            let known = try UserCommand.users(text, path)[name]
+            // A damaged file is reported before the password is asked for.
+            if context.hasFile(path) { _ = try file.read(path, in: context) }
             guard Users.isName(name) else {
                 throw CommandError(.usage, "invalid user name '\(name)': use \(Users.nameRule)")
             }
@@ -97,13 +96,16 @@ struct UserCommand: ParsableCommand {
                 }
                 return rights
             }
-            let user = User(name: name, tenant: tenant ?? known?.tenant, rights: rights ?? known?.rights ?? .all)
             let hash = isWithoutPassword || name == Users.defaultName ? nil : try password(in: context)
-            let separator = text.isEmpty || text.hasSuffix("\n") ? "" : "\n"
-            let changed = text + separator + "\(Credential(user: user, password: hash))\n"
-            // Nothing is written that a node would refuse.
-            _ = try UserCommand.users(changed, path)
-            try context.replaceFile(path, changed)
+            try context.editFile(path, initial: UserCommand.head) { text in
+                let known = try UserCommand.users(text, path)[name]
+                let user = User(name: name, tenant: tenant ?? known?.tenant, rights: rights ?? known?.rights ?? .all)
+                let separator = text.isEmpty || text.hasSuffix("\n") ? "" : "\n"
+                let changed = text + separator + "\(Credential(user: user, password: hash))\n"
+                // Nothing is written that a node would refuse.
+                _ = try UserCommand.users(changed, path)
+                return changed
+            }
             context.output("added \(name) to \(path); run 'henge reload' on each node\n")
             return .done
         }
@@ -140,17 +142,19 @@ struct UserCommand: ParsableCommand {
 
         func run(in context: CommandContext) async throws -> ExitStatus {
             let path = try file.path(in: context)
-            let (text, users) = try file.read(path, in: context)
-            guard users[name] != nil else { throw CommandError(.failed, "\(path) has no user \(name)") }
-            var lines = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
-            var places = lines.indices.filter { place in
-                lines[place].split(whereSeparator: { $0 == " " || $0 == "\t" }).first.map { $0 == name } ?? false
+            var what = name
+            try context.editFile(path) { text in
+                guard try UserCommand.users(text, path)[name] != nil else {
+                    throw CommandError(.failed, "\(path) has no user \(name)")
+                }
+                var lines = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
+                var places = lines.indices.filter { AccessLine.fields(lines[$0]).first == name[...] }
+                if older { places.removeLast() }
+                if places.isEmpty { throw CommandError(.failed, "\(name) has only one password") }
+                for place in places.reversed() { lines.remove(at: place) }
+                if older { what = "\(UserCommand.count(places.count)) of \(name)" }
+                return lines.joined(separator: "\n")
             }
-            if older { places.removeLast() }
-            if places.isEmpty { throw CommandError(.failed, "\(name) has only one password") }
-            for place in places.reversed() { lines.remove(at: place) }
-            try context.replaceFile(path, lines.joined(separator: "\n"))
-            let what = older ? "\(UserCommand.count(places.count)) of \(name)" : name
             context.output("removed \(what) from \(path); run 'henge reload' on each node\n")
             return .done
         }

@@ -4,13 +4,13 @@ package import Sealing
 /// A cluster key as people and files write it: its 32 bytes in base64.
 package enum ClusterKeyText {
     /// The longest file that is read for a key, in bytes.
-    package static let fileBytesMax = 1024
+    package static let fileBytesMax = 16 << 10
 
     package static func text(of key: ClusterKey) -> String { Data(key.material).base64EncodedString() }
 
     /// Reads a key; nil for what is none.
     package static func key(_ text: String) -> ClusterKey? {
-        let words = text.split(whereSeparator: \.isWhitespace)
+        let words = Array(TextFile.words(of: text).joined())
         guard words.count == 1 else { return nil }
         return Data(base64Encoded: String(words[0])).flatMap { ClusterKey(material: Array($0)) }
     }

@@ -4,10 +4,12 @@ private import Glibc
 package struct HostFacts: Hashable, Sendable {
     /// The host's name up to the first dot.
     package var name: String
-    /// Processors that are online.
+    /// Processors that the process may use.
     package var processors: Int
     /// Memory that the process may use, in bytes: the machine's, or less where its control group has a limit.
     package var memoryBytes: Int
+    /// Where the kernel begins to throttle the process.
+    package var memoryHighBytes = Int.max
     /// Whether the process runs as root.
     package var isRoot: Bool
     /// `$STATE_DIRECTORY`, which systemd sets for a unit with `StateDirectory=`.
@@ -48,39 +50,26 @@ package struct HostFacts: Hashable, Sendable {
         func path(_ name: String) -> String? {
             environment[name].flatMap { $0.hasPrefix("/") ? $0 : nil }
         }
-        return HostFacts(
+        let limits = ProcessLimits(reading: read)
+        var facts = HostFacts(
             name: failed || label.isEmpty ? "node" : label,
-            processors: sysconf(Int32(_SC_NPROCESSORS_ONLN)),
+            processors: min(sysconf(Int32(_SC_NPROCESSORS_ONLN)), limits.processors),
             isRoot: geteuid() == 0,
-            memoryBytes: min(sysconf(Int32(_SC_PHYS_PAGES)) * sysconf(Int32(_SC_PAGESIZE)), controlGroupLimit()),
+            memoryBytes: min(sysconf(Int32(_SC_PHYS_PAGES)) * sysconf(Int32(_SC_PAGESIZE)), limits.memoryBytes),
             stateDirectory: path("STATE_DIRECTORY"),
             runtimeDirectory: path("RUNTIME_DIRECTORY"),
             stateHome: path("XDG_STATE_HOME"),
             home: path("HOME")
         )
-    }
-
-    /// The least `memory.max` of the process's control group and those above it (cgroup v2).
-    private static func controlGroupLimit() -> Int {
-        // A line `0::/system.slice/henge.service`.
-        guard let line = read("/proc/self/cgroup").split(separator: "\n").first(where: { $0.hasPrefix("0::/") }) else {
-            return .max
-        }
-        var path = line.dropFirst("0::".count)
-        var limit = Int.max
-        while let slash = path.lastIndex(of: "/") {
-            let text = read("/sys/fs/cgroup\(path)/memory.max").prefix { $0.isNumber }
-            limit = min(limit, Int(text) ?? .max)
-            path = path[..<slash]
-        }
-        return limit
+        facts.memoryHighBytes = limits.memoryHighBytes
+        return facts
     }
 
     /// The start of a file of the kernel's; empty where there is none.
     private static func read(_ path: String) -> String {
         guard let file = fopen(path, "r") else { return "" }
         defer { fclose(file) }
-        var bytes = [UInt8](repeating: 0, count: 4096)
+        var bytes = [UInt8](repeating: 0, count: 16 << 10)
         let count = fread(&bytes, 1, bytes.count, file)
         return String(decoding: bytes.prefix(count), as: UTF8.self)
     }

@@ -77,6 +77,14 @@ extension NodeSettings {
         if tlsListen.isEmpty, tlsCertificate != nil {
             warnings.append("client.tls-certificate is set, but there is no TLS listener: set client.listen-tls")
         }
+        if memoryBytes > memoryBytesUnthrottled {
+            warnings.append(
+                """
+                memory \(Units.text(bytes: memoryBytes)) is more than the cgroup's memory.high of \
+                \(memoryBytesUnthrottled >> 20)MiB, above which the kernel throttles the node: lower --memory
+                """
+            )
+        }
         return warnings
     }
 

@@ -103,6 +103,7 @@ package struct NodeSettings: Hashable, Sendable {
     package var memoryBytes = 64 << 20
     /// What the host has; see `HostFacts`.
     package let memoryBytesAvailable: Int
+    package let memoryBytesUnthrottled: Int
 
     /// Worker threads, each with its own event loop. 1 to 256. One for each processor by default.
     package var workers: Int
@@ -168,6 +169,7 @@ package struct NodeSettings: Hashable, Sendable {
         name = host.name
         dataDirectory = host.dataDirectory(forNode: host.name)
         memoryBytesAvailable = host.memoryBytes
+        memoryBytesUnthrottled = min(host.memoryBytes, host.memoryHighBytes)
         adminSocket = host.adminSocket(dataDirectory: dataDirectory)
         adminSocketMode = host.runtimeDirectory == nil ? 0o600 : 0o660
         workers = min(max(host.processors, 1), Self.workersMax)
@@ -227,14 +229,17 @@ package struct NodeSettings: Hashable, Sendable {
             + seeds.map { ("cluster.seeds", $0.host) } + (advertise.map { [("cluster.advertise", $0)] } ?? [])
     }
 
-    /// The files that must be there before a node starts, with the settings that name them.
+    /// The settings that name a file which must be there before a node starts.
+    static let fileSettings: [(key: String, path: any KeyPath<NodeSettings, String?> & Sendable)] = [
+        ("client.tls-certificate", \.tlsCertificate), ("client.tls-key", \.tlsKey),
+        ("client.tls-client-ca", \.tlsClientAuthority), ("client.users-file", \.usersFile),
+        ("cluster.key-file", \.clusterKeyFile), ("admin.tokens-file", \.tokensFile),
+        ("admin.tls-certificate", \.adminCertificate), ("admin.tls-key", \.adminKey),
+    ]
+
+    /// Those files, with the settings that name them.
     package var files: [(key: String, path: String)] {
-        [
-            ("client.tls-certificate", tlsCertificate), ("client.tls-key", tlsKey),
-            ("client.tls-client-ca", tlsClientAuthority), ("client.users-file", usersFile),
-            ("cluster.key-file", clusterKeyFile), ("admin.tokens-file", tokensFile),
-            ("admin.tls-certificate", adminCertificate), ("admin.tls-key", adminKey),
-        ].compactMap { key, path in path.map { (key, $0) } }
+        Self.fileSettings.compactMap { key, path in self[keyPath: path].map { (key, $0) } }
     }
 
     /// Each worker's share of `bufferBytes`.

@@ -1,8 +1,8 @@
-import ClusterCore
+package import ClusterCore
 
 /// A value as a layer gave it: text from a flag or the environment, a typed value from the file.
 package enum SettingValue: Hashable, Sendable {
-    /// From a flag or the environment: any kind, lists separated by commas.
+    /// From a flag or the environment: any kind.
     case text(String)
     case string(String)
     case integer(Int)
@@ -24,14 +24,17 @@ package enum SettingValue: Hashable, Sendable {
         }
     }
 
+    /// The value as text, for the kinds whose values have no spaces or quotes at their ends.
     private var words: String? {
         switch self {
-        case .text(let text), .string(let text): text
-        default: nil
+        case .text(let text), .string(let text): text.unwrapped
+        case .integer(let value): String(value)
+        case .number(let value): String(value)
+        case .boolean(let value): String(value)
+        case .list, .other: nil
         }
     }
 
-    /// Any text.
     /// One that a key of the text protocol may have.
     func asCharacter() throws(SettingsError) -> UInt8 {
         let bytes = Array(try asString().utf8)
@@ -41,9 +44,12 @@ package enum SettingValue: Hashable, Sendable {
         return bytes[0]
     }
 
+    /// Any text, unchanged.
     func asString() throws(SettingsError) -> String {
-        guard let words else { throw mismatch("a string") }
-        return words
+        switch self {
+        case .text(let text), .string(let text): return text
+        default: throw mismatch("a string")
+        }
     }
 
     /// Any text; nil where it is empty.
@@ -54,6 +60,10 @@ package enum SettingValue: Hashable, Sendable {
 
     /// Permissions of a file, in octal.
     func asMode() throws(SettingsError) -> Int {
+        // TOML's 0o770 arrives as 504, like the digits 504. No octal literal of a mode reaches 600.
+        if case .integer(let value) = self, value < 600 {
+            throw SettingsError("a file mode as a number is ambiguous: write it in quotes, such as \"0770\"")
+        }
         guard let words, let mode = Int(words, radix: 8), (0...0o777).contains(mode) else {
             throw mismatch("an octal file mode such as 0700 or 0770")
         }
@@ -62,23 +72,16 @@ package enum SettingValue: Hashable, Sendable {
 
     /// True or false.
     func asBoolean() throws(SettingsError) -> Bool {
-        switch self {
-        case .boolean(let value): return value
-        case .text("true"): return true
-        case .text("false"): return false
+        switch words?.lowercased() {
+        case "true", "yes", "on", "1": return true
+        case "false", "no", "off", "0": return false
         default: throw mismatch("true or false")
         }
     }
 
     /// A whole number within `range`.
     func asInteger(in range: ClosedRange<Int>) throws(SettingsError) -> Int {
-        let value: Int? =
-            switch self {
-            case .text(let text): Int(text)
-            case .integer(let value): value
-            default: nil
-            }
-        guard let value, range.contains(value) else {
+        guard let value = words.flatMap({ Int($0) }), range.contains(value) else {
             throw mismatch("a whole number from \(range.lowerBound) to \(range.upperBound)")
         }
         return value
@@ -86,13 +89,7 @@ package enum SettingValue: Hashable, Sendable {
 
     /// A decimal number, in thousandths, within `range` of thousandths.
     func asThousandths(in range: ClosedRange<Int>) throws(SettingsError) -> Int {
-        let value: Double? =
-            switch self {
-            case .text(let text): Double(text)
-            case .integer(let value): Double(value)
-            case .number(let value): value
-            default: nil
-            }
+        let value = words.flatMap { Double($0) }
         let wanted =
             "a number from \(Units.decimal(thousandths: range.lowerBound)) to "
             + "\(Units.decimal(thousandths: range.upperBound)) with at most three decimals"
@@ -106,17 +103,12 @@ package enum SettingValue: Hashable, Sendable {
     func asBytes(in range: ClosedRange<Int>, of whole: Int? = nil) throws(SettingsError) -> Int {
         let value: Int?
         if let whole, let words, words.hasSuffix("%") {
-            guard let percent = Int(words.dropLast()), (1...100).contains(percent) else {
+            guard let share = Units.percentThousandths(words), (1000...100_000).contains(share) else {
                 throw mismatch("a percentage from 1% to 100%")
             }
-            value = whole / 100 * percent
+            value = Int(Int128(whole / 100) * Int128(share) / 1000)
         } else {
-            value =
-                switch self {
-                case .text(let text), .string(let text): Units.bytes(text)
-                case .integer(let value): value
-                default: nil
-                }
+            value = words.flatMap(Units.bytes)
         }
         guard let value else { throw mismatch("a size such as 512K, 64M, 1GiB or a number of bytes") }
         guard range.contains(value) else {
@@ -129,19 +121,13 @@ package enum SettingValue: Hashable, Sendable {
 
     /// A time with a unit, or a plain number of seconds.
     func asSeconds(in range: ClosedRange<Int>) throws(SettingsError) -> Int {
-        let value: Int? =
-            switch self {
-            case .text(let text), .string(let text): Units.seconds(text)
-            case .integer(let value): value
-            default: nil
-            }
-        guard let value, range.contains(value) else {
+        guard let value = words.flatMap(Units.seconds), range.contains(value) else {
             throw mismatch("a duration such as 30s, 5m or 1h, from \(range.lowerBound) to \(range.upperBound) seconds")
         }
         return value
     }
 
-    /// A time with the unit `ms` or `s`.
+    /// A time with a unit; a plain number could be seconds or milliseconds.
     func asMilliseconds(in range: ClosedRange<UInt64>) throws(SettingsError) -> UInt64 {
         guard let value = words.flatMap(Units.milliseconds), range.contains(value) else {
             let (least, most) = (Units.text(milliseconds: range.lowerBound), Units.text(milliseconds: range.upperBound))
@@ -151,44 +137,96 @@ package enum SettingValue: Hashable, Sendable {
     }
 
     /// An address or a name, with a port, which must be given where there is no default.
-    func asPlace(defaultPort: UInt16?) throws(SettingsError) -> HostAndPort {
-        guard let words, let place = HostAndPort(words, defaultPort: defaultPort) else {
-            throw mismatch(defaultPort == nil ? "HOST:PORT or [IPv6]:PORT" : "HOST, HOST:PORT, [IPv6] or [IPv6]:PORT")
+    ///
+    /// - Parameter isListener: a missing host, `*` and `0` stand for all addresses.
+    func asPlace(defaultPort: UInt16?, isListener: Bool = true) throws(SettingsError) -> HostAndPort {
+        let wanted = defaultPort == nil ? "HOST:PORT or [IPv6]:PORT" : "HOST, HOST:PORT, [IPv6] or [IPv6]:PORT"
+        guard var text = words else { throw mismatch(wanted) }
+        if text != "0", UInt16(text) != nil {
+            throw SettingsError(
+                "'\(text)' is a number, not an address: write \(isListener ? "0.0.0.0" : "HOST"):\(text)"
+            )
         }
+        if isListener, text.hasPrefix(":"), !text.hasPrefix("::") { text = "*" + text }
+        guard var place = HostAndPort(text, defaultPort: defaultPort) else { throw mismatch(wanted) }
+        if isListener, place.host == "*" || place.host == "0" { place.host = "0.0.0.0" }
+        guard place.hasValidHost else { throw mismatch(wanted) }
         return place
     }
 
-    /// Places: a list, one string, or text with commas. Empty parts of text are skipped.
-    func asPlaces(defaultPort: UInt16, atMost limit: Int) throws(SettingsError) -> [HostAndPort] {
-        let parts: [String]
+    /// The elements of a list. Commas and whitespace separate them, also within the strings of a TOML array.
+    func asList() throws(SettingsError) -> [String] {
+        let texts: [String]
         switch self {
-        case .text(let text):
-            parts = text.split(separator: ",").map { part in part.filter { $0 != " " } }.filter { !$0.isEmpty }
-        case .string(let text): parts = [text]
-        case .list(let texts): parts = texts
+        case .text(let text), .string(let text): texts = [text]
+        case .list(let elements): texts = elements
         default: throw mismatch("a list of strings")
         }
-        guard parts.count <= limit else {
-            throw SettingsError("too many addresses: \(parts.count), but the limit is \(limit)")
-        }
+        func parts(_ text: String) -> [String] { text.split { $0 == "," || $0.isWhitespace }.map(\.unwrapped) }
+        // Quotes may be around the whole list, or around each element.
+        return texts.flatMap { parts($0.unwrapped.contains { $0 == "\"" || $0 == "'" } ? $0 : $0.unwrapped) }
+    }
+
+    /// Addresses of other nodes.
+    func asPlaces(defaultPort: UInt16, atMost limit: Int) throws(SettingsError) -> [HostAndPort] {
+        try Self.places(try asList(), defaultPort: defaultPort, atMost: limit, areListeners: false)
+    }
+
+    /// Places to listen for clients. `none` removes those before it.
+    func asListeners(defaultPort: UInt16) throws(SettingsError) -> [HostAndPort] {
+        let parts = try asList().reversed().prefix { $0.lowercased() != "none" }.reversed()
+        return try Self.places(
+            Array(parts),
+            defaultPort: defaultPort,
+            atMost: NodeSettings.listenersMax,
+            areListeners: true
+        )
+    }
+
+    private static func places(
+        _ parts: [String],
+        defaultPort: UInt16,
+        atMost limit: Int,
+        areListeners: Bool
+    ) throws(SettingsError) -> [HostAndPort] {
         var places: [HostAndPort] = []
-        for part in parts { places.append(try SettingValue.text(part).asPlace(defaultPort: defaultPort)) }
+        for part in parts {
+            let place = try SettingValue.text(part).asPlace(defaultPort: defaultPort, isListener: areListeners)
+            guard !places.contains(place) else { continue }
+            guard places.count < limit else {
+                throw SettingsError("too many addresses: \(parts.count), but the limit is \(limit)")
+            }
+            places.append(place)
+        }
         return places
     }
 
-    /// Places to listen for clients; `none` is no place.
-    func asListeners(defaultPort: UInt16) throws(SettingsError) -> [HostAndPort] {
-        if words == "none" { return [] }
-        return try asPlaces(defaultPort: defaultPort, atMost: NodeSettings.listenersMax)
-    }
-
-    /// One of a few words.
+    /// One of a few words, in any case.
+    ///
+    /// - Parameter aliases: other words for some of them, in lower case.
     func asChoice<Choice: RawRepresentable & CaseIterable>(
-        _ type: Choice.Type
+        _ type: Choice.Type,
+        aliases: [String: Choice] = [:]
     ) throws(SettingsError) -> Choice where Choice.RawValue == String {
-        guard let words, let choice = Choice(rawValue: words) else {
+        guard let word = words?.lowercased(), let choice = Choice(rawValue: word) ?? aliases[word] else {
             throw mismatch("one of \(Choice.allCases.map(\.rawValue).joined(separator: ", "))")
         }
         return choice
+    }
+}
+
+extension HostAndPort {
+    /// Whether the host is an IP address or has the form of a host name. The resolver would take a number for an address.
+    package var hasValidHost: Bool {
+        if IPAddress(host) != nil { return true }
+        let labels = (host.hasSuffix(".") ? host.dropLast() : host[...]).split(
+            separator: ".",
+            omittingEmptySubsequences: false
+        )
+        return !host.allSatisfy(\.isNumber)
+            && labels.allSatisfy { label in
+                !label.isEmpty && label.first != "-"
+                    && label.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-" || $0 == "_") }
+            }
     }
 }

@@ -35,20 +35,16 @@ package struct FlagValue: Codable, Hashable, Sendable {
 
 /// What a node's command line says.
 package struct NodeFlags: Codable, Hashable, Sendable {
-    /// The path of the settings file.
+    /// The paths of the settings file and of a memcached.conf.
     package var file: String?
-    /// See `SettingsLayers.clientPort`.
-    package var clientPort: UInt16?
-    package var values: [FlagValue]
+    package var memcachedFile: String?
+    package var memcachedArguments: [String] = []
+    package var values: [FlagValue] = []
 
-    package init(file: String?, clientPort: UInt16? = nil, values: [FlagValue] = []) {
-        self.file = file
-        self.clientPort = clientPort
-        self.values = values
-    }
+    package init() {}
 }
 
-/// The layers that make up a node's settings: defaults, then a file, then the environment, then flags.
+/// The layers that make up a node's settings: defaults, a file, a memcached.conf, the environment, and flags.
 package struct SettingsLayers: Sendable {
     /// What the defaults depend on.
     package var host: HostFacts
@@ -56,12 +52,28 @@ package struct SettingsLayers: Sendable {
     /// All variables; those that do not begin with `HENGE_` are left alone.
     package var environment: [String: String] = [:]
     package var flags: [FlagValue] = []
-    /// `-p`: replaces the port of every place to listen for clients, whichever layer named it.
-    package var clientPort: UInt16?
+    package var memcachedFile: (name: String, text: String)?
+    /// memcached's options among the flags.
+    package var memcachedArguments: [String] = []
+    /// Whether a file exists.
+    package var hasFile: @Sendable (_ path: String) -> Bool = { _ in true }
 
     package init(host: HostFacts) {
         self.host = host
     }
+
+    /// Takes a command line, and reads the files that it names.
+    package mutating func take(_ given: NodeFlags, readFile: (_ path: String) throws -> String) throws {
+        file = try given.file.map { try SettingsFile(name: $0, text: readFile($0)) }
+        memcachedFile = try given.memcachedFile.map { ($0, try readFile($0)) }
+        (flags, memcachedArguments) = (given.values, given.memcachedArguments)
+    }
+
+    /// With quotes or whitespace removed, these would name another directory, socket, cluster or zone than they did for a
+    /// running node.
+    private static let verbatimKeys: Set<String> = [
+        "data-dir", "client.unix-socket", "admin.socket", "cluster.name", "zone",
+    ]
 
     /// Variables that the programs read themselves.
     private static let reservedNames: Set<String> = ["HENGE_NODE", "HENGE_TOKEN", "HENGE_CA"]
@@ -79,34 +91,39 @@ package struct SettingsLayers: Sendable {
     private func examine() -> (ResolvedSettings, faults: [SettingsError]) {
         var resolved = ResolvedSettings(settings: NodeSettings(host: host), layers: self)
         var faults = file?.faults ?? []
-        func apply(_ setting: Setting, _ value: SettingValue, _ origin: SettingOrigin) {
-            do throws(SettingsError) {
-                try resolved.apply(setting, value, origin)
-            } catch {
-                faults.append(error)
+        func check(_ body: () throws(SettingsError) -> Void) {
+            do { try body() } catch { faults.append(error) }
+        }
+        for (setting, value, place) in file?.values ?? [] {
+            check { () throws(SettingsError) in try resolved.apply(setting, located(value, of: setting), .file(place)) }
+        }
+        if let (name, text) = memcachedFile {
+            check { () throws(SettingsError) in
+                try resolved.apply([], try MemcachedOptions(file: name, text: text, host: host))
             }
         }
-        for (setting, value, place) in file?.values ?? [] { apply(setting, value, .file(place)) }
         faults += strangeNames
         for setting in SettingsTable.all {
+            let name = setting.environmentName
             // Service managers cannot unset a variable, only empty it.
-            guard let text = environment[setting.environmentName], !text.isEmpty else { continue }
-            apply(setting, .text(text), .environment(setting.environmentName))
+            guard var text = environment[name], !text.unwrapped.isEmpty else { continue }
+            if setting.kind == .text, text != text.unwrapped {
+                // A cluster name or zone with a control character has never been valid.
+                if text.last == "\r", setting.key == "cluster.name" || setting.key == "zone" { text.removeLast() }
+                if !Self.verbatimKeys.contains(setting.key) { text = text.unwrapped }
+                if text != text.unwrapped {
+                    resolved.notes.append("\(name) has quotes or whitespace at its ends, which are part of the value")
+                }
+            }
+            check { () throws(SettingsError) in try resolved.apply(setting, .text(text), .environment(name)) }
         }
-        for flag in flags {
-            guard let setting = SettingsTable.setting(flag.key) else {
-                preconditionFailure("flag \(flag.flag) is for \(flag.key), which is not in the table")
-            }
-            if case .flag(let earlier)? = resolved.origins[flag.key] {
-                faults.append(SettingsError("\(earlier) and \(flag.flag) set the same thing: use only one of them"))
-            }
-            apply(setting, .text(flag.text), .flag(flag.flag))
+        check { () throws(SettingsError) in
+            try resolved.apply(flags, try MemcachedOptions(arguments: memcachedArguments, host: host))
         }
-        if let clientPort {
-            for index in resolved.settings.clientListen.indices {
-                resolved.settings.clientListen[index].port = clientPort
-            }
-            resolved.origins["client.listen"] = .flag("-p")
+        if resolved.origins["client.unix-socket"] == .flag("--unix-socket"), resolved.origins["client.listen"] == nil {
+            resolved.notes.append(
+                "unlike in memcached, --unix-socket leaves the TCP port open; --listen none closes it"
+            )
         }
         if resolved.origins["data-dir"] == nil {
             resolved.settings.dataDirectory = host.dataDirectory(forNode: resolved.settings.name)
@@ -115,6 +132,15 @@ package struct SettingsLayers: Sendable {
             resolved.settings.adminSocket = host.adminSocket(dataDirectory: resolved.settings.dataDirectory)
         }
         return (resolved, faults + resolved.settings.faults)
+    }
+
+    /// A relative path to a file is relative to the working directory if the file is there, and else to the settings file.
+    private func located(_ value: SettingValue, of setting: Setting) -> SettingValue {
+        guard case .string(let path) = value, !path.isEmpty, !path.hasPrefix("/"),
+            NodeSettings.fileSettings.contains(where: { $0.key == setting.key }), !hasFile(path),
+            let name = file?.name, let slash = name.lastIndex(of: "/"), hasFile(name[...slash] + path)
+        else { return value }
+        return .string(name[...slash] + path)
     }
 
     /// Variables that look like settings and are none.
@@ -146,6 +172,7 @@ package struct SettingsLayers: Sendable {
 package struct ResolvedSettings: Sendable {
     package fileprivate(set) var settings: NodeSettings
     fileprivate var origins: [String: SettingOrigin] = [:]
+    fileprivate var notes: [String] = []
     /// What they were made from.
     private let layers: SettingsLayers
 
@@ -154,14 +181,20 @@ package struct ResolvedSettings: Sendable {
         self.layers = layers
     }
 
+    /// What works but is worth a line at the start.
+    package var warnings: [String] { notes + settings.warnings }
+
     package var flags: NodeFlags {
-        NodeFlags(file: layers.file?.name, clientPort: layers.clientPort, values: layers.flags)
+        var flags = NodeFlags()
+        (flags.file, flags.memcachedFile) = (layers.file?.name, layers.memcachedFile?.name)
+        (flags.values, flags.memcachedArguments) = (layers.flags, layers.memcachedArguments)
+        return flags
     }
 
-    /// The same layers with the file as it is now.
+    /// The same layers with the files as they are now.
     package func readAgain(_ readFile: (_ path: String) throws -> String) throws -> ResolvedSettings {
         var layers = layers
-        if let name = layers.file?.name { layers.file = try SettingsFile(name: name, text: readFile(name)) }
+        try layers.take(flags, readFile: readFile)
         return try layers.resolve()
     }
 
@@ -201,6 +234,27 @@ package struct ResolvedSettings: Sendable {
             throw error.at(origin)
         }
         origins[setting.key] = origin
+    }
+
+    /// Applies one layer of flags and options.
+    fileprivate mutating func apply(_ flags: [FlagValue], _ options: MemcachedOptions) throws(SettingsError) {
+        let all = flags + options.values
+        for (index, flag) in all.enumerated() {
+            guard let setting = SettingsTable.setting(flag.key) else {
+                throw SettingsError("\(flag.flag) is not a flag of this release")
+            }
+            if let earlier = all[..<index].first(where: { $0.key == flag.key }) {
+                throw SettingsError("\(earlier.flag) and \(flag.flag) set the same thing: use only one of them")
+            }
+            try apply(setting, .text(flag.text), .flag(flag.flag))
+        }
+        notes += options.warnings
+        guard let port = options.port else { return }
+        guard !flags.contains(where: { $0.key == "client.listen" }) else {
+            throw SettingsError("-p and --listen set the same thing: specify the port in --listen")
+        }
+        for index in settings.clientListen.indices { settings.clientListen[index].port = port }
+        origins["client.listen"] = .flag("-p")
     }
 
     /// Each setting with its value in `settings`, which may have changed since, as the file writes it; and its origin.

@@ -27,7 +27,7 @@ package enum SettingsTable {
             .text,
             help: """
                 directory for the node's persistent state: its id and generation, the cluster log and the cluster \
-                keys; cached items are never written to disk
+                keys; cached items are written there only with --save-on-stop
                 """,
             computed: true,
             show: { quoted($0.dataDirectory) },
@@ -38,7 +38,7 @@ package enum SettingsTable {
             "--workers",
             .integer,
             unit: "threads",
-            help: "number of worker threads, 1 to 256; defaults to one per CPU",
+            help: "number of worker threads, 1 to 256; defaults to one per CPU that the process may use",
             computed: true,
             show: { String($0.workers) },
             apply: { value, settings throws(SettingsError) in
@@ -141,7 +141,8 @@ package enum SettingsTable {
             .choice,
             help: "minimum TLS version for memcached clients: 1.2 or 1.3",
             show: { quoted($0.tlsMinimum.rawValue) },
-            apply: { value, settings throws(SettingsError) in settings.tlsMinimum = try value.asChoice(TLSVersion.self)
+            apply: { value, settings throws(SettingsError) in
+                settings.tlsMinimum = try value.asChoice(TLSVersion.self, aliases: ["tlsv1.2": .v12, "tlsv1.3": .v13])
             }
         ),
         Setting(
@@ -381,7 +382,7 @@ package enum SettingsTable {
             apply: { value, settings throws(SettingsError) in
                 settings.memoryBytes = try value.asBytes(
                     in: NodeSettings.memoryBytesMin...(1 << 46),
-                    of: settings.memoryBytesAvailable
+                    of: settings.memoryBytesUnthrottled
                 )
             }
         ),
@@ -529,7 +530,8 @@ package enum SettingsTable {
                 """,
             show: { quoted($0.metricsListen?.description ?? "") },
             apply: { value, settings throws(SettingsError) in
-                settings.metricsListen = try value.asOptionalString() == nil ? nil : value.asPlace(defaultPort: nil)
+                settings.metricsListen =
+                    value == .text("") || value == .string("") ? nil : try value.asPlace(defaultPort: nil)
             }
         ),
         Setting(
@@ -557,7 +559,12 @@ package enum SettingsTable {
             .choice,
             help: "minimum severity of log messages: trace, debug, info, notice, warning, error or critical",
             show: { quoted($0.logLevel.rawValue) },
-            apply: { value, settings throws(SettingsError) in settings.logLevel = try value.asChoice(LogLevel.self) }
+            apply: { value, settings throws(SettingsError) in
+                settings.logLevel = try value.asChoice(
+                    LogLevel.self,
+                    aliases: ["warn": .warning, "err": .error, "crit": .critical]
+                )
+            }
         ),
     ]
 

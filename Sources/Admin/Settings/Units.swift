@@ -1,22 +1,25 @@
 /// Sizes, times and decimals as people write them.
 package enum Units {
-    /// Parses a size: digits, perhaps with a unit of 1024 (`K` `M` `G` `T`, also as `KB`, `KiB`, in either case).
+    /// Parses a size: a number, perhaps with a unit of 1024 (`K` `M` `G` `T`, also as `KB`, `Ki` and `KiB`, in either case).
+    /// Only a number with such a unit may have decimals.
     ///
     /// Nil for anything else and for what does not fit.
     package static func bytes(_ text: String) -> Int? {
-        let digits = text.prefix { $0.isASCII && $0.isNumber }
-        guard let count = Int(digits) else { return nil }
-        let shift: Int
-        switch text.dropFirst(digits.count).lowercased() {
-        case "", "b": shift = 0
-        case "k", "kb", "kib": shift = 10
-        case "m", "mb", "mib": shift = 20
-        case "g", "gb", "gib": shift = 30
-        case "t", "tb", "tib": shift = 40
-        default: return nil
-        }
-        let (product, overflow) = count.multipliedReportingOverflow(by: 1 << shift)
-        return overflow ? nil : product
+        var rest = text[...]
+        guard let number = Quantity(&rest), rest.isEmpty else { return nil }
+        let unit = number.unit.lowercased()
+        if unit.isEmpty || unit == "b" { return number.hasDecimals ? nil : number.times(1) }
+        guard let power = ["k", "m", "g", "t"].firstIndex(of: unit.prefix(1)),
+            ["", "b", "i", "ib"].contains(unit.dropFirst())
+        else { return nil }
+        return number.times(1 << (10 * (power + 1)))
+    }
+
+    /// Parses a percentage such as `62.5%`, in thousandths of a percent.
+    static func percentThousandths(_ text: String) -> Int? {
+        var rest = text[...]
+        guard let number = Quantity(&rest), number.unit == "%", rest.isEmpty else { return nil }
+        return number.times(1000)
     }
 
     /// The shortest exact form that `bytes(_:)` reads: `64MiB`, `1536`.
@@ -27,19 +30,11 @@ package enum Units {
         return String(bytes)
     }
 
-    /// Parses a time: digits, perhaps with `s`, `m` or `h`; in seconds. Nil for anything else.
+    /// Parses a duration of whole seconds. A plain number is seconds.
     package static func seconds(_ text: String) -> Int? {
-        let digits = text.prefix { $0.isASCII && $0.isNumber }
-        guard let count = Int(digits) else { return nil }
-        let factor: Int
-        switch text.dropFirst(digits.count) {
-        case "", "s": factor = 1
-        case "m": factor = 60
-        case "h": factor = 3600
-        default: return nil
-        }
-        let (product, overflow) = count.multipliedReportingOverflow(by: factor)
-        return overflow ? nil : product
+        let isPlain = text.utf8.allSatisfy { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }
+        guard let total = milliseconds(isPlain ? text + "s" : text), total.isMultiple(of: 1000) else { return nil }
+        return Int(total / 1000)
     }
 
     /// A time that `seconds(_:)` reads, in hours if they are whole: `24h`, `90s`.
@@ -47,15 +42,25 @@ package enum Units {
         seconds > 0 && seconds % 3600 == 0 ? "\(seconds / 3600)h" : "\(seconds)s"
     }
 
-    /// Parses a short time: digits with `ms` or `s`. Nil for anything else; a plain number could mean either.
+    private static let timeUnits: [(names: [String], milliseconds: Int)] = [
+        (["d", "day", "days"], 86_400_000), (["h", "hr", "hour", "hours"], 3_600_000),
+        (["m", "min", "mins", "minute", "minutes"], 60_000), (["s", "sec", "secs", "second", "seconds"], 1000),
+        (["ms", "msec"], 1),
+    ]
+
+    /// Parses a duration such as `1500ms`, `1.5s` or `1h 30min`. Every number needs a unit, and the units must descend.
     static func milliseconds(_ text: String) -> UInt64? {
-        let digits = text.prefix { $0.isASCII && $0.isNumber }
-        guard let count = UInt32(digits) else { return nil }
-        switch text.dropFirst(digits.count) {
-        case "ms": return UInt64(count)
-        case "s": return UInt64(count) * 1000
-        default: return nil
-        }
+        var (rest, units, total) = (text[...], timeUnits[...], 0)
+        repeat {
+            // To systemd, M is a month.
+            guard let number = Quantity(&rest), number.unit != "M",
+                let index = units.firstIndex(where: { $0.names.contains(number.unit.lowercased()) }),
+                let part = number.times(units[index].milliseconds), part <= .max - total
+            else { return nil }
+            total += part
+            units = units[(index + 1)...]
+        } while !rest.isEmpty
+        return UInt64(total)
     }
 
     /// A time that `milliseconds(_:)` reads, in seconds if they are whole: `2s`, `600ms`.
@@ -68,5 +73,47 @@ package enum Units {
         var places = String(1000 + thousandths % 1000).dropFirst()
         while places.count > 1, places.last == "0" { places.removeLast() }
         return "\(thousandths / 1000).\(places)"
+    }
+}
+
+/// A decimal number and the unit after it.
+private struct Quantity {
+    private static let decimalsMax = 6
+
+    private let whole: Int
+    /// The decimals as a fraction.
+    private let numerator: Int
+    private let denominator: Int
+    let unit: Substring
+
+    /// Takes one from the start of `text`, with the spaces after the number and after the unit.
+    init?(_ text: inout Substring) {
+        func take(_ isPart: (Character) -> Bool) -> Substring {
+            let part = text.prefix(while: isPart)
+            text = text[part.endIndex...]
+            return part
+        }
+        func isDigit(_ character: Character) -> Bool { character.isASCII && character.isNumber }
+        guard let whole = Int(take(isDigit)) else { return nil }
+        var decimals: Substring = ""
+        if text.first == "." {
+            text.removeFirst()
+            decimals = take(isDigit)
+            guard (1...Self.decimalsMax).contains(decimals.count) else { return nil }
+        }
+        self.whole = whole
+        numerator = Int(decimals) ?? 0
+        denominator = decimals.reduce(1) { product, _ in product * 10 }
+        _ = take { $0 == " " }
+        unit = take { $0.isLetter || $0 == "%" }
+        _ = take { $0 == " " }
+    }
+
+    var hasDecimals: Bool { denominator > 1 }
+
+    /// Rounded down; nil if it does not fit. `factor` is at most 2^40.
+    func times(_ factor: Int) -> Int? {
+        let (product, overflow) = whole.multipliedReportingOverflow(by: factor)
+        return overflow || product > .max - factor ? nil : product + numerator * factor / denominator
     }
 }

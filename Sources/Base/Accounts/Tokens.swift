@@ -56,8 +56,8 @@ package struct Tokens: Hashable, Sendable {
         var holders: [TokenHolder] = []
         for (index, line) in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).enumerated() {
             func fail(_ reason: String) -> UsersError { UsersError(line: index + 1, reason: reason) }
-            let words = line.split(whereSeparator: { $0 == " " || $0 == "\t" || $0 == "\r" }).map(String.init)
-            guard let name = words.first, !name.hasPrefix("#") else { continue }
+            let words = AccessLine.fields(line).map(String.init)
+            guard let name = words.first else { continue }
             guard words.count == 3 else { throw fail("expected 3 fields (NAME ROLE HASH), found \(words.count)") }
             guard Users.isName(name) else { throw fail("invalid token name: use \(Users.nameRule)") }
             guard let role = Role(rawValue: words[1]) else {
@@ -95,6 +95,7 @@ package struct Tokens: Hashable, Sendable {
     }
 
     fileprivate static func digest(_ token: String) -> [UInt8] {
+        precondition(sodium_init() >= 0, "libsodium does not start")
         let input = Array(token.utf8)
         var digest = [UInt8](repeating: 0, count: bytes)
         let status = crypto_generichash(&digest, digest.count, input, UInt64(input.count), nil, 0)

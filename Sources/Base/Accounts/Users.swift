@@ -142,8 +142,8 @@ package struct Users: Hashable, Sendable {
         _ line: Substring,
         _ fail: (String) -> UsersError
     ) throws(UsersError) -> Credential? {
-        let words = line.split(whereSeparator: { $0 == " " || $0 == "\t" || $0 == "\r" })
-        guard let first = words.first, !first.hasPrefix("#") else { return nil }
+        let words = AccessLine.fields(line)
+        if words.isEmpty { return nil }
         guard words.count == 4 else { throw fail("expected 4 fields (USER TENANT RIGHTS HASH), found \(words.count)") }
         let (name, tenant) = (String(words[0]), words[1] == "-" ? nil : String(words[1]))
         guard isName(name) else { throw fail("invalid user name '\(shortened(name))': use \(nameRule)") }

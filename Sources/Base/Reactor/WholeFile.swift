@@ -28,7 +28,7 @@ package enum WholeFile {
 
     /// Puts `bytes` in the place of a file. After a loss of power either the old content is there or the new one, whole.
     ///
-    /// - Parameter mode: the permissions of a new file. One that was there keeps its own, and under root its owner.
+    /// - Parameter mode: the permissions of a new file. One that was there keeps its own and its group, and under root its owner.
     package static func replace(_ path: String, with bytes: [UInt8], mode: mode_t) throws(SystemError) {
         let operation = SystemError.Operation.other("write \(path)")
         var status = stat()
@@ -38,7 +38,11 @@ package enum WholeFile {
         let descriptor = open(beside, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, isNew ? mode : status.st_mode & 0o777)
         guard descriptor >= 0 else { throw .last(operation) }
         defer { close(descriptor) }
-        if !isNew, geteuid() == 0 { _ = fchown(descriptor, status.st_uid, status.st_gid) }
+        if !isNew {
+            _ = fchown(descriptor, geteuid() == 0 ? status.st_uid : .max, status.st_gid)
+            // The umask has applied to the mode.
+            _ = fchmod(descriptor, status.st_mode & 0o777)
+        }
         guard write(bytes, to: descriptor), fsync(descriptor) == 0, rename(beside, path) == 0 else {
             throw .last(operation)
         }

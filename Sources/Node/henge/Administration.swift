@@ -20,7 +20,7 @@ final class Administration: NodeAdministration {
     let nodeSettings: NodeSettings
     let others: MemberReports
     private let writer: LogWriter
-    private let allowedBytes = HostFacts.current(environment: [:]).memoryBytes
+    private let allowedBytes = NodeSettings(host: .current(environment: [:])).memoryBytesUnthrottled
     private let running: RunningSettings
     private let restarts: RestartTasks
     private let recorder: FiguresRecorder

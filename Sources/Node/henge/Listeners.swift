@@ -33,8 +33,19 @@ final class Listeners: ClientListenerSource {
             }
         }
 
+        /// Throws if this host does not have the address. The port is left alone, because a node may be about to take it.
+        func probeAddress() throws(CommandError) {
+            switch self {
+            case .tcp(let endpoint), .udp(let endpoint): try Place.tcp(Endpoint(endpoint.address, port: 0)).probe()
+            case .admin(let address): try Place.tcp(try Endpoint(resolving: address)).probeAddress()
+            case .unix: break
+            }
+        }
+
         /// Throws if it cannot be opened.
-        func probe() throws(CommandError) {
+        ///
+        /// - Parameter mayBeInUse: a port that is in use is no error.
+        func probe(mayBeInUse: Bool = false) throws(CommandError) {
             var place = self
             if case .admin(let address) = self { place = .tcp(try Endpoint(resolving: address)) }
             do throws(SystemError) {
@@ -45,7 +56,7 @@ final class Listeners: ClientListenerSource {
                 case .admin: break
                 }
             } catch {
-                throw CommandError(cannotStart: error)
+                guard mayBeInUse, error.code == EADDRINUSE else { throw CommandError(cannotStart: error) }
             }
         }
     }
@@ -64,11 +75,10 @@ final class Listeners: ClientListenerSource {
     }
 
     /// All places of a node with these settings.
-    static func places(_ settings: NodeSettings) throws(CommandError) -> [Place] {
-        let cluster = try Endpoint(resolving: settings.clusterListen)
+    static func places(_ settings: NodeSettings, _ configuration: RuntimeConfiguration) -> [Place] {
+        let cluster = configuration.clusterListen
         var places: [Place] = (settings.gossip == .tcp ? [] : [.udp(cluster)]) + [.tcp(cluster)]
-        for place in settings.clientListen + settings.tlsListen { places.append(.tcp(try Endpoint(resolving: place))) }
-        places += [settings.unixSocket, settings.adminSocket].compactMap { $0.map { .unix(path: $0) } }
+        places += configuration.clientPlaces.map(Place.init) + [.unix(path: settings.adminSocket)]
         return places + [settings.adminListen, settings.metricsListen].compactMap { $0.map(Place.admin) }
     }
 
@@ -147,8 +157,9 @@ final class Listeners: ClientListenerSource {
 }
 
 extension CommandError {
-    /// Why the node does not start. A port that is taken may be free in a moment, so a service manager tries again.
+    /// Why the node does not start. A port may be free in a moment, and an address may come up, so a service manager tries
+    /// again.
     init(cannotStart error: SystemError) {
-        self.init(error.code == EADDRINUSE ? .portTaken : .usage, "\(error)")
+        self.init(error.code == EADDRINUSE || error.code == EADDRNOTAVAIL ? .portTaken : .usage, "\(error)")
     }
 }

@@ -105,49 +105,53 @@ final class LogFile: Sendable {
     var hasFailed: Bool { state.withLock { $0.hasFailed || $0.isDisabled } }
 
     /// Whether the write is on disk. Waits for it.
-    func write(_ write: LogWrite) -> Bool {
+    ///
+    /// - Parameter report: gets the error that makes the log fail.
+    func write(_ write: LogWrite, report: (SystemError) -> Void) -> Bool {
         state.withLock { state in
             if state.hasFailed || state.isDisabled { return false }
             let start = state.journal.length
-            switch state.journal.take(write) {
-            case .append(let bytes): state.hasFailed = !Self.append(bytes, at: start, to: state.descriptor)
-            case .replace(let bytes): state.hasFailed = !replace(with: bytes, &state)
+            do throws(SystemError) {
+                switch state.journal.take(write) {
+                case .append(let bytes): try append(bytes, at: start, to: state.descriptor)
+                case .replace(let bytes): try replace(with: bytes, &state)
+                }
+            } catch {
+                state.hasFailed = true
+                report(error)
             }
             return !state.hasFailed
         }
     }
 
     /// Whether the log on disk is this one now.
-    func replace(by stored: StoredLog) -> Bool {
+    func replace(by stored: StoredLog, report: (SystemError) -> Void) -> Bool {
         state.withLock { state in
             if state.isDisabled { return false }
             state.journal = LogJournal(stored)
-            state.hasFailed = !replace(with: state.journal.whole(), &state)
+            do throws(SystemError) {
+                try replace(with: state.journal.whole(), &state)
+                state.hasFailed = false
+            } catch {
+                state.hasFailed = true
+                report(error)
+            }
             return !state.hasFailed
         }
     }
 
-    private static func append(_ bytes: [UInt8], at start: Int, to descriptor: Int32) -> Bool {
-        var written = 0
-        while written < bytes.count {
-            let count = bytes.withUnsafeBytes {
-                pwrite(descriptor, $0.baseAddress?.advanced(by: written), bytes.count - written, off_t(start + written))
-            }
-            if count < 0, errno == EINTR { continue }
-            if count <= 0 { return false }
-            written += count
-        }
-        return fdatasync(descriptor) == 0
+    private var path: String { directory + "/" + Self.name }
+
+    private func append(_ bytes: [UInt8], at start: Int, to descriptor: Int32) throws(SystemError) {
+        guard lseek(descriptor, off_t(start), SEEK_SET) >= 0, WholeFile.write(bytes, to: descriptor),
+            fdatasync(descriptor) == 0
+        else { throw .last(.other("write \(path)")) }
     }
 
-    private func replace(with bytes: [UInt8], _ state: inout State) -> Bool {
-        do throws(SystemError) {
-            try WholeFile.replace(directory + "/" + Self.name, with: bytes, mode: 0o600)
-        } catch {
-            return false
-        }
+    private func replace(with bytes: [UInt8], _ state: inout State) throws(SystemError) {
+        try WholeFile.replace(path, with: bytes, mode: 0o600)
         if state.descriptor >= 0 { close(state.descriptor) }
-        state.descriptor = open(directory + "/" + Self.name, O_WRONLY | O_CLOEXEC)
-        return state.descriptor >= 0
+        state.descriptor = open(path, O_WRONLY | O_CLOEXEC)
+        guard state.descriptor >= 0 else { throw .last(.other("write \(path)")) }
     }
 }

@@ -19,15 +19,13 @@ enum Main {
         } else if arguments.first == "serve" {
             let image = ProcessImage()
             let predecessor = Predecessor(image)
-            // systemd may have started this process with other arguments.
-            if let known = predecessor.manifest?.flags, known.arguments == CommandLine.arguments {
-                flags = known.parsed
-            }
+            flags = predecessor.flags
             start = { try await Server.run($0, image, predecessor) }
         } else {
             start = { _ in preconditionFailure("only 'serve' starts a node") }
         }
         var context = CommandContext.process(version: version, start: start)
+        context.checkStart = { resolved throws(CommandError) in try Preflight.check(resolved) }
         context.protocolVersions = Int(Frame.oldestVersion)...Int(Frame.version)
         if let flags { exit(await HengeProgram.serve(flags, in: context)) }
         exit(await HengeProgram.run(arguments, in: context))

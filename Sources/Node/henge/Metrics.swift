@@ -787,8 +787,18 @@ enum Metrics {
         }
 
         mutating func sample(_ name: String, _ labels: [(String, String)], _ value: some CustomStringConvertible) {
-            let list = labels.map { "\($0.0)=\"\($0.1)\"" }.joined(separator: ",")
+            let list = labels.map { "\($0.0)=\"\(Self.escaped($0.1))\"" }.joined(separator: ",")
             text += list.isEmpty ? "\(name) \(value)\n" : "\(name){\(list)} \(value)\n"
+        }
+
+        /// A label's value as the exposition format needs it.
+        private static func escaped(_ value: String) -> String {
+            var result = ""
+            for scalar in value.unicodeScalars {
+                if scalar == "\\" || scalar == "\"" || scalar == "\n" { result += "\\" }
+                result.unicodeScalars.append(scalar == "\n" ? "n" : scalar)
+            }
+            return result
         }
 
         /// `bounds` in microseconds; `counts` up to each of them and, last, of all; `sum` in seconds.

@@ -118,11 +118,17 @@ final class NodeFiles: NodeStorage {
     }
 
     func store(_ write: LogWrite, done: @escaping @Sendable (Bool) -> Void) {
-        logDisk.async { [logFile = data.log] in done(logFile.write(write)) }
+        logDisk.async { [logFile = data.log, logger] in done(logFile.write(write) { Self.report($0, to: logger) }) }
     }
 
     func replaceLog(by stored: StoredLog, done: @escaping @Sendable (Bool) -> Void) {
-        logDisk.async { [logFile = data.log] in done(logFile.replace(by: stored)) }
+        logDisk.async { [logFile = data.log, logger] in
+            done(logFile.replace(by: stored) { Self.report($0, to: logger) })
+        }
+    }
+
+    private static func report(_ error: SystemError, to logger: Logger) {
+        logger.error("cannot save the cluster log", metadata: ["error": "\(error)"])
     }
 
     func beginLife(done: @escaping @Sendable (UInt64) -> Void) {

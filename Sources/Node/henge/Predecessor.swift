@@ -1,9 +1,11 @@
 import CacheNode
 import ClusterCore
+import FoundationEssentials
 import Glibc
 import Logging
 import NodeRuntime
 import Reactor
+import Settings
 import SystemdSupport
 
 /// What the previous process has left for this one in a hot restart.
@@ -36,6 +38,12 @@ struct Predecessor {
         for descriptor in Set(descriptors).subtracting(manifest?.descriptors ?? []) { close(descriptor) }
         // It would keep the ports and the data directory's lock.
         if manifest == nil { while recv(bundle.socket, nil, 0, Int32(MSG_DONTWAIT | MSG_TRUNC)) > 0 {} }
+    }
+
+    /// The command line as the preflight has parsed it. Nil if systemd has started this process with other arguments.
+    var flags: NodeFlags? {
+        guard let flags = manifest?.flags, flags.arguments == CommandLine.arguments else { return nil }
+        return try? JSONDecoder().decode(NodeFlags.self, from: Data(flags.parsed.utf8))
     }
 
     /// Empties the bundle. Call it before anything is changed, or a later start would use an outdated checkpoint and

@@ -6,6 +6,7 @@ import Logging
 import Membership
 import NodeRuntime
 import Reactor
+import Sealing
 import Settings
 
 /// Asks the installed program whether it would start in this process's place.
@@ -25,8 +26,9 @@ enum Preflight {
 
     struct Reply: Codable {
         var keepsStore: Bool
-        /// Parsing the command line takes the next process milliseconds, in which clients would wait.
-        var flags: NodeFlags?
+        /// `NodeFlags` as JSON, which the running node passes on unread. Parsing the command line would take the next
+        /// process milliseconds, in which clients wait.
+        var flags: String?
     }
 
     static let flag = "--preflight="
@@ -86,7 +88,6 @@ enum Preflight {
         else {
             throw CommandError(.usage, "it cannot take over from the running program; stop and start the node instead")
         }
-        let logger = Logger(label: "henge") { _ in SwiftLogNoOpLogHandler() }
         let given = resolved.settings
         func requireUnchanged(_ name: String, _ value: String) throws(CommandError) {
             guard let running = request.fixed[name], running != value else { return }
@@ -99,30 +100,45 @@ enum Preflight {
         let identity = try IdentityFile.read(in: given.dataDirectory) ?? NodeIdentity()
         _ = try LogFile.read(in: given.dataDirectory)
         let stored = try KeyRingFile.load(from: given.dataDirectory)
-        let keyRing = try ClusterSecurity.keyRing(stored: stored, given, logger)
-        let settings = try ClusterSecurity.settings(given.isWitness ? given.reducedToWitness : given, keyRing, logger)
-        let live = RunningSettings.live(settings, resolved, try AccessFiles(settings))
-        let configuration = try RuntimeConfiguration.make(settings, identity, keyRing, live)
+        let (settings, configuration) = try load(resolved, identity, stored)
         for (name, value) in fixed(settings, configuration).sorted(by: { $0.key < $1.key }) {
             try requireUnchanged(name, value)
         }
-        let places = try Listeners.places(settings)
+        let places = Listeners.places(settings, configuration)
         let freed = Set(request.sockets).subtracting(places.map(\.name)).map { $0.split(separator: ":").last }
         for place in places where !request.sockets.contains(place.name) {
-            do throws(CommandError) {
-                try place.probe()
-            } catch {
-                // The node itself may have the port under another address, which it closes first.
-                guard error.status == .portTaken, freed.contains(place.name.split(separator: ":").last) else {
-                    throw error
-                }
-            }
+            // The node itself may have the port under another address, which it closes first.
+            try place.probe(mayBeInUse: freed.contains(place.name.split(separator: ":").last))
         }
         let reply = Reply(
             keepsStore: StoreMemory.canUse(format: request.storeFormat, shardCount: request.shardCount, settings),
-            flags: resolved.flags
+            flags: (try? JSONEncoder().encode(resolved.flags)).map { String(decoding: $0, as: UTF8.self) }
         )
         guard let encoded = try? JSONEncoder().encode(reply) else { preconditionFailure("cannot encode \(reply)") }
         print(replyPrefix + String(decoding: encoded, as: UTF8.self))
+    }
+
+    /// `henge config check`: the same checks beside a node that may be running, and perhaps as another user.
+    static func check(_ resolved: ResolvedSettings) throws(CommandError) {
+        let directory = resolved.settings.dataDirectory
+        var stored: KeyRing?
+        if access(directory, R_OK | X_OK) == 0 {
+            _ = try IdentityFile.read(in: directory)
+            stored = try KeyRingFile.load(from: directory)
+        }
+        let (settings, configuration) = try load(resolved, NodeIdentity(), stored)
+        for place in Listeners.places(settings, configuration) { try place.probeAddress() }
+    }
+
+    private static func load(
+        _ resolved: ResolvedSettings,
+        _ identity: NodeIdentity,
+        _ stored: KeyRing?
+    ) throws(CommandError) -> (NodeSettings, RuntimeConfiguration) {
+        let (given, logger) = (resolved.settings, Logger(label: "henge") { _ in SwiftLogNoOpLogHandler() })
+        let keyRing = try ClusterSecurity.keyRing(stored: stored, given, logger)
+        let settings = try ClusterSecurity.settings(given.isWitness ? given.reducedToWitness : given, keyRing, logger)
+        let live = RunningSettings.live(settings, resolved, try AccessFiles(settings))
+        return (settings, try RuntimeConfiguration.make(settings, identity, keyRing, live))
     }
 }

@@ -1,7 +1,6 @@
 import CacheNode
 import ClusterControl
 import ClusterCore
-import Settings
 
 /// Describes the descriptors of a hot restart's bundle, and carries the state that goes with them.
 ///
@@ -43,8 +42,8 @@ struct RestartManifest {
     var connections: [(descriptor: Int32, state: [UInt8])] = []
     /// The restart tasks, as JSON.
     var tasks: [UInt8] = []
-    /// A command line, and what the preflight made of it.
-    var flags: (arguments: [String], parsed: NodeFlags)?
+    /// A command line, and its `Preflight.Reply.flags`.
+    var flags: (arguments: [String], parsed: String)?
 
     init(life: Life, madeAt: Instant) {
         self.life = life
@@ -87,13 +86,9 @@ struct RestartManifest {
         field(.tasks) { $0.appendBlock { $0.append(tasks) } }
         if let flags {
             field(.flags) {
-                $0.append(texts: flags.arguments)
-                $0.append(texts: flags.parsed.file.map { [$0] } ?? [])
-                $0.appendInteger(flags.parsed.clientPort ?? 0)
-                $0.appendInteger(UInt32(flags.parsed.values.count))
-                for value in flags.parsed.values {
-                    for text in [value.key, value.flag, value.text] { $0.appendBlock { $0.append(text) } }
-                }
+                $0.appendBlock { $0.append(flags.parsed) }
+                $0.appendInteger(UInt32(flags.arguments.count))
+                for argument in flags.arguments { $0.appendBlock { $0.append(argument) } }
             }
         }
         buffer.replaceInteger(
@@ -141,16 +136,8 @@ struct RestartManifest {
             case .connection: connections.append((try descriptor(), Array(try field.bytes(field.remaining))))
             case .tasks: tasks = Array(try field.block())
             case .flags:
-                let (arguments, file, port) = (
-                    try field.texts(), try field.texts().first, try field.integer(UInt16.self)
-                )
-                var parsed = NodeFlags(file: file, clientPort: port == 0 ? nil : port)
-                for _ in 0..<(try field.integer(UInt32.self)) {
-                    parsed.values.append(
-                        FlagValue(key: try field.text(), flag: try field.text(), text: try field.text())
-                    )
-                }
-                flags = (arguments, parsed)
+                flags = ([], try field.text())
+                for _ in 0..<(try field.integer(UInt32.self)) { flags?.arguments.append(try field.text()) }
             }
         }
     }
@@ -161,19 +148,6 @@ struct RestartManifest {
     }
 }
 
-extension ByteBuffer {
-    fileprivate mutating func append(texts: [String]) {
-        appendInteger(UInt32(texts.count))
-        for text in texts { appendBlock { $0.append(text) } }
-    }
-}
-
 extension ByteReader {
     fileprivate mutating func text() throws(MalformedBytes) -> String { String(decoding: try block(), as: UTF8.self) }
-
-    fileprivate mutating func texts() throws(MalformedBytes) -> [String] {
-        var texts: [String] = []
-        for _ in 0..<(try integer(UInt32.self)) { texts.append(try text()) }
-        return texts
-    }
 }

@@ -20,11 +20,10 @@ extension RuntimeConfiguration {
         if settings.isWitness, settings.seeds.isEmpty {
             throw CommandError(.usage, "a witness cannot run alone: list the cluster's nodes in --seeds")
         }
-        let advertised = try advertisedAddress(settings)
-        let cluster = try Endpoint(resolving: settings.clusterListen)
-        var (clients, secured): ([Endpoint], [Endpoint]) = ([], [])
-        for place in settings.clientListen { clients.append(try Endpoint(resolving: place)) }
-        for place in settings.tlsListen { secured.append(try Endpoint(resolving: place)) }
+        let addresses = try NodeAddresses(settings)
+        let (advertised, cluster, clients, secured) = (
+            addresses.advertised, addresses.cluster, addresses.clients, addresses.secured
+        )
         let local = settings.unixSocket.map { ClientPlace.local(path: $0, mode: UInt32(settings.unixMode)) }
         let admin = try Endpoint(resolving: settings.adminListen)
 
@@ -97,35 +96,5 @@ extension RuntimeConfiguration {
     /// Where others reach a socket that listens on every address.
     private static func shown(_ endpoint: Endpoint, _ advertised: IPAddress) -> Endpoint {
         endpoint.address.isUnspecified ? Endpoint(advertised, port: endpoint.port) : endpoint
-    }
-
-    /// The address that other nodes are told: the setting; what the node listens on; or this end of the route to a seed.
-    private static func advertisedAddress(_ settings: NodeSettings) throws(CommandError) -> IPAddress {
-        if let advertise = settings.advertise {
-            return try Endpoint(resolving: HostAndPort(host: advertise, port: settings.clusterListen.port)).address
-        }
-        let listening = try Endpoint(resolving: settings.clusterListen).address
-        guard listening.isUnspecified else { return listening }
-        for seed in settings.seeds {
-            guard case .success(let endpoints) = Resolver.look(up: seed) else { continue }
-            for endpoint in endpoints {
-                if let address = try? Socket.localAddress(toward: endpoint), !address.isUnspecified { return address }
-            }
-        }
-        // Without a seed that resolves: this end of the way out. Nothing is sent (a test network of RFC 5737).
-        let outside = Endpoint(.v4(203 << 24 | 113 << 8 | 1), port: settings.clusterListen.port)
-        return (try? Socket.localAddress(toward: outside)) ?? .v4(127 << 24 | 1)
-    }
-}
-
-extension Endpoint {
-    /// The first address of a place to listen on.
-    init(resolving place: HostAndPort) throws(CommandError) {
-        switch Resolver.look(up: place) {
-        case .success(let endpoints):
-            guard let first = endpoints.first else { throw CommandError(.usage, "cannot resolve \(place.host)") }
-            self = first
-        case .failure(let error): throw CommandError(.usage, "cannot listen on \(place): \(error)")
-        }
     }
 }

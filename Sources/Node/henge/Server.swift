@@ -64,7 +64,10 @@ enum Server {
         )
         let service = ServiceStatus(notifier: notifier, settings: settings)
         let events = EventLog(logger: logger, dataDirectory: settings.dataDirectory)
-        let listeners = Listeners(inherited: manifest?.sockets ?? [:], wanted: try Listeners.places(settings))
+        let listeners = Listeners(
+            inherited: manifest?.sockets ?? [:],
+            wanted: Listeners.places(settings, configuration)
+        )
         // From here on a failure loses the connections and the memory of a hot restart.
         predecessor.consume(notifier: notifier, logger: logger)
         try listeners.probeAdminPorts(settings)

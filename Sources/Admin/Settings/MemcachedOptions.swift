@@ -1,0 +1,222 @@
+import ClusterCore
+
+/// memcached's options from a command line or from Debian's memcached.conf, translated to settings.
+package struct MemcachedOptions: Sendable {
+    private(set) var values: [FlagValue] = []
+    /// `-p`, if it applies to the listeners of another layer.
+    private(set) var port: UInt16?
+    private(set) var warnings: [String] = []
+
+    /// The options of `.special` treatment: all values, by short name or word.
+    private var given: [String: [String]] = [:]
+    private var ignored: [String] = []
+
+    /// Separates memcached's options, with their values, from the other arguments of a command line.
+    ///
+    /// - Parameter reserved: options that the command has itself.
+    package static func split(_ arguments: [String], reserved: Set<String>) -> (memcached: [String], others: [String]) {
+        let reserved = reserved.union(SettingsTable.all.map(\.flag))
+        var (memcached, others, rest): ([String], [String], ArraySlice<String>) = ([], [], arguments[...])
+        while let argument = rest.first {
+            let name = argument.hasPrefix("--") ? argument.prefix { $0 != "=" } : argument.prefix(2)
+            var after = rest
+            if !reserved.contains(String(name)), take(&after) != nil {
+                memcached += rest[..<after.startIndex]
+                rest = after
+            } else {
+                others.append(rest.removeFirst())
+            }
+        }
+        return (memcached, others)
+    }
+
+    /// Whether these arguments of `split` have `-V`.
+    package static func asksForVersion(_ arguments: [String]) -> Bool {
+        var rest = arguments[...]
+        while let options = take(&rest) {
+            if options.contains(where: { $0.option.name == "-V" }) { return true }
+        }
+        return false
+    }
+
+    private typealias Use = (option: MemcachedOption, spelling: String, value: String?)
+
+    /// Takes one argument as getopt does, and the next one if it is a value. Nil if it is not made of memcached's options.
+    private static func take(_ arguments: inout ArraySlice<String>) -> [Use]? {
+        guard let argument = arguments.popFirst(), argument.count > 1, argument.hasPrefix("-") else { return nil }
+        if argument.hasPrefix("--") {
+            let name = String(argument.prefix { $0 != "=" && !$0.isWhitespace })
+            guard let option = MemcachedOption.options.first(where: { $0.longName == name }) else { return nil }
+            if name == argument { return [(option, name, option.hasValue ? arguments.popFirst() : nil)] }
+            return option.hasValue ? [(option, name, String(argument.dropFirst(name.count + 1)))] : nil
+        }
+        var (uses, letters): ([Use], Substring) = ([], argument.dropFirst())
+        while let letter = letters.popFirst() {
+            guard let option = MemcachedOption.options.first(where: { $0.name == "-\(letter)" }) else { return nil }
+            if option.hasValue {
+                let joined = letters.first == "=" && letters.count > 1 ? letters.dropFirst() : letters
+                return uses + [(option, option.name, joined.isEmpty ? arguments.popFirst() : String(joined))]
+            }
+            uses.append((option, option.name, nil))
+        }
+        return uses
+    }
+
+    /// Reads the options of a command line.
+    package init(arguments: [String], host: HostFacts) throws(SettingsError) {
+        try read(arguments)
+        if given["-d"] != nil {
+            throw SettingsError("-d is not supported: Henge runs in the foreground; start it with systemd")
+        }
+        try translate(host)
+    }
+
+    /// Reads a memcached.conf. As in Debian's wrapper, its `-d` does nothing.
+    package init(file name: String, text: String, host: HostFacts) throws(SettingsError) {
+        for (index, words) in TextFile.words(of: text).enumerated() {
+            if words.first == "logfile" {
+                ignored.append("logfile")
+                continue
+            }
+            do {
+                try read(words.map(String.init))
+            } catch {
+                throw error.at("\(name):\(index + 1)")
+            }
+        }
+        do {
+            try translate(host)
+        } catch {
+            throw error.at(name)
+        }
+        for index in values.indices { values[index].flag += " in \(name)" }
+        warnings = warnings.map { "\(name): \($0)" }
+    }
+
+    private mutating func read(_ arguments: [String]) throws(SettingsError) {
+        var rest = arguments[...]
+        while let argument = rest.first {
+            guard let uses = Self.take(&rest) else {
+                throw SettingsError("'\(argument)' is not an option of memcached")
+            }
+            for (option, spelling, value) in uses {
+                guard value != nil || !option.hasValue else { throw SettingsError("\(spelling) needs a value") }
+                guard option.name == "-o" else {
+                    try note(option.name, spelling, value?.unwrapped ?? "", option.treatment)
+                    continue
+                }
+                for part in (value?.unwrapped ?? "").split(separator: ",").map(\.unwrapped) {
+                    let word = String(part.prefix { $0 != "=" })
+                    guard let treatment = MemcachedOption.treatment(ofWord: word) else {
+                        throw SettingsError("'\(word)' is not a word of memcached's -o")
+                    }
+                    try note(word, "-o \(word)", String(part.dropFirst(word.count + 1)), treatment)
+                }
+            }
+        }
+    }
+
+    private mutating func note(
+        _ name: String,
+        _ spelling: String,
+        _ value: String,
+        _ treatment: MemcachedOption.Treatment
+    ) throws(SettingsError) {
+        switch treatment {
+        case .setting(let key): set(key, spelling, value)
+        case .special: given[name, default: []].append(value)
+        case .ignored: if !ignored.contains(spelling) { ignored.append(spelling) }
+        case .refused(let reason): throw SettingsError("\(spelling) is not supported: \(reason)")
+        }
+    }
+
+    /// As in memcached, the last value counts.
+    private mutating func set(_ key: String, _ flag: String, _ text: String) {
+        values.removeAll { $0.key == key }
+        values.append(FlagValue(key: key, flag: flag, text: text))
+    }
+
+    private mutating func translate(_ host: HostFacts) throws(SettingsError) {
+        if let size = given["-m"]?.last { set("store.memory", "-m", Double(size) == nil ? size : size + "MiB") }
+        if let count = given["-v"]?.count { set("log.level", "-v", count == 1 ? "debug" : "trace") }
+        if given["-e"] != nil {
+            set("store.save-on-stop", "-e", "true")
+            warnings.append("-e: a stop saves the items in the data directory, and the named file is not used")
+        }
+        if let port = given["-U"]?.last, port != "0" {
+            throw SettingsError("-U \(port) is not supported: Henge serves clients over TCP only; use -U 0")
+        }
+        if let user = given["-u"]?.last {
+            guard user == "root" || !host.isRoot else {
+                throw SettingsError(
+                    "-u \(user) is not supported: Henge does not change its user; start it as \(user), or with systemd"
+                )
+            }
+            ignored.append("-u")
+        }
+        try translateListeners()
+        try translateTLS()
+        if !ignored.isEmpty {
+            warnings.append("these options of memcached are ignored: \(ignored.joined(separator: ", "))")
+        }
+    }
+
+    private mutating func translateListeners() throws(SettingsError) {
+        if let text = given["-p"]?.last {
+            guard let number = UInt16(text) else { throw SettingsError("-p: '\(text)' is not a port from 0 to 65535") }
+            port = number
+        }
+        if let path = given["-s"]?.last {
+            set("client.unix-socket", "-s", path)
+            set("client.listen", "-s", "none")
+            port = nil
+            return
+        }
+        let isSecured = given["-Z"] != nil
+        guard given["-l"] != nil || isSecured || port == 0 else { return }
+        var (plain, secured): ([String], [String]) = ([], [])
+        for part in try SettingValue.list(given["-l"] ?? (port == 0 ? [] : ["*"])).asList() {
+            let prefix = "notls:"
+            let text = part.hasPrefix(prefix) ? String(part.dropFirst(prefix.count)) : part
+            let place = text == "none" ? nil : HostAndPort(text, defaultPort: port ?? 11211)
+            if place?.port == 0 { continue }
+            // What is no address stays as it is, for the error message.
+            let full = Int(text) == nil || text == "0" ? place?.description ?? text : text
+            if isSecured, text == part { secured.append(full) } else { plain.append(full) }
+        }
+        set(
+            "client.listen",
+            given["-l"] != nil ? "-l" : isSecured ? "-Z" : "-p",
+            (["none"] + plain).joined(separator: ",")
+        )
+        if isSecured { set("client.listen-tls", "-Z", secured.joined(separator: ",")) }
+        port = nil
+    }
+
+    private mutating func translateTLS() throws(SettingsError) {
+        if let chain = values.first(where: { $0.key == "client.tls-certificate" }),
+            !values.contains(where: { $0.key == "client.tls-key" })
+        {
+            set("client.tls-key", chain.flag, chain.text)
+        }
+        switch (given["ssl_verify_mode"]?.last ?? "0", given["ssl_ca_cert"]?.last) {
+        case ("0", let authority): if authority != nil { ignored.append("-o ssl_ca_cert") }
+        case ("2", let authority?): set("client.tls-client-ca", "-o ssl_ca_cert", authority)
+        case ("2", nil): throw SettingsError("-o ssl_verify_mode=2 needs -o ssl_ca_cert")
+        case (let mode, _):
+            throw SettingsError(
+                "-o ssl_verify_mode=\(mode) is not supported: use 0, or 2 to require a client certificate"
+            )
+        }
+        if let version = given["ssl_min_version"]?.last {
+            set(
+                "client.tls-minimum",
+                "-o ssl_min_version",
+                ["0": "1.0", "1": "1.1", "2": "1.2", "3": "1.3"][version] ?? version
+            )
+        }
+        if let format = given["ssl_keyformat"]?.last, !["1", "pem"].contains(format.lowercased()) {
+            throw SettingsError("-o ssl_keyformat=\(format) is not supported: convert the key to PEM")
+        }
+    }
+}

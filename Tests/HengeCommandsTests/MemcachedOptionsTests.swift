@@ -1,0 +1,78 @@
+import ClusterCore
+import Settings
+import Testing
+
+@testable import HengeCommands
+
+/// The settings of `henge serve`, whose arguments are separated by `|`.
+private func started(_ line: String, isRoot: Bool = false, conf: String = "") async -> (NodeSettings?, String) {
+    let recorder = Recorder()
+    var context = recorder.context(files: ["m.conf": conf])
+    context.host.isRoot = isRoot
+    _ = await HengeProgram.run(["serve"] + line.split(separator: "|").map(String.init), in: context)
+    return (recorder.started, recorder.complaints)
+}
+
+@Suite(.serialized) struct MemcachedOptionsTests {
+    @Test(arguments: [
+        ("--seeds|a|--seeds|b|--seeds=c", "--seeds|a,b,c"),
+        ("-l|127.0.0.1|-l|::1|-p|11311", "--listen|127.0.0.1:11311,[::1]:11311"),
+        ("-l|127.0.0.1, 10.0.0.1|-p|11311", "--listen|127.0.0.1:11311,10.0.0.1:11311"),
+        ("-l|*", "--listen|0.0.0.0"), ("-t 3|-m=32", "--workers|3|--memory|32M"),
+        (
+            "--port=5|--memory-limit|128|--conn-limit=9|--threads=1",
+            "--listen|:5|--memory|128M|--max-connections|9|--workers|1"
+        ),
+        ("-p|11211|-u|memcached|-m|64|-c|1024|-l|127.0.0.1,::1", "--listen|127.0.0.1,::1"),
+        ("-s|/s|-a|0770|-p|5", "--unix-socket|/s|--unix-mode|770|--listen|none"),
+        ("-p|0|--unix-socket|/s", "--unix-socket|/s|--listen|none"),
+        ("-rkL|-vvv|-D/", "--log-level|trace|--prefix-separator|/"),
+        ("-e|/tmp/memory", "--save-on-stop"), ("-o|modern,idle_timeout=9|-o hashpower=20", "--idle-timeout|9"),
+        (
+            "-Z|-o|ssl_chain_cert=c,ssl_ca_cert=ca,ssl_min_version=3",
+            "--listen|none|--listen-tls|:11211|--tls-certificate|c|--tls-key|c|--tls-minimum|1.3"
+        ),
+        (
+            "-Z|-l|h,notls:127.0.0.1:5|-o|ssl_chain_cert=c,ssl_key=k,ssl_ca_cert=ca,ssl_verify_mode=2",
+            "--listen|127.0.0.1:5|--listen-tls|h:11211|--tls-certificate|c|--tls-key|k|--tls-client-ca|ca"
+        ),
+    ])
+    func `options mean what Henge's flags mean`(_ options: String, _ flags: String) async {
+        let ((found, complaints), (wanted, _)) = (await started(options), await started(flags))
+        #expect(found != nil && found == wanted, "\(complaints)")
+    }
+
+    @Test(arguments: [
+        ("-d", "systemd"), ("-u|memcache", "start it as memcache"), ("-U|11211", "TCP only"), ("-M", "evicts"),
+        ("-S", "--users-file"), ("--auth-file=f", "--users-file"), ("-F", "'flush'"), ("-X", "'list'"),
+        ("-o|ext_path=/f:1G", "memory only"), ("-o|proxy_config=p", "--seeds"), ("-o|drop_privileges", "systemd"),
+        ("-o|ssl_ciphers=HIGH", "--tls-minimum"), ("-o|ssl_verify_mode=1", "use 0, or 2"),
+        ("-o|ssl_min_version=1", "1.2, 1.3"), ("-o|ssl_keyformat=2", "PEM"), ("-o|modren", "not a word"),
+        ("-I|256m", "128MiB"), ("-m", "needs a value"), ("-l|11311", "is a number"),
+    ])
+    func `what cannot be followed is refused with the remedy`(_ options: String, _ remedy: String) async {
+        let (settings, complaints) = await started(options, isRoot: true)
+        #expect(settings == nil && complaints.contains(remedy), "\(complaints)")
+    }
+
+    @Test func `ignored options are named once`() async {
+        let (_, complaints) = await started("-f|1.1|-n|48|-f|2|-U|0|-o|no_lru_crawler")
+        #expect(complaints == "henge: warning: these options of memcached are ignored: -f, -n, -o no_lru_crawler\n")
+    }
+
+    @Test func `flags override a memcached.conf, whose errors have a line`() async throws {
+        let conf =
+            "# Run as a daemon.\n-d\nlogfile /var/log/memcached.log\n-m 128\n-p 11211\n-u memcache\n-l 127.0.0.1\n"
+        let (settings, complaints) = await started("--memcached-config|m.conf|-p|5|-t|1", conf: conf)
+        #expect(settings?.clientListen.map { "\($0)" } == ["127.0.0.1:5"] && settings?.memoryBytes == 128 << 20)
+        #expect(complaints == "henge: warning: m.conf: these options of memcached are ignored: logfile, -u\n")
+        #expect(await started("--memcached-config|m.conf", conf: "\n-S\n").1.hasPrefix("henge: m.conf:2: -S is not"))
+    }
+
+    @Test func `-V prints the version, and -n of config print is a node`() async {
+        let recorder = Recorder()
+        #expect(await run("serve -V", recorder.context()) == 0 && recorder.output == "henge 9.9\n")
+        #expect(await run("config print -n 48", recorder.context()) == 2)
+        #expect(recorder.complaints.contains("'48' is not a valid address") && recorder.started == nil)
+    }
+}
