@@ -201,8 +201,10 @@ class PackageTest(ClusterTest):
         machine.said("apt-get", "remove", "-y", "henge")
         self.assertEqual(machine.said("systemctl", "is-active", "henge"), "inactive")
         self.assertEqual((machine.root / "var/lib/henge/henge/node.json").read_text(), identity)
+        foreign = "/etc/systemd/system/henge-backup.timer"
+        machine.said("ln", "-s", "/opt/hengest/henge-backup.timer", foreign)
         machine.said("apt-get", "purge", "-y", "henge")
-        self.assertEqual(files() ^ before, set())
+        self.assertEqual(files() ^ before, {foreign})
         self.assertEqual((machine.root / "etc/passwd").read_text(), users)
 
     def test_package_runs_several_nodes_on_one_machine(self) -> None:

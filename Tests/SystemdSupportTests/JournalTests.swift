@@ -28,7 +28,8 @@ private func text(_ bytes: [UInt8]) -> String { String(decoding: bytes, as: UTF8
         let fields = JournalFields.encode(record("slice\nmoved", ["drain.id": "8c1f", "MESSAGE": "no"]))
         #expect(
             fields.map(text) == [
-                "MESSAGE=slice\nmoved", "PRIORITY=5", "SYSLOG_IDENTIFIER=henge", "HENGE_LOGGER=ring",
+                "MESSAGE=slice\nmoved MESSAGE=no drain.id=8c1f", "PRIORITY=5", "SYSLOG_IDENTIFIER=henge",
+                "HENGE_LOGGER=ring",
                 "CODE_FILE=A/B.swift", "CODE_LINE=7", "CODE_FUNC=f()", "HENGE_MESSAGE=no", "HENGE_DRAIN_ID=8c1f",
             ]
         )

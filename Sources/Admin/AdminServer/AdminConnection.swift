@@ -38,6 +38,7 @@ final class AdminConnection: ChannelInboundHandler {
         )
         let channel = context.channel
         let (router, table, logger) = (router, table, logger)
+        table.note(channel, isIdle: false)
         // One task for each request under way, which the pipeline keeps at one for each connection; it ends with the
         // answer, and its writes fail where the connection is gone.
         Task { @concurrent in
@@ -52,7 +53,14 @@ final class AdminConnection: ChannelInboundHandler {
                     "this node already serves \(table.limits.feedsMax) dashboards; close one or use another node"
                 response = AdminRouter.problem(ProblemDocument(.unavailable(detail)))
             }
-            AdminConnection.write(response, version: version, keepAlive: isKeptAlive, to: channel)
+            AdminConnection.write(
+                response,
+                hasBody: plain.method != "HEAD",
+                version: version,
+                keepAlive: isKeptAlive,
+                to: channel
+            )
+            .whenComplete { _ in table.note(channel, isIdle: true) }
         }
     }
 
@@ -123,10 +131,11 @@ final class AdminConnection: ChannelInboundHandler {
 
     private static func write(
         _ response: AdminResponse,
+        hasBody: Bool,
         version: HTTPVersion,
         keepAlive: Bool,
         to channel: any Channel
-    ) {
+    ) -> EventLoopFuture<Void> {
         var headers = headers(of: response)
         headers.add(name: "content-length", value: String(response.body.count))
         if let allow = response.allow { headers.add(name: "allow", value: allow) }
@@ -134,8 +143,11 @@ final class AdminConnection: ChannelInboundHandler {
         if !keepAlive { headers.add(name: "connection", value: "close") }
         let head = HTTPResponseHead(version: version, status: .init(statusCode: response.status), headers: headers)
         channel.write(HTTPServerResponsePart.head(head), promise: nil)
-        channel.write(HTTPServerResponsePart.body(.byteBuffer(ByteBuffer(bytes: response.body))), promise: nil)
+        if hasBody {
+            channel.write(HTTPServerResponsePart.body(.byteBuffer(ByteBuffer(bytes: response.body))), promise: nil)
+        }
         let written = channel.writeAndFlush(HTTPServerResponsePart.end(nil))
         if !keepAlive { written.whenComplete { _ in channel.close(promise: nil) } }
+        return written
     }
 }

@@ -77,30 +77,33 @@ package struct AdminRouter: Sendable {
     private let administration: any NodeAdministration
     private let gate: AdminGate
     private let version: String
-    private let hostNames: Set<String>
+    private let hostNames: Set<String>?
     private let scope: Scope
 
     /// - Parameters:
     ///   - version: the program's version.
-    ///   - hostNames: names by which this port may be addressed, beside `localhost` and every IP address.
+    ///   - hostNames: names by which this port may be addressed, beside `localhost` and every IP address. Nil
+    ///     allows every name.
     package init(
         administration: any NodeAdministration,
         gate: AdminGate,
         version: String,
-        hostNames: [String],
+        hostNames: [String]?,
         scope: Scope = .everything
     ) {
         self.administration = administration
         self.gate = gate
         self.version = version
-        self.hostNames = Set(hostNames.map { $0.lowercased() }).union(["localhost"])
+        self.hostNames = hostNames.map { Set($0.map { $0.lowercased() }).union(["localhost"]) }
         self.scope = scope
     }
 
     /// Answers one request.
     package func respond(to request: AdminRequest) async -> AdminResponse {
-        if let refusal = refusal(host: request.host) { return refusal }
         let (path, query) = Query.split(request.target)
+        let isProbe = Route(rawValue: path)?.isForProbes == true
+        // Health checks by HTTP/1.0 send no Host header, which no browser omits.
+        if request.host != nil || !isProbe, let refusal = refusal(host: request.host) { return refusal }
         if scope == .everything, request.method == "GET", let page = Page.files[path] {
             return AdminResponse(contentType: page.contentType, body: page.bytes)
         }
@@ -115,7 +118,7 @@ package struct AdminRouter: Sendable {
             )
         }
         let (method, role, _) = route.terms
-        guard request.method == method else {
+        guard request.method == method || (request.method == "HEAD" && isProbe) else {
             var response = Self.problem(
                 ProblemDocument(
                     "method",
@@ -388,6 +391,7 @@ package struct AdminRouter: Sendable {
 
     /// A page whose name was made to point here (DNS rebinding) sends that name; only those of this node are answered.
     private func refusal(host: String?) -> AdminResponse? {
+        guard let hostNames else { return nil }
         guard let host else { return Self.problem(ProblemDocument(.malformed("the Host header is missing"))) }
         guard let place = HostAndPort(host, defaultPort: 80) else {
             return Self.problem(ProblemDocument(.malformed("the Host header must be HOST or HOST:PORT")))

@@ -22,7 +22,7 @@ package struct AdminLimits: Hashable, Sendable {
     package var valueBytesMax = 0
     /// Pages that are fed live at a time; further ones are refused, so that commands and probes find room.
     package var feedsMax = 32
-    /// Connections at a time; further ones are closed at once.
+    /// Connections at a time. A further one displaces the one that has been idle longest, or is closed if all are busy.
     package var connectionsMax = 64
     /// A connection on which nothing comes or goes for so long is closed, in seconds.
     package var idleSeconds: Int64 = 60
@@ -72,9 +72,11 @@ package final class AdminServer: Sendable {
         limits: AdminLimits = AdminLimits()
     ) async throws(ListenError) -> AdminServer {
         let place = listener.place
-        let names =
+        // DNS rebinding fails at the certificate, and gains nothing at the probe port, which needs no token anyway.
+        let names: [String]? =
             switch place {
-            case .address(let address), .secured(let address): hostNames + [address.host]
+            case .address(let address): scope == .probes ? nil : hostNames + [address.host]
+            case .secured: nil
             case .socket: hostNames
             }
         let router = AdminRouter(
@@ -167,6 +169,8 @@ final class ConnectionTable: Sendable {
         var channels: [ObjectIdentifier: any Channel] = [:]
         /// Those that are fed live.
         var feeds: Set<ObjectIdentifier> = []
+        /// Those without a request under way, the longest first.
+        var idle: [ObjectIdentifier] = []
         var isClosed = false
     }
 
@@ -179,10 +183,26 @@ final class ConnectionTable: Sendable {
 
     /// False where there is no room, or the server stops.
     func add(_ channel: any Channel) -> Bool {
-        state.withLockedValue { state in
-            guard !state.isClosed, state.channels.count < limits.connectionsMax else { return false }
+        var displaced: (any Channel)?
+        defer { displaced?.close(promise: nil) }
+        return state.withLockedValue { state in
+            guard !state.isClosed else { return false }
+            if state.channels.count >= limits.connectionsMax {
+                guard !state.idle.isEmpty else { return false }
+                displaced = state.channels.removeValue(forKey: state.idle.removeFirst())
+            }
             state.channels[ObjectIdentifier(channel)] = channel
+            state.idle.append(ObjectIdentifier(channel))
             return true
+        }
+    }
+
+    /// A request has arrived on a connection, or has been answered.
+    func note(_ channel: any Channel, isIdle: Bool) {
+        state.withLockedValue { state in
+            let id = ObjectIdentifier(channel)
+            state.idle.removeAll { $0 == id }
+            if isIdle, state.channels[id] != nil { state.idle.append(id) }
         }
     }
 
@@ -199,6 +219,7 @@ final class ConnectionTable: Sendable {
         state.withLockedValue { state in
             state.channels[ObjectIdentifier(channel)] = nil
             state.feeds.remove(ObjectIdentifier(channel))
+            state.idle.removeAll { $0 == ObjectIdentifier(channel) }
         }
     }
 

@@ -4,7 +4,8 @@ import Logging
 ///
 /// journald drops a field whose name is not made of `A` to `Z`, digits and `_`, begins with `_` or a digit, or is
 /// longer than 64 characters, and reports success all the same. So names are made to fit: `drain.id` becomes
-/// `HENGE_DRAIN_ID`. With that prefix metadata never replaces `MESSAGE` or `PRIORITY`.
+/// `HENGE_DRAIN_ID`. With that prefix metadata never replaces `MESSAGE` or `PRIORITY`. `MESSAGE` repeats the metadata,
+/// because that is the only field that plain `journalctl` shows.
 package enum JournalFields {
     /// The longest name of a field, in characters.
     private static let nameCharactersMax = 64
@@ -16,7 +17,7 @@ package enum JournalFields {
     /// `NAME=value` for each field, as sd_journal_sendv(3) takes them. Values may hold any bytes.
     package static func encode(_ record: LogRecord) -> [[UInt8]] {
         var fields = [
-            field("MESSAGE", record.message), field("PRIORITY", String(priority(record.level))),
+            field("MESSAGE", record.message + LogLine.pairs(record)), field("PRIORITY", String(priority(record.level))),
             field("SYSLOG_IDENTIFIER", "henge"), field("HENGE_LOGGER", record.label),
         ]
         if !record.file.isEmpty {

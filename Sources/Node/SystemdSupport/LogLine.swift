@@ -10,8 +10,12 @@ package enum LogLine {
         var line =
             "time=\(timestamp(record.microseconds)) level=\(record.level.rawValue) logger=\(quoted(record.label))"
         line += " msg=" + quoted(record.message, always: true)
-        for (key, value) in record.metadata { line += " \(word(key))=\(quoted(value))" }
-        return ended(line)
+        return ended(line + pairs(record))
+    }
+
+    /// The metadata as ` key=value` for each key.
+    static func pairs(_ record: LogRecord) -> String {
+        record.metadata.map { " \(word($0.key))=\(quoted($0.value))" }.joined()
     }
 
     /// For people: `03:04:05.678 INFO  message  key=value`, in UTC.

@@ -21,7 +21,7 @@ struct AESOCB: Sendable {
         deinit { gcry_cipher_close(handle) }
     }
 
-    private static let isStarted = gcry_check_version(nil) != nil
+    private static let isStarted = cgcrypt_start() != 0
 
     private let key: [UInt8]
     private var context: Context

@@ -17,6 +17,8 @@ enum Sodium {
     ///
     /// - Parameter secret: 16 to 64 bytes.
     static func derive(from secret: [UInt8], purpose: String, _ context: [UInt8]) -> [UInt8] {
+        // It starts the library.
+        _ = hasAES
         let input = Array(purpose.utf8) + [0] + context
         var key = [UInt8](repeating: 0, count: keyBytes)
         let status = crypto_generichash(&key, keyBytes, input, UInt64(input.count), secret, secret.count)
