@@ -78,6 +78,8 @@ struct SettingsFlags: ParsableArguments {
         completion: .file()
     ) var memcachedConfig: String?
 
+    @OptionGroup var memcached: CommonMemcachedFlags
+
     private static func help(_ key: String, _ value: String) -> ArgumentHelp {
         guard let setting = SettingsTable.setting(key) else { preconditionFailure("no setting '\(key)'") }
         return ArgumentHelp(stringLiteral: setting.help).named(value)
