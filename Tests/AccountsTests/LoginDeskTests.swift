@@ -86,6 +86,24 @@ private final class Reception {
         #expect(reception.submit("another") == .waits)
     }
 
+    @Test func `one user's wrong passwords do not lock out the others at its address`() {
+        for _ in 0..<GuessCounter.guessesMax {
+            #expect(reception.submit("old") == .waits)
+            _ = reception.finishNext()
+        }
+        #expect(reception.submit("old") == .refused)
+        #expect(reception.submit("right", name: "other") == .waits)
+        #expect(reception.finishNext()?.first?.credential?.user.name == "other")
+    }
+
+    @Test func `guesses under many names are limited too`() {
+        for number in 0..<LoginDesk.addressGuessesMax {
+            #expect(reception.submit("guess", name: "name\(number)") == .waits)
+            _ = reception.finishNext()
+        }
+        #expect(reception.submit("guess", name: "another") == .refused)
+    }
+
     @Test func `who is refused has as many tries as one address of IPv6`() {
         func attempt(_ low: UInt64) -> LoginAttempt {
             LoginAttempt(id: low, address: .v6(5, low), name: "app", password: [UInt8(low)])

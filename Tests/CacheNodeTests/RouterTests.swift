@@ -45,6 +45,8 @@ import Testing
             results.append("\(tag) \(isComplete)")
         }
 
+        mutating func finishListing(_ tag: String, _ part: ListingPart?, hasRoom: Bool) { results.append(tag) }
+
         func admits(valueBytes: Int, for tag: Int) -> Bool { true }
 
         mutating func deferValue(of request: UnsafeMutablePointer<PendingRequest<Int>>, id: UInt64, valueBytes: Int) {

@@ -20,14 +20,17 @@ final class TestWorker {
     var now: Now { turn.context.now }
     private var version: UInt64 = 1
     private var holders: [PeerNumber]
+    private let clusterVersion: ClusterVersion
 
     /// A node that serves every slice, `others` excepted, which other nodes hold.
     init(
         others: [Int: PeerNumber] = [:],
         configuration: DataPlaneConfiguration = DataPlaneConfiguration(),
         hasStore: Bool = true,
-        firstUse: UInt32 = 1
+        firstUse: UInt32 = 1,
+        clusterVersion: ClusterVersion = .first
     ) {
+        self.clusterVersion = clusterVersion
         let shards = ShardTable(
             count: 2,
             store: StoreConfiguration(memoryBytes: 32 * 1024 * 1024),
@@ -40,7 +43,7 @@ final class TestWorker {
             worker: 0,
             shards: hasStore ? shards : nil,
             configuration: configuration,
-            topology: Self.topology(1, holders),
+            topology: Self.topology(1, holders, clusterVersion: clusterVersion),
             firstUse: firstUse
         )
         serve((0..<Slice.count).filter { holders[$0] == Self.own })
@@ -54,7 +57,8 @@ final class TestWorker {
         _ version: UInt64,
         _ holders: [PeerNumber],
         without gone: UInt32? = nil,
-        needsPrimaryResponses: Bool = false
+        needsPrimaryResponses: Bool = false,
+        clusterVersion: ClusterVersion = .first
     ) -> Topology {
         Topology(
             version: version,
@@ -72,6 +76,7 @@ final class TestWorker {
             epochs: Array(repeating: 1, count: Slice.count),
             copies: 1,
             wanted: Array(repeating: own, count: Slice.count),
+            clusterVersion: clusterVersion,
             needsPrimaryResponses: needsPrimaryResponses
         )
     }
@@ -93,7 +98,7 @@ final class TestWorker {
     func publish(_ slice: Int, _ holder: PeerNumber, without gone: UInt32? = nil) {
         holders[slice] = holder
         version += 1
-        plane.adopt(Self.topology(version, holders, without: gone), &turn)
+        plane.adopt(Self.topology(version, holders, without: gone, clusterVersion: clusterVersion), &turn)
     }
 
     func connect(_ peer: UInt32) {

@@ -26,6 +26,7 @@ private func started(_ line: String, isRoot: Bool = false, conf: String = "") as
         ("-p|11211|-u|memcached|-m|64|-c|1024|-l|127.0.0.1,::1", "--listen|127.0.0.1,::1"),
         ("-s|/s|-a|0770|-p|5", "--unix-socket|/s|--unix-mode|770|--listen|none"),
         ("-p|0|--unix-socket|/s", "--unix-socket|/s|--listen|none"),
+        ("-FX|-b|5", "--disable-flush-all|--listings|none|--backlog|5"),
         ("-rkL|-vvv|-D/", "--log-level|trace|--prefix-separator|/"),
         ("-e|/tmp/memory", "--save-on-stop"), ("-o|modern,idle_timeout=9|-o hashpower=20", "--idle-timeout|9"),
         (
@@ -44,7 +45,7 @@ private func started(_ line: String, isRoot: Bool = false, conf: String = "") as
 
     @Test(arguments: [
         ("-d", "systemd"), ("-u|memcache", "start it as memcache"), ("-U|11211", "TCP only"), ("-M", "evicts"),
-        ("-S", "--users-file"), ("--auth-file=f", "--users-file"), ("-F", "'flush'"), ("-X", "'list'"),
+        ("-S", "--users-file"), ("--auth-file=f", "--users-file"),
         ("-o|ext_path=/f:1G", "memory only"), ("-o|proxy_config=p", "--seeds"), ("-o|drop_privileges", "systemd"),
         ("-o|ssl_ciphers=HIGH", "--tls-minimum"), ("-o|ssl_verify_mode=1", "use 0, or 2"),
         ("-o|ssl_min_version=1", "1.2, 1.3"), ("-o|ssl_keyformat=2", "PEM"), ("-o|modren", "not a word"),

@@ -482,7 +482,7 @@ class ToolsTest(ClusterTest):
         library = pymemcache.client.base.Client(self.addresses[0], timeout=10, default_noreply=False)
         self.addCleanup(library.close)
         self.assertEqual(library.set_many({key: "value" for key in keys}), [])
-        done = self.tool("memcdump", servers)
+        done = self.tool("memcdump", f"--servers={self.addresses[0]}")
         self.assertEqual(done.returncode, 0, done.stderr)
         listed = collections.Counter(done.stdout.split())
         # As `sort | uniq -d` tells them; some will do, of thousands.

@@ -133,6 +133,17 @@ class UnitsTest(ClusterTest):
         self.assertEqual(self.inside("systemctl", "restart", f"henge@{name}"), "")
         wait_for_three_nodes(self.machine, name)
 
+    def test_the_group_of_a_client_socket_does_not_reach_the_admin_socket(self) -> None:
+        (self.root / "etc/tmpfiles.d/henge.conf").write_text("d /run/henge-clients 2750 henge www-data\n")
+        self.inside("systemd-tmpfiles", "--create", "henge.conf")
+        settings = '[client]\nunix-socket = "/run/henge-clients/henge.sock"\nunix-mode = "0660"\n'
+        (self.root / "etc/henge/henge.toml").write_text(settings)
+        self.assertEqual(self.inside("systemctl", "start", "henge"), "")
+        self.assertEqual(self.machine.run("henge", "status", "--wait", "--timeout", "30s").returncode, 0)
+        web = ("setpriv", "--reuid=www-data", "--regid=www-data", "--clear-groups")
+        self.assertIn("curr_items", self.inside(*web, "memcstat", "--servers=/run/henge-clients/henge.sock"))
+        self.assertIn("Permission denied", self.inside(*web, "henge", "status", "-n", "unix:/run/henge/henge/admin.sock"))
+
     def test_a_unit_reads_a_key_of_its_group_and_only_its_group_may_drain(self) -> None:
         key = "/etc/henge/cluster.key"
         admin = self.settings("henge", key=key)

@@ -152,13 +152,9 @@ class UsersTest(Users):
             line.split()[1:3] for line in writers["shop"].ask("stats", end="END").split("\r\n") if line != "END"
         )
         self.assertEqual((figures["cmd_set"], figures["cmd_get"]), ("200", "0"))
-        listed = [
-            line
-            for node in (first, second, third)
-            for line in self.talk(node, ("shop", PASSWORD)).ask("lru_crawler metadump all", end="END").splitlines()
-            if line.startswith("key=")
-        ]
-        self.assertEqual(len(listed), 200)
+        for node in (first, second, third):
+            listed = self.talk(node, ("shop", PASSWORD)).ask("lru_crawler metadump all", end="END")
+            self.assertEqual(listed.count("key="), 200)
         # A flush through one node is seen at all, by its own tenant only.
         for name in ("shop", "operator"):
             self.assertEqual(writers[name].ask("flush_all"), "OK")

@@ -55,6 +55,7 @@ enum FrameSamples {
         if Bool.random(using: &random) {
             report.settings = ClusterSettings(replicas: 2, partitionCode: 1, fenceDelayMilliseconds: 1500)
             report.syncMilliseconds = UInt16(truncatingIfNeeded: random.next())
+            report.itemBytesMax = 1 << 20
             report.hold = UpgradeHold(serial: UInt32(truncatingIfNeeded: random.next()), version: 1)
         }
         if Bool.random(using: &random) {

@@ -90,7 +90,7 @@ import Testing
             return RequestFrame(id: 0, epoch: 0, verb: verb, terms: terms, key: noKey)
         }
         let repeated = RequestFrame.Verb.allCases.filter { !frame($0).isCarriedOutOnce }
-        #expect(repeated == [.get, .getAndTouch, .flush, .metaGet, .inspect])
+        #expect(repeated == [.get, .getAndTouch, .flush, .metaGet, .inspect, .list])
         #expect(RequestFrame.Verb.allCases.filter { frame($0).isRead } == [.get, .metaGet, .inspect])
         #expect(frame(.metaGet, .omitsValue).isRead)
         for change in [.creates, .touches, .recaches] as [OperationTerms.Options] {

@@ -55,6 +55,8 @@ private let others: [(key: String, text: String, toml: String)] = [
     ("admin.listen", "[::1]", "\"[::1]\""), ("log.level", "debug", "\"debug\""),
     ("admin.socket", "/run/a.sock", "\"/run/a.sock\""), ("admin.tokens-file", "/etc/tokens", "\"/etc/tokens\""),
     ("admin.metrics-listen", "10.0.0.7:9100", "\"10.0.0.7:9100\""), ("admin.insecure", "true", "true"),
+    ("client.backlog", "77", "77"), ("client.listings", "node", "\"node\""), ("cluster.cas-bits", "32", "32"),
+    ("client.disable-flush-all", "true", "true"), ("admin.hide-keys", "true", "true"),
     ("admin.prefix-separator", "/", "\"/\""),
     ("admin.tls-certificate", "a.pem", "\"a.pem\""), ("admin.tls-key", "b.pem", "\"b.pem\""),
 ]
@@ -85,6 +87,8 @@ private func expectOthers(_ settings: NodeSettings) {
     #expect(settings.adminListen.description == "[::1]:11213" && settings.isAdminInsecure)
     #expect(settings.adminSocket == "/run/a.sock" && settings.tokensFile == "/etc/tokens")
     #expect(settings.metricsListen?.description == "10.0.0.7:9100")
+    #expect(settings.backlog == 77 && settings.listings == .node && settings.casBits == .short)
+    #expect(settings.disablesFlush && settings.hidesKeys)
     #expect(settings.logLevel == .debug)
 }
 

@@ -149,6 +149,7 @@ OVERLOAD = {
     "hot-restart": "how long clients wait during 'henge restart' of a node with 1,000 connections",
     "stop-start": "how long connects are refused when a node gets SIGTERM and is started at once",
     "saved-store": "the stop and the start of a single node with store.save-on-stop, beside a copy of its file",
+    "flush-all": "CPU time of all nodes for a flush_all between the tests of an application",
 }
 
 DESCRIPTIONS = {

@@ -46,11 +46,14 @@ groups:
           summary: "{{ $labels.cluster }} has no quorum on {{ $value }} node(s), which cannot serve requests"
           runbook_url: file:///usr/share/henge/runbooks/HengeDown.md
 
-      # If all nodes are down, no node is left to report it.
+      # If all nodes are down, no node is left to report it. A job that was never scraped is known only by its name.
       - alert: HengeSilent
         expr: |
           group by (job, cluster) (last_over_time(henge_node_info[1d]) and on (job) up)
           unless on (job, cluster) henge_node_info
+          or label_replace(
+            max by (job) (up{job=~".*henge.*"}) == 0 unless on (job) last_over_time(henge_node_info[1d]),
+            "cluster", "$1", "job", "(.*)")
         for: 2m
         labels: {severity: critical}
         annotations:

@@ -42,6 +42,22 @@ tests:
               runbook_url: file:///usr/share/henge/runbooks/HengeSilent.md
       - {alertname: HengeSilent, eval_time: 20m}
 
+  - name: HengeSilent fires for a job that was never scraped
+    interval: 1m
+    input_series:
+      - {series: 'up{job="henge", instance="a"}', values: 0x5 1x4}
+      - {series: 'up{job="postgres", instance="b"}', values: 0x9}
+    alert_rule_test:
+      - {alertname: HengeSilent, eval_time: 1m}
+      - alertname: HengeSilent
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: henge, cluster: henge}
+            exp_annotations:
+              summary: "Prometheus cannot scrape any node of henge"
+              runbook_url: file:///usr/share/henge/runbooks/HengeSilent.md
+      - {alertname: HengeSilent, eval_time: 8m}
+
   - name: HengeSilent resolves when the job is removed
     interval: 1m
     input_series:

@@ -24,7 +24,7 @@ extension AdminOrigin: CustomStringConvertible {
 ///
 ///     from the node's socket   everything: the file's permissions say who comes that far
 ///     with a token             what its role allows
-///     from loopback            reading
+///     from loopback            reading; keys only unless they are hidden
 ///     from elsewhere           nothing, unless told otherwise: then reading, but no keys
 ///
 /// One for all ports of a node.
@@ -45,9 +45,17 @@ package final class AdminGate: Sendable {
 
     /// Whether whoever reaches the port may read, as those on loopback may.
     private let isOpenToReaders: Bool
+    /// Whether callers on loopback need a token to see keys too.
+    private let hidesKeys: Bool
     private let state: Mutex<State>
 
-    package init(_ tokens: Tokens?, certificates: TLSContext? = nil, isOpenToReaders: Bool = false) {
+    package init(
+        _ tokens: Tokens?,
+        certificates: TLSContext? = nil,
+        isOpenToReaders: Bool = false,
+        hidesKeys: Bool = false
+    ) {
+        self.hidesKeys = hidesKeys
         self.isOpenToReaders = isOpenToReaders
         state = Mutex(State(tokens: tokens, certificates: certificates))
     }
@@ -87,7 +95,8 @@ package final class AdminGate: Sendable {
             return .admitted("user \(user)")
         }
         guard let authorization else {
-            if role == .read, address.isLoopback || (isOpenToReaders && !showsKeys) { return .admitted("-") }
+            let mayRead = showsKeys ? address.isLoopback && !hidesKeys : address.isLoopback || isOpenToReaders
+            if role == .read, mayRead { return .admitted("-") }
             let detail = """
                 this request needs a token with the role \(role.rawValue); \
                 set HENGE_TOKEN, or use the node's admin socket with -n unix:PATH
@@ -121,7 +130,7 @@ package final class AdminGate: Sendable {
             (access.who, access.role, access.keys) = ("user \(user)", Role.admin.rawValue, true)
         case (.address(let address), nil):
             if address.isLoopback || isOpenToReaders { access.role = Role.read.rawValue }
-            access.keys = address.isLoopback
+            access.keys = address.isLoopback && !hidesKeys
         case (.address, let authorization?):
             guard let holder = Self.holder(authorization, tokens) else { break }
             (access.who, access.role, access.keys) = ("token \(holder.name)", holder.role.rawValue, true)

@@ -14,7 +14,8 @@ struct SettingDescription {
     /// A test compares these with `NodeSettings.takeLive(from:)`.
     private static let reloadedValues: Set<String> = [
         "client.max-connections", "client.idle-timeout", "cluster.replicas", "cluster.partition", "cluster.fill-delay",
-        "cluster.fence-delay", "cluster.finalize-delay", "cluster.rebalance-rate", "store.save-on-stop", "stop.delay",
+        "cluster.fence-delay", "cluster.cas-bits", "cluster.finalize-delay", "cluster.rebalance-rate",
+        "store.save-on-stop", "stop.delay",
         "log.level",
     ]
     private static let reloadedFiles: Set<String> = [
@@ -24,7 +25,8 @@ struct SettingDescription {
     /// The settings that nodes compare with each other, and those without which they cannot communicate.
     private static let clusterWide: Set<String> = [
         "client.users-file", "cluster.name", "cluster.key-file", "cluster.gossip", "cluster.replicas",
-        "cluster.partition", "cluster.fence-delay", "cluster.fill-delay", "store.max-item-size", "admin.tokens-file",
+        "cluster.partition", "cluster.fence-delay", "cluster.cas-bits", "cluster.fill-delay", "store.max-item-size",
+        "admin.tokens-file",
     ]
     private static let computedDefaults: [String: String] = [
         "name": "the host name up to the first dot",

@@ -28,6 +28,9 @@ struct SettingsFlags: ParsableArguments {
     var usersFile: String?
     @Option(name: .customLong("max-connections"), help: help("client.max-connections", "N")) var maxConnections: String?
     @Option(name: .customLong("idle-timeout"), help: help("client.idle-timeout", "TIME")) var idleTimeout: String?
+    @Option(name: .long, help: help("client.backlog", "N")) var backlog: String?
+    @Option(name: .long, help: help("client.listings", "SCOPE")) var listings: String?
+    @Flag(name: .long, help: help("client.disable-flush-all", "")) var disableFlushAll = false
     @Option(name: .customLong("cluster-name"), help: help("cluster.name", "NAME")) var clusterName: String?
     @Option(name: .customLong("cluster-key-file"), help: help("cluster.key-file", "FILE"), completion: .file())
     var clusterKeyFile: String?
@@ -39,6 +42,7 @@ struct SettingsFlags: ParsableArguments {
     @Option(name: .long, help: help("cluster.replicas", "N")) var replicas: String?
     @Option(name: .long, help: help("cluster.partition", "POLICY")) var partition: String?
     @Option(name: .customLong("fence-delay"), help: help("cluster.fence-delay", "TIME")) var fenceDelay: String?
+    @Option(name: .long, help: help("cluster.cas-bits", "BITS")) var casBits: String?
     @Option(name: .long, help: help("cluster.reads", "PLACE")) var reads: String?
     @Option(name: .customLong("fill-delay"), help: help("cluster.fill-delay", "TIME")) var fillDelay: String?
     @Option(name: .long, help: help("cluster.rebalance-rate", "SIZE")) var rebalanceRate: String?
@@ -67,6 +71,7 @@ struct SettingsFlags: ParsableArguments {
     @Option(name: .customLong("prefix-separator"), help: help("admin.prefix-separator", "CHARACTER"))
     var prefixSeparator: String?
     @Flag(name: .customLong("admin-insecure"), help: help("admin.insecure", "")) var adminInsecure = false
+    @Flag(name: .long, help: help("admin.hide-keys", "")) var adminHideKeys = false
     @Option(name: .customLong("log-level"), help: help("log.level", "LEVEL")) var logLevel: String?
 
     @Option(name: .long, help: ArgumentHelp("the settings file (TOML)", valueName: "FILE"), completion: .file())
@@ -117,6 +122,9 @@ struct SettingsFlags: ParsableArguments {
         add("client.users-file", "--users-file", usersFile)
         add("client.max-connections", "--max-connections", maxConnections)
         add("client.idle-timeout", "--idle-timeout", idleTimeout)
+        add("client.backlog", "--backlog", backlog)
+        add("client.listings", "--listings", listings)
+        add("client.disable-flush-all", "--disable-flush-all", disableFlushAll ? "true" : nil)
         add("cluster.name", "--cluster-name", clusterName)
         add("cluster.key-file", "--cluster-key-file", clusterKeyFile)
         add("cluster.gossip", "--gossip", gossip)
@@ -127,6 +135,7 @@ struct SettingsFlags: ParsableArguments {
         add("cluster.replicas", "--replicas", replicas)
         add("cluster.partition", "--partition", partition)
         add("cluster.fence-delay", "--fence-delay", fenceDelay)
+        add("cluster.cas-bits", "--cas-bits", casBits)
         add("cluster.reads", "--reads", reads)
         add("cluster.fill-delay", "--fill-delay", fillDelay)
         add("cluster.rebalance-rate", "--rebalance-rate", rebalanceRate)
@@ -146,6 +155,7 @@ struct SettingsFlags: ParsableArguments {
         add("admin.metrics-listen", "--metrics-listen", metricsListen)
         add("admin.prefix-separator", "--prefix-separator", prefixSeparator)
         add("admin.insecure", "--admin-insecure", adminInsecure ? "true" : nil)
+        add("admin.hide-keys", "--admin-hide-keys", adminHideKeys ? "true" : nil)
         add("log.level", "--log-level", logLevel)
         return values
     }

@@ -10,6 +10,7 @@ package struct HostFacts: Hashable, Sendable {
     package var memoryBytes: Int
     /// Where the kernel begins to throttle the process.
     package var memoryHighBytes = Int.max
+    package var hasIPv6 = false
     /// Whether the process runs as root.
     package var isRoot: Bool
     /// `$STATE_DIRECTORY`, which systemd sets for a unit with `StateDirectory=`.
@@ -62,6 +63,7 @@ package struct HostFacts: Hashable, Sendable {
             home: path("HOME")
         )
         facts.memoryHighBytes = limits.memoryHighBytes
+        facts.hasIPv6 = !read("/proc/self/net/if_inet6").isEmpty
         return facts
     }
 

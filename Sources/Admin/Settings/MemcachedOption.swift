@@ -37,6 +37,9 @@ struct MemcachedOption: Sendable {
         .init("-u", "--user", value: true, .special),
         .init("-d", "--daemon", .special),
         .init("-V", "--version", .special),
+        .init("-F", "--disable-flush-all", .special),
+        .init("-X", "--disable-dumping", .special),
+        .init("-b", "--listen-backlog", value: true, .setting("client.backlog")),
         .init("-c", "--conn-limit", value: true, .setting("client.max-connections")),
         .init("-t", "--threads", value: true, .setting("workers")),
         .init("-I", "--max-item-size", value: true, .setting("store.max-item-size")),
@@ -48,7 +51,6 @@ struct MemcachedOption: Sendable {
         .init("-R", "--max-reqs-per-event", value: true, .ignored),
         .init("-N", "--napi_ids", value: true, .ignored),
         .init("-B", "--protocol", value: true, .ignored),
-        .init("-b", "--listen-backlog", value: true, .ignored),
         .init("-r", "--enable-coredumps", .ignored),
         .init("-k", "--lock-memory", .ignored),
         .init("-L", "--enable-largepages", .ignored),
@@ -59,8 +61,6 @@ struct MemcachedOption: Sendable {
         .init("-M", "--disable-evictions", .refused("Henge always evicts items when its memory is full")),
         .init("-S", "--enable-sasl", .refused(useUsersFile)),
         .init("-Y", "--auth-file", value: true, .refused(useUsersFile)),
-        .init("-F", "--disable-flush-all", .refused("use --users-file, with users that lack the right 'flush'")),
-        .init("-X", "--disable-dumping", .refused("use --users-file, with users that lack the right 'list'")),
     ]
 
     private static let useUsersFile = "create the users with 'henge user add', and pass --users-file"

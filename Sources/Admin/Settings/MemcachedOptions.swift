@@ -139,6 +139,8 @@ package struct MemcachedOptions: Sendable {
     private mutating func translate(_ host: HostFacts) throws(SettingsError) {
         if let size = given["-m"]?.last { set("store.memory", "-m", Double(size) == nil ? size : size + "MiB") }
         if let count = given["-v"]?.count { set("log.level", "-v", count == 1 ? "debug" : "trace") }
+        if given["-F"] != nil { set("client.disable-flush-all", "-F", "true") }
+        if given["-X"] != nil { set("client.listings", "-X", "none") }
         if given["-e"] != nil {
             set("store.save-on-stop", "-e", "true")
             warnings.append("-e: a stop saves the items in the data directory, and the named file is not used")
@@ -154,14 +156,14 @@ package struct MemcachedOptions: Sendable {
             }
             ignored.append("-u")
         }
-        try translateListeners()
+        try translateListeners(hasIPv6: host.hasIPv6)
         try translateTLS()
         if !ignored.isEmpty {
             warnings.append("these options of memcached are ignored: \(ignored.joined(separator: ", "))")
         }
     }
 
-    private mutating func translateListeners() throws(SettingsError) {
+    private mutating func translateListeners(hasIPv6: Bool) throws(SettingsError) {
         if let text = given["-p"]?.last {
             guard let number = UInt16(text) else { throw SettingsError("-p: '\(text)' is not a port from 0 to 65535") }
             port = number
@@ -182,7 +184,9 @@ package struct MemcachedOptions: Sendable {
             if place?.port == 0 { continue }
             // What is no address stays as it is, for the error message.
             let full = Int(text) == nil || text == "0" ? place?.description ?? text : text
-            if isSecured, text == part { secured.append(full) } else { plain.append(full) }
+            var all = [full]
+            if let place, place.host == "*", hasIPv6 { all.append("[::]:\(place.port)") }
+            if isSecured, text == part { secured += all } else { plain += all }
         }
         set(
             "client.listen",

@@ -77,6 +77,9 @@ extension NodeSettings {
         if tlsListen.isEmpty, tlsCertificate != nil {
             warnings.append("client.tls-certificate is set, but there is no TLS listener: set client.listen-tls")
         }
+        if usersFile != nil, !hidesKeys {
+            warnings.append("every local user can read hot keys on the admin port without a login: set admin.hide-keys")
+        }
         if memoryBytes > memoryBytesUnthrottled {
             warnings.append(
                 """

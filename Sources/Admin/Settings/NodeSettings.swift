@@ -121,6 +121,14 @@ package struct NodeSettings: Hashable, Sendable {
     /// connections that nobody uses, and disconnects pools of clients that keep some in reserve.
     package var idleTimeoutSeconds = 0
 
+    /// Connections that the kernel queues at a client listener before they are accepted.
+    package var backlog = 1024
+    package var listings = ListingScope.cluster
+    package var disablesFlush = false
+    package var casBits = CASBits.long
+    /// Whether callers on loopback need a token to see cache keys at the admin port.
+    package var hidesKeys = false
+
     /// Who may serve when the cluster is split.
     package var partition = PartitionPolicy.auto
     /// Where the node answers reads from.
@@ -217,6 +225,7 @@ package struct NodeSettings: Hashable, Sendable {
         replicas = newer.replicas
         partition = newer.partition
         fenceDelayMilliseconds = newer.fenceDelayMilliseconds
+        casBits = newer.casBits
         stopDelaySeconds = newer.stopDelaySeconds
         savesOnStop = newer.savesOnStop
         logLevel = newer.logLevel
@@ -258,6 +267,12 @@ package struct NodeSettings: Hashable, Sendable {
 package enum TLSVersion: String, CaseIterable, Hashable, Sendable {
     case v12 = "1.2"
     case v13 = "1.3"
+}
+
+/// The size of CAS values.
+package enum CASBits: String, CaseIterable, Hashable, Sendable {
+    case short = "32"
+    case long = "64"
 }
 
 /// How nodes gossip.

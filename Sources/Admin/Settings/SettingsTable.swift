@@ -194,6 +194,36 @@ package enum SettingsTable {
                 settings.idleTimeoutSeconds = try value.asSeconds(in: 0...86_400)
             }
         ),
+        Setting(
+            "client.backlog",
+            "--backlog",
+            .integer,
+            unit: "connections",
+            help: "length of the kernel's queue of new client connections; net.core.somaxconn caps it",
+            show: { String($0.backlog) },
+            apply: { value, settings throws(SettingsError) in settings.backlog = try value.asInteger(in: 1...1_000_000)
+            }
+        ),
+        Setting(
+            "client.listings",
+            "--listings",
+            .choice,
+            help: """
+                which keys 'lru_crawler metadump', 'lru_crawler mgdump' and 'stats cachedump' list: cluster (all), node \
+                (those of which this node is the primary) or none (listings are refused)
+                """,
+            show: { quoted($0.listings.rawValue) },
+            apply: { value, settings throws(SettingsError) in settings.listings = try value.asChoice(ListingScope.self)
+            }
+        ),
+        Setting(
+            "client.disable-flush-all",
+            "--disable-flush-all",
+            .boolean,
+            help: "refuse flush_all from this node's clients; 'henge flush' still works",
+            show: { String($0.disablesFlush) },
+            apply: { value, settings throws(SettingsError) in settings.disablesFlush = try value.asBoolean() }
+        ),
     ]
 
     private static let cluster: [Setting] = [
@@ -310,6 +340,17 @@ package enum SettingsTable {
                 let range = ClusterSettings.fenceDelayMillisecondsRange
                 settings.fenceDelayMilliseconds = try value.asMilliseconds(in: range)
             }
+        ),
+        Setting(
+            "cluster.cas-bits",
+            "--cas-bits",
+            .choice,
+            help: """
+                size of the CAS values of new items: 64, or 32 for libraries that cannot keep 64 bits, at 8 more bytes \
+                per item; the cluster adopts a new value when all members have it
+                """,
+            show: { $0.casBits.rawValue },
+            apply: { value, settings throws(SettingsError) in settings.casBits = try value.asChoice(CASBits.self) }
         ),
         Setting(
             "cluster.reads",
@@ -552,6 +593,17 @@ package enum SettingsTable {
                 """,
             show: { String($0.isAdminInsecure) },
             apply: { value, settings throws(SettingsError) in settings.isAdminInsecure = try value.asBoolean() }
+        ),
+        Setting(
+            "admin.hide-keys",
+            "--admin-hide-keys",
+            .boolean,
+            help: """
+                show cache keys, such as the hot keys of 'henge top', only with a token or on the admin socket; \
+                otherwise every local user can read them on the admin port
+                """,
+            show: { String($0.hidesKeys) },
+            apply: { value, settings throws(SettingsError) in settings.hidesKeys = try value.asBoolean() }
         ),
         Setting(
             "log.level",

@@ -1,8 +1,8 @@
 package import ClusterCore
 
-/// Counts wrong guesses, by where they come from.
+/// Counts wrong guesses, by where they come from and optionally by the user that they are for.
 package struct GuessCounter: Sendable {
-    /// How many wrong guesses may come from one place within `milliseconds`.
+    /// How many wrong guesses may come from one place within `milliseconds`, by default.
     package static let guessesMax = 10
     package static let milliseconds: UInt64 = 60_000
     /// Of how many places guesses are remembered; beyond it the oldest are forgotten.
@@ -28,23 +28,36 @@ package struct GuessCounter: Sendable {
         var since: Instant
     }
 
-    private var guesses: [Place: Guesses] = [:]
+    private struct Source: Hashable {
+        var place: Place
+        var user: [UInt8]
 
-    package init() {}
-
-    package func isOver(_ place: Place, _ now: Instant) -> Bool {
-        guard let guesses = guesses[place] else { return false }
-        return guesses.count >= Self.guessesMax && now.milliseconds(since: guesses.since) < Self.milliseconds
+        init(place: Place, user: String) {
+            self.place = place
+            // Longer names are nobody's.
+            self.user = Array(user.utf8.prefix(Users.nameBytesMax + 1))
+        }
     }
 
-    package mutating func note(_ place: Place, _ now: Instant) {
-        if let known = guesses[place], now.milliseconds(since: known.since) < Self.milliseconds {
-            guesses[place]?.count += 1
+    private let limit: Int
+    private var guesses: [Source: Guesses] = [:]
+
+    package init(limit: Int = guessesMax) { self.limit = limit }
+
+    package func isOver(_ place: Place, user: String = "", _ now: Instant) -> Bool {
+        guard let guesses = guesses[Source(place: place, user: user)] else { return false }
+        return guesses.count >= limit && now.milliseconds(since: guesses.since) < Self.milliseconds
+    }
+
+    package mutating func note(_ place: Place, user: String = "", _ now: Instant) {
+        let source = Source(place: place, user: user)
+        if let known = guesses[source], now.milliseconds(since: known.since) < Self.milliseconds {
+            guesses[source]?.count += 1
             return
         }
         if guesses.count >= Self.placesMax, let oldest = guesses.min(by: { $0.value.since < $1.value.since }) {
             guesses[oldest.key] = nil
         }
-        guesses[place] = Guesses(count: 1, since: now)
+        guesses[source] = Guesses(count: 1, since: now)
     }
 }

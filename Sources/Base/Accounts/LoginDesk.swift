@@ -23,7 +23,8 @@ package struct LoginAttempt: Sendable {
 ///
 /// To compare one costs some 80 ms of a processor, which is the point of such hashes, and which any stranger can ask for. So
 /// one is compared at a time, and addresses have their turns. What was right is known again without comparing: PHP logs in for
-/// every page. Whoever has guessed wrong too often is refused without a look for a while.
+/// every page. After too many wrong passwords for one user, an address is refused for that user for a while; after many more,
+/// for all users.
 ///
 ///     submit ─┬─ known ──────────────▶ accepted          next ─▶ compared by a thread ─▶ finish ─▶ accepted, refused
 ///             ├─ guessed too often ──▶ refused
@@ -31,6 +32,8 @@ package struct LoginAttempt: Sendable {
 package struct LoginDesk: Sendable {
     /// How many attempts may wait; more are refused.
     package static let waitingMax = 4096
+    /// How many wrong passwords may come from one address in a minute, for all users together.
+    package static let addressGuessesMax = 100
 
     package enum Verdict: Hashable, Sendable {
         case accepted(Credential)
@@ -44,6 +47,7 @@ package struct LoginDesk: Sendable {
         package var candidates: [Credential]
         fileprivate var digest: [UInt8]
         fileprivate var place: GuessCounter.Place
+        fileprivate var name: String
 
         /// Compares; takes some 80 ms for each candidate, and as long for a user that there is not.
         package func run() -> Credential? {
@@ -75,7 +79,8 @@ package struct LoginDesk: Sendable {
     private var users: Users
     /// Passwords that were right, by keyed hashes; one a line of the file at most.
     private var known: [[UInt8]: Credential] = [:]
-    private var guesses = GuessCounter()
+    private var userGuesses = GuessCounter()
+    private var addressGuesses = GuessCounter(limit: addressGuessesMax)
     private var waiting: [GuessCounter.Place: Deque<Waiting>] = [:]
     /// Whose turn is next.
     private var turns: Deque<GuessCounter.Place> = []
@@ -98,7 +103,8 @@ package struct LoginDesk: Sendable {
         let digest = digest(attempt)
         if let credential = known[digest] { return .accepted(credential) }
         let place = GuessCounter.Place(attempt.address)
-        guard !guesses.isOver(place, now), waitingCount < Self.waitingMax,
+        guard !addressGuesses.isOver(place, now), !userGuesses.isOver(place, user: attempt.name, now),
+            waitingCount < Self.waitingMax,
             attempt.password.count <= PasswordHash.passwordBytesMax
         else { return .refused }
         if waiting[place] == nil { turns.append(place) }
@@ -116,12 +122,13 @@ package struct LoginDesk: Sendable {
             password: first.attempt.password,
             candidates: users.passwords(of: first.attempt.name),
             digest: first.digest,
-            place: place
+            place: place,
+            name: first.attempt.name
         )
     }
 
     /// Takes note of a comparison. Whoever else waits with the same name and password has the same answer, and after one wrong
-    /// guess too many all of that address are refused.
+    /// guess too many all of that user, or of all users, at that address are refused.
     package mutating func finish(_ comparison: Comparison, _ credential: Credential?, now: Instant) -> [Ending] {
         isComparing = false
         // The file may have changed meanwhile.
@@ -132,10 +139,14 @@ package struct LoginDesk: Sendable {
                 Ending(attempt: $0, credential: credential)
             }
         }
-        guesses.note(comparison.place, now)
-        let isOver = guesses.isOver(comparison.place, now)
+        addressGuesses.note(comparison.place, now)
+        userGuesses.note(comparison.place, user: comparison.name, now)
+        let isAddressOver = addressGuesses.isOver(comparison.place, now)
+        let isUserOver = userGuesses.isOver(comparison.place, user: comparison.name, now)
         return take { place, waiting in
-            place == comparison.place && (isOver || waiting.digest == comparison.digest)
+            place == comparison.place
+                && (isAddressOver || waiting.digest == comparison.digest
+                    || (isUserOver && waiting.attempt.name == comparison.name))
         }.map { Ending(attempt: $0, credential: nil) }
     }
 

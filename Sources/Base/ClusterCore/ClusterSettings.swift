@@ -9,8 +9,12 @@ package struct ClusterSettings: Hashable, Sendable {
     package var partitionCode: UInt8
     /// For how long a quorum of voters must fail to reach a node before it is fenced.
     package let fenceDelayMilliseconds: UInt64
+    /// See `ItemRules`. It shares a byte with `partitionCode`.
+    package var hasShortUniques: Bool
 
-    package init(replicas: UInt8, partitionCode: UInt8, fenceDelayMilliseconds: UInt64) {
+    private static let shortUniquesBit: UInt8 = 0x80
+
+    package init(replicas: UInt8, partitionCode: UInt8, fenceDelayMilliseconds: UInt64, hasShortUniques: Bool = false) {
         precondition(
             Self.fenceDelayMillisecondsRange.contains(fenceDelayMilliseconds),
             "a fence delay of \(fenceDelayMilliseconds) ms"
@@ -18,11 +22,13 @@ package struct ClusterSettings: Hashable, Sendable {
         self.replicas = replicas
         self.partitionCode = partitionCode
         self.fenceDelayMilliseconds = fenceDelayMilliseconds
+        self.hasShortUniques = hasShortUniques
     }
 
     package init(_ reader: inout ByteReader) throws(MalformedBytes) {
         replicas = try reader.integer()
-        partitionCode = try reader.integer()
+        let bits: UInt8 = try reader.integer()
+        (partitionCode, hasShortUniques) = (bits & ~Self.shortUniquesBit, bits & Self.shortUniquesBit != 0)
         fenceDelayMilliseconds = UInt64(try reader.integer(UInt16.self))
         guard Self.fenceDelayMillisecondsRange.contains(fenceDelayMilliseconds) else { throw MalformedBytes() }
         // A slice has at most eight owners.
@@ -31,7 +37,7 @@ package struct ClusterSettings: Hashable, Sendable {
 
     package func append(to buffer: inout ByteBuffer) {
         buffer.append(replicas)
-        buffer.append(partitionCode)
+        buffer.append(partitionCode | (hasShortUniques ? Self.shortUniquesBit : 0))
         buffer.appendInteger(UInt16(fenceDelayMilliseconds))
     }
 }

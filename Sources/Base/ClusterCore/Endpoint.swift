@@ -173,7 +173,8 @@ public struct HostAndPort: Hashable, Sendable {
                 portText = rest.dropFirst()
             }
             host = host[host.index(after: host.startIndex)..<end]
-            guard case .v6? = IPAddress(host) else { return nil }
+            // Also IPv4, because a template such as `[$(POD_IP)]:11215` must fit both families.
+            guard IPAddress(host) != nil else { return nil }
         } else if let colon = host.lastIndex(of: ":"), host.firstIndex(of: ":") == colon {
             portText = host[host.index(after: colon)...]
             host = host[..<colon]

@@ -9,14 +9,24 @@ package enum PartitionPolicy: String, CaseIterable, Sendable {
 }
 
 extension ClusterSettings {
-    package init(replicas: Int, partition: PartitionPolicy, fenceDelayMilliseconds: UInt64) {
+    package init(
+        replicas: Int,
+        partition: PartitionPolicy,
+        fenceDelayMilliseconds: UInt64,
+        hasShortUniques: Bool = false
+    ) {
         let code: UInt8 =
             switch partition {
             case .auto: 0
             case .safe: 1
             case .available: 2
             }
-        self.init(replicas: UInt8(replicas), partitionCode: code, fenceDelayMilliseconds: fenceDelayMilliseconds)
+        self.init(
+            replicas: UInt8(replicas),
+            partitionCode: code,
+            fenceDelayMilliseconds: fenceDelayMilliseconds,
+            hasShortUniques: hasShortUniques
+        )
     }
 
     package var partition: PartitionPolicy { [.auto, .safe, .available][Int(partitionCode)] }
@@ -24,5 +34,6 @@ extension ClusterSettings {
     /// The settings as `name=value` words, for messages.
     package var text: String {
         "replicas=\(replicas) partition=\(partition.rawValue) fence-delay=\(fenceDelayMilliseconds)ms"
+            + (hasShortUniques ? " cas-bits=32" : "")
     }
 }

@@ -22,6 +22,7 @@ package struct ChangeableSettings: Hashable, Sendable {
     package var replicas: Int?
     package var partition: PartitionPolicy?
     package var fenceDelayMilliseconds: UInt64?
+    package var hasShortUniques = false
 
     package init() {}
 }
@@ -35,6 +36,8 @@ package struct ControlConfiguration: Sendable {
     package var brakeMilliseconds: UInt64 = 30_000
     /// How many workers, hence connections of the data lane to every member.
     package var workers = 1
+    /// The largest item that this node can store; 0 if it stores none.
+    package var itemBytesMax = 0
     /// How often deadlines are looked at.
     package var tickMilliseconds: UInt64 = 10
     /// The same while nothing changes.

@@ -33,6 +33,7 @@ extension ControlPlane {
         if configuration.newestVersion > .first {
             report.settings = ownSettings
             report.hold = recovery.memory.hold
+            report.itemBytesMax = UInt32(configuration.itemBytesMax)
             report.syncMilliseconds = UInt16(clamping: log.syncMilliseconds)
         }
         report.readsCopies = configuration.replication.reads == .nearest

@@ -21,8 +21,17 @@ extension ControlPlane {
             replicas: configuration.changeable.replicas ?? configuration.replication.replicas,
             partition: configuration.changeable.partition ?? configuration.replication.partition,
             fenceDelayMilliseconds: configuration.changeable.fenceDelayMilliseconds
-                ?? configuration.replication.fenceDelayMilliseconds
+                ?? configuration.replication.fenceDelayMilliseconds,
+            hasShortUniques: configuration.changeable.hasShortUniques
         )
+    }
+
+    var itemRules: ItemRules {
+        var rules = ItemRules(hasShortUniques: profiles.settings.hasShortUniques)
+        for index in peers.others where !peers[index].isGone && peers[index].report.itemBytesMax > 0 {
+            rules.valueBytesMax = min(rules.valueBytesMax, Int(peers[index].report.itemBytesMax))
+        }
+        return rules
     }
 
     /// The members whose own settings differ from the cluster's, by name.

@@ -110,7 +110,8 @@ package struct ControlPlane: ~Copyable {
         let configured = ClusterSettings(
             replicas: replication.replicas,
             partition: replication.partition,
-            fenceDelayMilliseconds: replication.fenceDelayMilliseconds
+            fenceDelayMilliseconds: replication.fenceDelayMilliseconds,
+            hasShortUniques: configuration.changeable.hasShortUniques
         )
         let settings = profile?.settings ?? configured
         profiles = ProfileTracker(
@@ -253,6 +254,8 @@ package struct ControlPlane: ~Copyable {
     private mutating func tick(_ call: inout ControlCall) {
         let rate = configuration.changeable.rebalanceBytesPerSecond
         if replication.noteRate(rate) { call.send(.rebalanceRate(bytesPerSecond: rate)) }
+        let rules = itemRules
+        if replication.note(rules) { call.send(.itemRules(rules)) }
         if !areMembersSettled {
             refreshRing(&call)
             refreshLogMembers(&call)

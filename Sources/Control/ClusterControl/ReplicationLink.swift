@@ -26,6 +26,7 @@ struct ReplicationLink: Sendable {
     /// The confirmation that an earlier cluster time waits for.
     private var clockNumber: UInt64?
     private var rebalanceBytesPerSecond = 0
+    private var itemRules = ItemRules()
 
     /// Whether `summary` includes every table that was sent.
     var isSummaryCurrent: Bool { summary.tables == tableCount }
@@ -39,6 +40,9 @@ struct ReplicationLink: Sendable {
     mutating func noteRate(_ bytesPerSecond: Int) -> Bool {
         exchange(&rebalanceBytesPerSecond, with: bytesPerSecond) != bytesPerSecond
     }
+
+    /// Returns whether the rules have changed, and must be sent.
+    mutating func note(_ rules: ItemRules) -> Bool { exchange(&itemRules, with: rules) != rules }
 
     /// - Parameters:
     ///   - isGranted: whether the log has a lease now.

@@ -14,6 +14,9 @@ package struct DataPlaneConfiguration: Sendable {
     /// Requests of one worker that wait for other nodes; beyond it sessions stop reading.
     package var requestsMax = 65_536
     package var buffers = BufferLimits()
+    package var listings = ListingScope.cluster
+    /// Whether clients may use `flush_all`. The admin port always may.
+    package var allowsFlush = true
     /// Whether clients may connect by TLS.
     package var hasCertificates = false
     /// Who may use the cache; nil: everybody.

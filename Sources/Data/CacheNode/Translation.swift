@@ -23,7 +23,7 @@ extension RequestFrame.Verb {
         case .delete, .discard: .delete
         case .metaGet: .metaGet
         case .inspect: preconditionFailure("an inspection is no operation")
-        case .flush: preconditionFailure("a flush concerns slices, not a key")
+        case .flush, .list: preconditionFailure("\(self) concerns slices, not a key")
         }
     }
 }
@@ -141,5 +141,14 @@ extension WireItem {
             isTombstone: isTombstone,
             marks: marks
         )
+    }
+}
+
+extension ListedItem {
+    init(_ item: ItemView, now: Now) {
+        self.init(key: StoredKey.shown(item.key))
+        (valueBytes, flags, expiry, unique) = (UInt32(item.value.count), item.flags, item.expiry, item.unique)
+        lastAccess = now.unixSeconds - item.idleSeconds(now: now)
+        (isFetched, isEncoded) = (item.isFetched, item.marks.contains(.encodedKey))
     }
 }

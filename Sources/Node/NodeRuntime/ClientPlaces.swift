@@ -35,7 +35,7 @@ package protocol ClientListenerSource: Sendable {
 
 /// A listening socket for clients, non-blocking.
 package struct ClientListener {
-    let descriptor: Int32
+    package let descriptor: Int32
     private let local: LocalListener?
 
     /// A TCP listener.

@@ -52,6 +52,9 @@ package struct RuntimeConfiguration: Sendable {
     package var gossip: GossipTransport
     /// The cluster keys; nil where nodes talk in the clear.
     package var keyRing: KeyRing?
+    /// Only `stats settings` uses these two.
+    package var backlog = 1024
+    package var prefixSeparator = ":"
     /// What the disk holds of the cluster log.
     package var storedLog = StoredLog()
     /// What the node remembers about its cluster.

@@ -27,6 +27,7 @@ final class RuntimeStatistics: StatisticsSource {
         facts.connectionsTotal = shared.counters.connectionsTotal.load(ordering: .relaxed)
         facts.connectionsRejected = shared.counters.connectionsRejected.load(ordering: .relaxed)
         facts.acceptPauses = shared.counters.acceptPauses.load(ordering: .relaxed)
+        facts.acceptPausedMicroseconds = facts.acceptPauses * ListenerGroup.acceptPauseMilliseconds * 1000
         facts.idleTimeoutSeconds = UInt64(shared.idleTimeoutSeconds.load(ordering: .relaxed))
         facts.idleTimeouts = shared.counters.idleTimeouts.load(ordering: .relaxed)
         facts.bytesRead = shared.counters.bytesRead.load(ordering: .relaxed)
@@ -39,11 +40,12 @@ final class RuntimeStatistics: StatisticsSource {
             case .open(let endpoint):
                 facts.clientPort = UInt64(endpoint.port)
                 facts.clientAddress = "\(endpoint.address)"
-            case .local(let path, _): facts.socketPath = path
+            case .local(let path, let mode): (facts.socketPath, facts.socketMode) = (path, mode)
             case .secured: break
             }
         }
         facts.verbosity = UInt64(configuration.verbosity)
+        (facts.backlog, facts.prefixSeparator) = (configuration.backlog, configuration.prefixSeparator)
         if let readAt = shared.certificatesReadAt {
             facts.tls = TLSFacts(
                 handshakes: shared.counters.handshakes.load(ordering: .relaxed),

@@ -109,6 +109,7 @@ final class EventLog: Sendable {
                 metadata: [
                     "replicas": "\(settings.replicas)", "partition": "\(settings.partition.rawValue)",
                     "fence-delay": "\(settings.fenceDelayMilliseconds)ms",
+                    "cas-bits": settings.hasShortUniques ? "32" : "64",
                 ]
             )
         case .settingsDiffer(let difference):

@@ -63,9 +63,11 @@ final class Listeners: ClientListenerSource {
 
     /// Sockets that nobody has asked for yet, and those that were handed out; by name.
     private let sockets: Mutex<(unused: [String: Int32], used: [String: Int32])>
+    private let clientBacklog: Int32
 
     /// Closes the inherited sockets that are not wanted any more.
-    init(inherited: [String: Int32], wanted: [Place]) {
+    init(inherited: [String: Int32], wanted: [Place], clientBacklog: Int) {
+        self.clientBacklog = Int32(clientBacklog)
         let names = Set(wanted.map(\.name))
         for (name, descriptor) in inherited where !names.contains(name) {
             Socket.close(descriptor)
@@ -111,6 +113,13 @@ final class Listeners: ClientListenerSource {
     }
 
     func listener(at place: ClientPlace) throws(SystemError) -> ClientListener {
+        let listener = try bind(place)
+        // On a socket that listens already, this only changes the length of its queue.
+        _ = Glibc.listen(listener.descriptor, clientBacklog)
+        return listener
+    }
+
+    private func bind(_ place: ClientPlace) throws(SystemError) -> ClientListener {
         switch place {
         case .open(let endpoint), .secured(let endpoint): return ClientListener(descriptor: try listen(on: endpoint))
         case .local(let path, let mode):

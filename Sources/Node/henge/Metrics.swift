@@ -44,6 +44,7 @@ enum Metrics {
         }
         let facts = shared.facts()
         memcached(facts, &page)
+        page.addExporterMetrics(facts, unixSeconds: SystemClock.read().unixSeconds)
         let counters = shared.shardCounters()
         cluster(snapshot, facts, counters, shared.sealingFigures, &page)
         upgrade(snapshot.upgrade, &page)
@@ -215,7 +216,7 @@ enum Metrics {
     }
 
     /// By command and result.
-    private static func counts(_ commands: CommandCounters) -> [(String, String, UInt64)] {
+    static func counts(_ commands: CommandCounters) -> [(String, String, UInt64)] {
         [
             ("get", "hit", commands.getHits), ("get", "miss", commands.getMisses),
             ("set", "hit", commands.sets), ("delete", "hit", commands.deleteHits),

@@ -120,6 +120,7 @@ final class RunningSettings: Sendable {
         live.control.replicas = settings.replicas
         live.control.partition = settings.partition
         live.control.fenceDelayMilliseconds = settings.fenceDelayMilliseconds
+        live.control.hasShortUniques = settings.casBits == .short
         // Earlier releases compare this text as a whole, so its words cannot change.
         var compared = [
             "version=\(Main.version)", "replicas=\(settings.replicas)", "partition=\(settings.partition.rawValue)",
@@ -131,6 +132,7 @@ final class RunningSettings: Sendable {
         if settings.fenceDelayMilliseconds != ClusterSettings.defaultFenceDelayMilliseconds {
             compared.append("fence-delay=\(settings.fenceDelayMilliseconds)ms")
         }
+        if settings.casBits == .short { compared.append("cas-bits=32") }
         if let users = access.users { compared.append("users-file=\(String(users.digest, radix: 16))") }
         if let tokens = access.tokens { compared.append("tokens-file=\(String(tokens.fileDigest, radix: 16))") }
         live.control.compared = compared.joined(separator: " ")

@@ -34,11 +34,13 @@ extension RuntimeConfiguration {
         control.replication.reads = settings.reads
         control.replication.buffers = BufferLimits(workerBytes: settings.workerBufferBytes)
         control.workers = settings.workers
+        control.itemBytesMax = settings.isWitness ? 0 : settings.itemBytesMax
         control.usesDatagrams = settings.gossip != .tcp
         var dataPlane = DataPlaneConfiguration()
         dataPlane.itemBytesMax = settings.itemBytesMax
         dataPlane.buffers = control.replication.buffers
         dataPlane.hasCertificates = !secured.isEmpty
+        (dataPlane.listings, dataPlane.allowsFlush) = (settings.listings, !settings.disablesFlush)
         var membership = MembershipConfiguration()
         membership.clusterName = settings.clusterName
         if keyRing != nil { membership.datagramBytesMax -= GossipSealer.overheadBytes }
@@ -88,6 +90,8 @@ extension RuntimeConfiguration {
             gossip: settings.gossip == .tcp ? .tcp : .udp,
             keyRing: keyRing
         )
+        configuration.backlog = settings.backlog
+        configuration.prefixSeparator = String(Unicode.Scalar(settings.prefixSeparator))
         configuration.memory = identity.memory
         configuration.storedVersion = identity.version
         return configuration

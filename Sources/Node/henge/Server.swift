@@ -51,7 +51,8 @@ enum Server {
         let gate = AdminGate(
             access.tokens,
             certificates: access.adminCertificates,
-            isOpenToReaders: settings.isAdminInsecure
+            isOpenToReaders: settings.isAdminInsecure,
+            hidesKeys: settings.hidesKeys
         )
         let running = RunningSettings(
             resolved,
@@ -66,7 +67,8 @@ enum Server {
         let events = EventLog(logger: logger, dataDirectory: settings.dataDirectory)
         let listeners = Listeners(
             inherited: manifest?.sockets ?? [:],
-            wanted: Listeners.places(settings, configuration)
+            wanted: Listeners.places(settings, configuration),
+            clientBacklog: settings.backlog
         )
         // From here on a failure loses the connections and the memory of a hot restart.
         predecessor.consume(notifier: notifier, logger: logger)

@@ -91,6 +91,8 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
     case busy
     /// Not every slice could be flushed.
     case flushFailed
+    /// A key listing found no primary for some slices.
+    case listingFailed
     /// Anything but a login from a client that must log in.
     case unauthenticated
     /// A login with a wrong name or password.
@@ -156,6 +158,7 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
         case .nodeLost: "SERVER_ERROR a node was lost; the command may have taken effect\r\n"
         case .busy: "SERVER_ERROR busy; try again\r\n"
         case .flushFailed: "SERVER_ERROR some slices could not be flushed; try again\r\n"
+        case .listingFailed: "SERVER_ERROR some slices could not be listed; try again\r\n"
         }
     }
 
@@ -167,7 +170,7 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
         case .nonNumericValue: .nonNumericValue
         case .flushNotAllowed, .unauthenticated, .authenticationFailure, .loginTooLong: .authenticationFailed
         case .outOfMemoryStoring, .outOfMemoryIncrementing, .crawlerBusy, .crawlerLocked, .tooManyConnections,
-            .noHolder, .nodeLost, .busy, .flushFailed, .certificatesKept:
+            .noHolder, .nodeLost, .busy, .flushFailed, .listingFailed, .certificatesKept:
             .outOfMemory
         case .badCommandLine, .badDataChunk, .invalidDelta, .invalidExptime, .shutdownNotEnabled, .invalidShutdownMode,
             .memoryLimitTooSmall, .memoryLimitInBytes, .memoryLimitOutOfBounds, .watchNotAllowed, .statsDetailUsage,

@@ -184,12 +184,14 @@ package struct NodeReport: Hashable, Sendable {
     package var blocked = ""
     /// Its last drain; nil where it has had none, and from earlier programs.
     package var drain: DrainStamp?
-    /// The node's own settings, which may differ from the cluster's. Nil before protocol version 15; the two fields
+    /// The node's own settings, which may differ from the cluster's. Nil before protocol version 15; the three fields
     /// below travel only with it.
     package var settings: ClusterSettings?
     /// How long a recent sync of its cluster log took.
     package var syncMilliseconds: UInt16 = 0
     package var hold = UpgradeHold()
+    /// The largest item that it can store; 0 from a witness.
+    package var itemBytesMax: UInt32 = 0
 
     /// Bytes of `blocked` that travel; what is longer is cut.
     package static let blockedBytesMax = 200
@@ -208,6 +210,7 @@ package struct NodeReport: Hashable, Sendable {
         buffer.appendInteger(syncMilliseconds)
         buffer.appendInteger(hold.serial)
         buffer.appendInteger(hold.version)
+        buffer.appendInteger(itemBytesMax)
     }
 
     func appendText(to buffer: inout ByteBuffer) {
@@ -235,6 +238,7 @@ package struct NodeReport: Hashable, Sendable {
             syncMilliseconds = try fields.integer()
             hold.serial = try fields.integer()
             hold.version = try fields.integer()
+            if fields.remaining > 0 { itemBytesMax = try fields.integer() }
         }
         blocked = try text.shortText()
     }

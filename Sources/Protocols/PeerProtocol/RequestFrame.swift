@@ -27,6 +27,8 @@ public struct RequestFrame {
         case metaGet = 15
         /// What is known of an item, without a trace.
         case inspect = 16
+        /// The next part of a key listing; the value is a `ListingRequest`. From cluster version 2 on.
+        case list = 17
     }
 
     /// The coordinator's number for it, echoed in the response.
@@ -78,7 +80,7 @@ public struct RequestFrame {
     @inlinable
     public var isCarriedOutOnce: Bool {
         switch verb {
-        case .get, .metaGet, .inspect, .getAndTouch, .flush: false
+        case .get, .metaGet, .inspect, .getAndTouch, .flush, .list: false
         case .set, .add, .replace, .append, .prepend, .compareAndSet, .increment, .decrement, .touch, .delete, .discard:
             true
         }
@@ -95,7 +97,7 @@ public struct RequestFrame {
         case .get, .inspect: true
         case .metaGet: terms.options.isDisjoint(with: .changes)
         case .getAndTouch, .set, .add, .replace, .append, .prepend, .compareAndSet, .increment, .decrement, .touch,
-            .delete, .discard, .flush:
+            .delete, .discard, .flush, .list:
             false
         }
     }
@@ -159,7 +161,7 @@ public struct RequestFrame {
         unique = try fields.integer()
         delta = try fields.integer()
         let length = Int(try fields.integer(UInt8.self))
-        let isKey = verb == .flush ? length == 0 || length == StoredKey.prefixBytes : length > 0
+        let isKey = verb == .flush ? length == 0 || length == StoredKey.prefixBytes : length > 0 || verb == .list
         guard length <= Self.keyBytesMax, isKey else { throw MalformedBytes() }
         terms = OperationTerms()
         terms.options = OperationTerms.Options(rawValue: try fields.integer())
@@ -185,6 +187,8 @@ public struct RequestFrame {
 
     /// Marks the numbers of flushes among those of other requests.
     @inlinable public static var flushBit: UInt64 { 1 << 63 }
+    /// Marks the numbers of `list` requests, together with `flushBit`.
+    @inlinable public static var listBit: UInt64 { 1 << 62 }
 
     /// Where `id` and what comes after it stand in an encoded frame, so that a retry can patch them.
     @inlinable public static var idOffset: Int { Frame.fieldsOffset }

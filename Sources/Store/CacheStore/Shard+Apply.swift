@@ -29,7 +29,8 @@ extension Shard {
             reap(found, operation.hash, now)
             slot = nil
         }
-        let attempt = Attempt(version: version, now: now, slot: slot)
+        let unique = operation.setsUnique ? operation.terms.newUnique : itemRules.unique(at: version)
+        let attempt = Attempt(version: version, unique: unique, now: now, slot: slot)
         let result =
             switch operation.kind {
             case .get: preconditionFailure("a get is answered before")
@@ -54,6 +55,8 @@ extension Shard {
     /// The moment of one operation on its way through `apply`.
     private struct Attempt {
         var version: UInt64
+        /// The CAS unique that a change of the content gives.
+        var unique: UInt64
         var now: Now
         /// Of the item or tombstone of the key.
         var slot: SlotPointer?
@@ -72,9 +75,11 @@ extension Shard {
         return view(record, slot.pointee, hash, head: record.head)
     }
 
+    private var valueBytesMax: Int { min(configuration.itemBytesMax, itemRules.valueBytesMax) }
+
     /// Why an operation that brings a value is refused before it is looked at.
     private func refusal(_ operation: Operation) -> Outcome? {
-        if operation.value.count > configuration.itemBytesMax { return .tooLarge }
+        if operation.value.count > valueBytesMax { return .tooLarge }
         return mayHold(valueBytes: operation.value.count) ? nil : .outOfMemory
     }
 
@@ -113,7 +118,7 @@ extension Shard {
         stale: (marks: ItemMarks, expiry: UInt32)? = nil
     ) -> Decision {
         if let refusal = refusal(operation) { return (refusal, .none) }
-        let unique = operation.unique(at: attempt.version)
+        let unique = attempt.unique
         let valueBytes = operation.value.count
         if operation.isExpired, stale == nil {
             bury(operation, attempt)
@@ -184,7 +189,7 @@ extension Shard {
             flags: flags,
             expiry: expiry,
             version: attempt.version,
-            unique: operation.unique(at: attempt.version),
+            unique: attempt.unique,
             marks: marks,
             isFetched: isFetched
         )
@@ -199,12 +204,12 @@ extension Shard {
             let marks: ItemMarks = operation.terms.options.contains(.encodesKey) ? .encodedKey : []
             let made = create(operation, attempt, value: operation.value, flags: operation.flags, marks: marks)
             guard let change = made else { return (.outOfMemory, .none) }
-            return (.stored(unique: operation.unique(at: attempt.version), valueBytes: operation.value.count), change)
+            return (.stored(unique: attempt.unique, valueBytes: operation.value.count), change)
         }
         if operation.isRefused(by: record(slot)) { return (.exists, .none) }
         let old = view(slot, operation.hash)
         let valueBytes = operation.value.count + old.value.count
-        guard valueBytes <= configuration.itemBytesMax else { return (.notStored, .none) }
+        guard valueBytes <= valueBytesMax else { return (.notStored, .none) }
         guard mayHold(valueBytes: valueBytes) else { return (.outOfMemory, .none) }
         // Making room may move the old value.
         let isWritten = withUnsafeTemporaryAllocation(byteCount: max(1, old.value.count), alignment: 8) { copy in
@@ -219,12 +224,12 @@ extension Shard {
                 flags: old.flags,
                 expiry: old.expiry,
                 version: attempt.version,
-                unique: operation.unique(at: attempt.version)
+                unique: attempt.unique
             )
             return write(content, over: slot, now: attempt.now)
         }
         guard isWritten else { return (.outOfMemory, .none) }
-        return (.stored(unique: operation.unique(at: attempt.version), valueBytes: valueBytes), .stored)
+        return (.stored(unique: attempt.unique, valueBytes: valueBytes), .stored)
     }
 
     // MARK: Counters
@@ -248,7 +253,7 @@ extension Shard {
             } else {
                 before > operation.delta ? before - operation.delta : 0
             }
-        let unique = operation.unique(at: attempt.version)
+        let unique = attempt.unique
         var facts = ItemFacts(at: attempt.now)
         facts.expiryBefore = old.expiry
         facts.expiry = old.expiry
@@ -301,7 +306,7 @@ extension Shard {
         var facts = ItemFacts(at: attempt.now)
         facts.expiry = operation.creationExpiry
         facts.isCreated = true
-        return (.number(number, unique: operation.unique(at: attempt.version), facts: facts), change)
+        return (.number(number, unique: attempt.unique, facts: facts), change)
     }
 
     // MARK: Reads that change
@@ -383,7 +388,7 @@ extension Shard {
             value: empty,
             expiry: operation.creationExpiry,
             version: attempt.version,
-            unique: operation.unique(at: attempt.version),
+            unique: attempt.unique,
             hash: operation.hash,
             marks: .won
         )
@@ -435,7 +440,7 @@ extension Shard {
                 flags: operation.flags,
                 expiry: operation.expiry,
                 version: attempt.version,
-                unique: isInvalidating || operation.setsUnique ? operation.unique(at: attempt.version) : old.unique,
+                unique: isInvalidating || operation.setsUnique ? attempt.unique : old.unique,
                 marks: isInvalidating ? .stale : []
             )
             return write(content, over: slot, now: attempt.now) ? .stored : nil
@@ -444,7 +449,7 @@ extension Shard {
         let before = old.version
         let state = ItemState(
             version: attempt.version,
-            unique: operation.unique(at: attempt.version),
+            unique: attempt.unique,
             expiry: operation.terms.options.contains(.touches) ? operation.expiry : old.expiry,
             marks: old.marks.subtracting(.won).union(.stale)
         )
@@ -455,9 +460,6 @@ extension Shard {
 extension Operation {
     /// Whether the client gives the CAS unique; 0 is never one.
     fileprivate var setsUnique: Bool { terms.options.contains(.setsUnique) && terms.newUnique != 0 }
-
-    /// The CAS unique that a change of the content gives.
-    fileprivate func unique(at version: UInt64) -> UInt64 { setsUnique ? terms.newUnique : version }
 
     /// Whether the terms demand another CAS unique than the item has.
     fileprivate func isRefused(by record: Record) -> Bool {

@@ -89,6 +89,8 @@ public struct Shard: ~Copyable {
     var evictionLog = EvictionLog()
     /// While true, the cleaner reclaims even small gaps before it evicts. That costs copying, and suits a resync.
     public var prefersCompaction = false
+    /// Applies to `apply` only: a replica stores what its primary has decided.
+    public var itemRules = ItemRules()
     var itemCount = 0
     var itemBytes = 0
     var tombstoneCount = 0
@@ -179,7 +181,11 @@ public struct Shard: ~Copyable {
     public mutating func find(hash: UInt64, key: UnsafeRawBufferPointer, now: Now) -> ItemView? {
         guard let slot = locate(hash, key) else { return nil }
         let record = segments.record(Slot.location(slot.pointee))
-        guard !Slot.isTombstone(slot.pointee), !isDead(record, hash, now) else { return nil }
+        guard !Slot.isTombstone(slot.pointee) else { return nil }
+        guard !isDead(record, hash, now) else {
+            countDeadRead(record, hash, now)
+            return nil
+        }
         let head = record.head
         noteRead(slot, record, hash, now)
         return view(record, slot.pointee, hash, head: head)
@@ -195,7 +201,11 @@ public struct Shard: ~Copyable {
     ) -> ItemView? {
         guard let slot = locate(hash, key) else { return nil }
         let record = segments.record(Slot.location(slot.pointee))
-        guard !Slot.isTombstone(slot.pointee), !isDead(record, hash, now) else { return nil }
+        guard !Slot.isTombstone(slot.pointee) else { return nil }
+        guard !isDead(record, hash, now) else {
+            countDeadRead(record, hash, now)
+            return nil
+        }
         let item = view(record, slot.pointee, hash, head: record.head)
         if !leavesNoTrace, !item.awaitsWinner { noteRead(slot, record, hash, now) }
         return item
@@ -236,6 +246,15 @@ public struct Shard: ~Copyable {
         }
         let expiry = record.expiry
         return expiry != 0 && now.unixSeconds >= expiry && record.kind == .item
+    }
+
+    @inline(never)
+    private mutating func countDeadRead(_ record: Record, _ hash: UInt64, _ now: Now) {
+        if record.version <= row(of: hash).pointee.flushVersion(now: now) {
+            counters.flushedReads &+= 1
+        } else {
+            counters.expiredReads &+= 1
+        }
     }
 
     /// Counts a read; writes only what changes.

@@ -35,6 +35,9 @@ public struct StoreStatistics: Counts, Hashable {
     public var expiredUnfetched: UInt64 = 0
     /// Flushed items whose memory was taken back.
     public var flushed: UInt64 = 0
+    /// Reads that found an expired or flushed item whose memory was not taken back yet.
+    public var expiredReads: UInt64 = 0
+    public var flushedReads: UInt64 = 0
     /// Stores of keys that had been evicted shortly before.
     public var ghostHits: UInt64 = 0
     /// Tombstones that a cap dropped early, each raising the floor of its slice.

@@ -70,8 +70,8 @@ class Library:
         rounds.same(self.run("memcflush", *self.options)[0], 0)
 
     def dump(self, prefix: str) -> list[str]:
-        """The keys that `memcdump` finds in all nodes together."""
-        code, output = self.run("memcdump", f"--servers={','.join(sys.argv[2:])}")
+        """The keys that `memcdump` finds at this node."""
+        code, output = self.run("memcdump", self.server)
         rounds.same(code, 0)
         return sorted(line for line in output.splitlines() if line.startswith(prefix))
 
@@ -85,7 +85,7 @@ def exist(writer: Any, reader: Any, key: str) -> None:
 
 
 def dump(writer: Any, reader: Any, key: str) -> None:
-    """All nodes together list every key once."""
+    """One node lists every key once."""
     keys = sorted(f"{key}:{number}" for number in range(10))
     for one in keys:
         writer.set(one, "value")

@@ -21,6 +21,8 @@ package struct CommandCounters: Counts, Hashable {
     package var metas: UInt64 = 0
     package var tooLarge: UInt64 = 0
     package var noMemory: UInt64 = 0
+    /// Times that a connection had to let others go first, because it had used up its keys for one turn.
+    package var yields: UInt64 = 0
     package var forwarded: UInt64 = 0
     /// Of `getHits`, those that another node found.
     package var forwardedHits: UInt64 = 0

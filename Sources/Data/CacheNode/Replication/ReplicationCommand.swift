@@ -40,6 +40,7 @@ package enum ReplicationCommand: Sendable {
     /// The desired placement has changed.
     case ring(Topology)
     case version(ClusterVersion)
+    case itemRules(ItemRules)
     /// Entries of the log were applied. `slices` are those that changed, in order; nil stands for all.
     case table(SliceTable, slices: [Int]?, logNumber: Int)
     case leaseGained

@@ -85,6 +85,7 @@ package struct ReplicationPlane: ~Copyable {
             ring = topology
             shards.withEach { $0.follow(topology) }
         case .version(let version): shards.withEach { $0.adopt(version) }
+        case .itemRules(let rules): shards.withEach { $0.store.itemRules = rules }
         case .table(let table, let slices, let logNumber):
             if !hasCheckpoint { follow(table, slices, logNumber: logNumber, &turn) }
         case .leaseGained: break

@@ -260,7 +260,7 @@ extension ShardPlane {
             if item.awaitsWinner || (frame.ageMilliseconds > 0 && item.marks.contains(.won)) { return nil }
             return Self.told(.told(item, item.facts(now: now)), frame)
         case .getAndTouch, .set, .add, .replace, .append, .prepend, .compareAndSet, .increment, .decrement, .touch,
-            .delete, .discard, .flush:
+            .delete, .discard, .flush, .list:
             return nil
         }
     }
@@ -289,6 +289,8 @@ extension ShardPlane {
             return .elsewhere
         }
         turn.usedLease = true
+        let row = store.row(slice)
+        if exptime == 0, lastFlushes.isFlushedEverywhere(local, row, states + local) { return .done }
         store.settle(slice: slice, now: turn.now)
         let version = stamp(slice, turn.now)
         let expiry = Exptime.absoluteSeconds(exptime, now: turn.now.unixSeconds)
@@ -304,14 +306,15 @@ extension ShardPlane {
             store.scheduleFlush(slice: slice, atUnixMilliseconds: due, deadline: deadline)
         } else {
             flushNow(slice, version)
+            lastFlushes.note(local, version: version)
         }
         guard level == .replicated else { return .done }
-        let isWaited = emit(slice, hash: 0, version: due ?? version, &turn) { store, buffer in
+        let isWaited = emit(slice, hash: 0, version: due ?? version, &turn) { _, buffer in
             buffer.appendInteger(due ?? version)
             if let deadline {
                 // Nodes of peer protocol 14 ignore these two fields.
                 buffer.appendInteger(deadline)
-                buffer.appendInteger(store.row(slice).pointee.flushVersion)
+                buffer.appendInteger(row.pointee.flushVersion)
             }
             if let tenant { buffer.appendInteger(tenant) }
             return tenant != nil ? .flushTenant : due == nil ? .flush : .flushAt

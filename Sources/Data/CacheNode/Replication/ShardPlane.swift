@@ -59,6 +59,7 @@ package struct ShardPlane: ~Copyable {
     var reordering: ReorderBuffer
     private var drops = DropQueue()
     private(set) var changes: ChangedKeys
+    var lastFlushes: LastFlushes
     var pulls = PullQueue()
     package var counters = Counters()
 
@@ -122,6 +123,7 @@ package struct ShardPlane: ~Copyable {
             countMax: min(configuration.changedKeysMax * slices.count / Slice.count, changesMax),
             rules: configuration.rules
         )
+        lastFlushes = LastFlushes(slices: slices.count)
         schedule = SliceSchedule(slices: slices.count)
         peers = PeerDirectory(configuration)
         reading = CopyReading(slices: slices.count, configuration)

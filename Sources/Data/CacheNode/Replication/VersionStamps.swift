@@ -10,10 +10,11 @@ struct VersionStamps {
     ///
     /// The lowest bits are the epoch's. A holder that was replaced may have made writes that nobody else has; were one of its
     /// versions given again, it would pass for the other value when that node learns what it lacks.
+    /// The bits above them rise with every write, because short CAS uniques derive from those alone.
     func next(_ row: UnsafeMutablePointer<SliceRow>, epoch: UInt32, _ now: Now) -> UInt64 {
         let least = max(
             now.unixMilliseconds << 16,
-            row.pointee.newest + 1,
+            (row.pointee.newest | 0xff) + 1,
             row.pointee.floor + 1,
             row.pointee.flushVersion + 1,
             settledVersion

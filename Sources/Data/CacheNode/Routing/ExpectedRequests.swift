@@ -43,7 +43,9 @@ struct ExpectedRequests: ~Copyable {
     /// The request about one key that a frame is, or that needs the same memory.
     @inline(__always)
     private static func request(_ kind: Frame.Kind, _ body: UnsafeRawBufferPointer) -> RequestFrame? {
-        if kind == .request, let frame = try? RequestFrame(body), frame.verb != .flush { return frame }
+        if kind == .request, let frame = try? RequestFrame(body), frame.verb != .flush, frame.verb != .list {
+            return frame
+        }
         guard kind == .entry, let entry = try? EntryFrame(body), entry.kind == .stored else { return nil }
         var reader = ByteReader(entry.payload)
         return (try? WireItem(&reader)).map { RequestFrame(id: 0, epoch: 0, verb: .set, key: $0.key) }

@@ -20,6 +20,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     typealias Submitted = UnsafeMutablePointer<RoutedRequest<Delegate.Details>>
     private typealias Pending = UnsafeMutablePointer<PendingRequest<Delegate.Tag>>
     private typealias Flushes = FlushCoordinator<Delegate.FlushTag>
+    private typealias Listings = ListingCoordinator<Delegate.ListingTag>
 
     /// How long no copy is to answer after one was silent: until the connection with it works again, or its end is noticed.
     private static var silenceMilliseconds: UInt64 { 5000 }
@@ -36,6 +37,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     private var requests: RequestTable<Delegate.Tag>
     private var expected = ExpectedRequests()
     private var flushes: Flushes
+    private var listings: Listings
     private var parked: [UInt64] = []
     private var windows: TransferWindows
     private var deferredCount = 0
@@ -71,6 +73,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         routes = RouteTable(topology, reads: table?.reads)
         requests = RequestTable(firstUse: firstUse)
         flushes = Flushes(worker: worker, shards: shards, timeoutMilliseconds: configuration.requestMilliseconds)
+        listings = Listings(shards: shards, timeoutMilliseconds: configuration.requestMilliseconds)
     }
 
     deinit {
@@ -94,6 +97,8 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     var hasRoom: Bool { freeCount > 0 }
 
     var hasRoomForFlush: Bool { flushes.hasRoom }
+
+    var hasRoomForListing: Bool { listings.hasRoom }
 
     func isConnected(to peer: PeerNumber) -> Bool { routes.isConnected(to: peer) }
 
@@ -602,7 +607,13 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ turn: inout Turn
     ) {
         if Flushes.isFlush(response.id) {
-            withFlushes(&delegate) { flushes, _, finish in flushes.receive(response, from: peer, &turn, finish: finish)
+            if Listings.isListing(response.id) {
+                let now = turn.now.instant
+                withListings(&delegate) { listings, _, finish in listings.receive(response, now: now, finish: finish) }
+            } else {
+                withFlushes(&delegate) { flushes, _, finish in
+                    flushes.receive(response, from: peer, &turn, finish: finish)
+                }
             }
             return
         }
@@ -676,6 +687,27 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     ) {
         let hasRoom = hasRoom
         body(&flushes, routes) { delegate.finishFlush($0, isComplete: $1, hasRoom: hasRoom) }
+    }
+
+    // MARK: - Key listings
+
+    /// Fetches the next part of a listing; see `ListingCoordinator.begin`.
+    mutating func list(
+        _ tag: Delegate.ListingTag,
+        _ query: ListingQuery,
+        _ delegate: inout Delegate,
+        _ turn: inout Turn
+    ) {
+        withListings(&delegate) { $0.begin(tag, query, $1, &turn, finish: $2) }
+    }
+
+    @inline(never)
+    private mutating func withListings(
+        _ delegate: inout Delegate,
+        _ body: (inout Listings, borrowing RouteTable, Listings.Finish) -> Void
+    ) {
+        let hasRoom = hasRoom
+        body(&listings, routes) { delegate.finishListing($0, $1, hasRoom: hasRoom) }
     }
 
     // MARK: - Requests from other nodes
@@ -770,6 +802,8 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         counters.served += 1
         if frame.verb == .flush {
             withFlushes(&delegate) { $0.serve(frame, link: link, $1, &turn, finish: $2) }
+        } else if frame.verb == .list {
+            withListings(&delegate) { listings, _, _ in listings.serve(frame, link: link, &turn) }
         } else {
             server.serve(frame, hash: hash, from: peer, link: link, routes, &counters, &turn)
         }
@@ -793,17 +827,6 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         return (isHit, item?.value.count ?? 0)
     }
 
-    /// Visits the items of a slice that this node serves, under the shard's lock, until `visit` returns false.
-    ///
-    /// - Returns: where to go on; nil at the end of the slice, and for a slice that is not served here.
-    func scan(slice: Int, from position: UInt64, now: Now, _ visit: (ItemView) -> Bool) -> UInt64? {
-        guard let shards else { return nil }
-        return shards.withShard(of: slice) { shard in
-            guard shard.serves(slice) else { return nil }
-            return shard.store.scan(slice: slice, from: position, now: now, visit)
-        }
-    }
-
     /// What this node's store holds, for one tenant or, where that is 0, for everybody. Of a tenant's items only number and
     /// size are counted apart.
     func storeStatistics(tenant: UInt32) -> StoreStatistics {
@@ -820,7 +843,8 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     /// When `advance` has something to do.
     var nextDeadline: Instant {
-        windows.isDue ? Instant(nanoseconds: 0) : min(retryAt, timeoutCheckAt, flushes.nextDeadline)
+        if windows.isDue { return Instant(nanoseconds: 0) }
+        return min(min(retryAt, timeoutCheckAt), min(flushes.nextDeadline, listings.nextDeadline))
     }
 
     mutating func advance(_ delegate: inout Delegate, _ turn: inout Turn) {
@@ -828,6 +852,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         if windows.isDue { sendQueued(&delegate, &turn) }
         if retryAt <= now { retry(&delegate, &turn) }
         if flushes.nextDeadline <= now { withFlushes(&delegate) { $0.advance($1, &turn, finish: $2) } }
+        if listings.nextDeadline <= now { withListings(&delegate) { $0.advance($1, &turn, finish: $2) } }
         guard timeoutCheckAt <= now else { return }
         for id in requests.identifiers {
             guard let request = requests[id] else { continue }

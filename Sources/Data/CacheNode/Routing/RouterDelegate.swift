@@ -12,9 +12,10 @@ protocol RouterDelegate: ~Copyable {
     associatedtype Caller
     /// What the caller keeps with each request of a batch.
     associatedtype Details
-    /// What the router keeps for the delegate while a request is pending, and while a flush is.
+    /// What the router keeps for the delegate while a request, a flush or a part of a listing is pending.
     associatedtype Tag
     associatedtype FlushTag
+    associatedtype ListingTag
 
     typealias Submitted = UnsafeMutablePointer<RoutedRequest<Details>>
 
@@ -49,6 +50,8 @@ protocol RouterDelegate: ~Copyable {
     mutating func deferValue(of request: UnsafeMutablePointer<PendingRequest<Tag>>, id: UInt64, valueBytes: Int)
     /// - Parameter isComplete: false if some slices were not flushed in time.
     mutating func finishFlush(_ tag: FlushTag, isComplete: Bool, hasRoom: Bool)
+    /// - Parameter part: nil if its slices had no primary in time.
+    mutating func finishListing(_ tag: ListingTag, _ part: ListingPart?, hasRoom: Bool)
 
     /// `finish` is about to be called with this tag.
     static func prefetch(_ tag: Tag)

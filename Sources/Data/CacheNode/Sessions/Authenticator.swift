@@ -88,6 +88,7 @@ struct Authenticator: ~Copyable {
     func open(_ session: ClientSession, administrating tenant: String?, _ responder: inout Responder) {
         let credential = Credential(user: User(name: "", tenant: tenant, rights: .all), password: nil)
         enter(session, as: credential, isRevocable: false, &responder)
+        session.storage.pointee.state.isAdministrator = true
     }
 
     /// Follows a new users file.

@@ -1,10 +1,8 @@
-import CacheStore
 import ClusterCore
 import MemcacheProtocol
+import PeerProtocol
 
-/// A dump of keys on its way to a client: where it goes on.
-///
-/// It lists only slices that this node holds, so that the nodes' dumps add up.
+/// A key listing on its way to a client: its format, and how far it has come.
 struct KeyListing {
     /// The restart manifest stores the raw value.
     enum Form: UInt8 {
@@ -14,41 +12,45 @@ struct KeyListing {
     }
 
     private let form: Form
-    private var slice = 0
-    private var position: UInt64 = 0
-    /// Items still to be written; nil is all.
-    private var remaining: Int?
+    /// Whether it has only the keys of which this node is the primary.
+    private let isLocal: Bool
+    private var cursor = ListingCursor()
+    /// Items still to be written.
+    private var remaining: Int
 
-    init(_ form: Form, limit: Int? = nil) {
+    init(_ form: Form, isLocal: Bool, limit: Int = .max) {
         self.form = form
+        self.isLocal = isLocal
         remaining = limit
     }
 
     init(_ reader: inout ByteReader) throws(MalformedBytes) {
         guard let form = Form(rawValue: try reader.integer()) else { throw MalformedBytes() }
         self.form = form
-        (slice, position) = (Int(try reader.integer(UInt32.self)), try reader.integer())
-        let limit: Int = try reader.integer()
-        remaining = limit < 0 ? nil : limit
-        guard slice <= Slice.count else { throw MalformedBytes() }
+        isLocal = try reader.integer(UInt8.self) != 0
+        remaining = try reader.integer()
+        cursor = try ListingCursor(&reader)
     }
 
     func append(to buffer: inout ByteBuffer) {
         buffer.append(form.rawValue)
-        buffer.appendInteger(UInt32(slice))
-        buffer.appendInteger(position)
-        buffer.appendInteger(remaining ?? -1)
+        buffer.append(isLocal ? 1 : 0)
+        buffer.appendInteger(remaining)
+        cursor.append(to: &buffer)
     }
 
     /// Answers `lru_crawler`, and returns the listing that it begins, if any.
-    static func answer(_ query: CrawlerQuery, _ session: ClientSession) -> KeyListing? {
+    static func answer(_ query: CrawlerQuery, isLocal: Bool, _ session: ClientSession) -> KeyListing? {
+        func begin(_ form: Form, _ selection: CrawlerQuery.Selection) -> KeyListing? {
+            let listing = KeyListing(form, isLocal: isLocal)
+            session.write { ResponseWriter.status(.ok, to: &$0) }
+            guard case .classes(let bits) = selection, bits & (1 << ItemClass.number) == 0 else { return listing }
+            session.write { listing.writeEnd(to: &$0) }
+            return nil
+        }
         switch query {
-        case .metadump:
-            session.write { ResponseWriter.status(.ok, to: &$0) }
-            return KeyListing(.metadump)
-        case .keyDump:
-            session.write { ResponseWriter.status(.ok, to: &$0) }
-            return KeyListing(.keys)
+        case .metadump(let selection): return begin(.metadump, selection)
+        case .keyDump(let selection): return begin(.keys, selection)
         case .enable, .disable, .sleep, .itemsPerCrawl, .crawl:
             session.write { ResponseWriter.status(.ok, to: &$0) }
         case .refused(let error): session.write { ResponseWriter.error(error, to: &$0) }
@@ -56,60 +58,57 @@ struct KeyListing {
         return nil
     }
 
-    /// Writes the next part: as much as the session's output takes. True if that was the last.
-    mutating func advance(_ session: ClientSession, _ router: borrowing ClientRouter, _ context: Context) -> Bool {
-        let tenant = session.tenant
-        while slice < Slice.count, remaining != 0, session.hasRoom {
-            let next = router.scan(slice: slice, from: position, now: context.now) { item in
-                guard !item.isTombstone, StoredKey.tenant(of: item.key) == tenant else { return true }
-                session.write { write(item, context, to: &$0) }
-                if let left = remaining { remaining = left - 1 }
-                return session.hasRoom && remaining != 0
+    /// Asks for about as much as the session's output takes. As text, items are up to four times as long.
+    func nextQuery(of session: ClientSession) -> ListingQuery {
+        let room = session.storage.pointee.memory.outputBytesMax - session.output.unsentBytes
+        let bytesMax = min(max(room / 4, 1), ListingRequest.partBytesMax)
+        return ListingQuery(cursor: cursor, tenant: session.tenant, bytesMax: bytesMax, isLocal: isLocal)
+    }
+
+    /// Writes a part, or an error for one that is missing. Returns whether the listing has ended.
+    mutating func write(_ part: ListingPart?, to buffer: inout ByteBuffer) -> Bool {
+        do throws(MalformedBytes) {
+            guard let part else { throw MalformedBytes() }
+            var reader = ByteReader(part.items)
+            while reader.remaining > 0, remaining > 0 {
+                write(try ListedItem(&reader), to: &buffer)
+                remaining -= 1
             }
-            if let next {
-                position = next
-            } else {
-                slice += 1
-                position = 0
-            }
+            cursor = part.cursor
+        } catch {
+            ResponseWriter.error(.listingFailed, to: &buffer)
+            return true
         }
-        guard slice == Slice.count || remaining == 0 else { return false }
-        session.write {
-            if form == .keys {
-                $0.append("EN\r\n")
-            } else {
-                ResponseWriter.status(.end, to: &$0)
-            }
-        }
+        guard cursor.isAtEnd || remaining <= 0 else { return false }
+        writeEnd(to: &buffer)
         return true
     }
 
-    private func write(_ item: ItemView, _ context: Context, to buffer: inout ByteBuffer) {
-        let key = StoredKey.shown(item.key)
+    private func writeEnd(to buffer: inout ByteBuffer) {
+        if form == .keys { buffer.append("EN\r\n") } else { ResponseWriter.status(.end, to: &buffer) }
+    }
+
+    private func write(_ item: ListedItem, to buffer: inout ByteBuffer) {
+        let (valueBytes, expiry) = (Int(item.valueBytes), item.expiry == 0 ? nil : item.expiry)
         switch form {
-        case .cachedump:
-            DumpWriter.cacheDumpItem(
-                key: key,
-                valueLength: item.value.count,
-                expiry: item.expiry == 0 ? nil : item.expiry,
-                to: &buffer
-            )
-        case .keys:
-            DumpWriter.keyDumpItem(key: key, isEncoded: item.marks.contains(.encodedKey), to: &buffer)
+        case .cachedump: DumpWriter.cacheDumpItem(key: item.key, valueLength: valueBytes, expiry: expiry, to: &buffer)
+        case .keys: DumpWriter.keyDumpItem(key: item.key, isEncoded: item.isEncoded, to: &buffer)
         case .metadump:
-            DumpWriter.metadumpItem(
-                key: key,
-                DumpWriter.ItemFacts(
-                    expiry: item.expiry == 0 ? nil : item.expiry,
-                    lastAccess: context.now.unixSeconds - item.idleSeconds(now: context.now),
-                    unique: item.unique,
-                    fetched: item.isFetched,
-                    classID: ItemClass.number,
-                    itemBytes: ItemClass.bytes(key: key.count, value: item.value.count),
-                    flags: item.flags
-                ),
-                to: &buffer
+            let facts = DumpWriter.ItemFacts(
+                expiry: expiry,
+                lastAccess: item.lastAccess,
+                unique: item.unique,
+                fetched: item.isFetched,
+                classID: ItemClass.number,
+                itemBytes: ItemClass.bytes(key: item.key.count, value: valueBytes),
+                flags: item.flags
             )
+            DumpWriter.metadumpItem(key: item.key, facts, to: &buffer)
         }
     }
+}
+
+extension ListingScope {
+    /// Nodes cannot ask each other for keys before cluster version 2.
+    func coversOtherNodes(in topology: Topology) -> Bool { self == .cluster && topology.clusterVersion > .first }
 }

@@ -28,6 +28,12 @@ struct Responder: ~Copyable, RouterDelegate {
         let format: ReplyFormat
     }
 
+    /// The part of a key listing that a session waits for.
+    struct OwedListingPart {
+        let session: ClientSession
+        let place: UInt64
+    }
+
     /// Values of so many bytes, and larger ones, are sent from the store. Smaller ones of several requests leave together.
     static let sentBytesMin = 16 * 1024
 
@@ -272,6 +278,17 @@ struct Responder: ~Copyable, RouterDelegate {
         if hasRoom { scheduler.resumeStarved() }
     }
 
+    mutating func finishListing(_ owed: OwedListingPart, _ part: ListingPart?, hasRoom: Bool) {
+        let session = owed.session
+        if !session.isGone { scheduler.equip(session) }
+        var listing = session.storage.pointee.state.listing.take()
+        session.fill(owed.place) { if listing?.write(part, to: &$0) == true { listing = nil } }
+        session.storage.pointee.state.listing = listing
+        budget.settle(session)
+        scheduler.resume(session)
+        if hasRoom { scheduler.resumeStarved() }
+    }
+
     @inline(__always)
     static func prefetch(_ owed: OwedReply) {
         let storage = owed.session._withUnsafeGuaranteedRef { $0.storage }
@@ -286,6 +303,7 @@ extension CommandCounters {
     /// Counts a request about a key, as memcached does.
     fileprivate mutating func count(_ reply: ReplyView, _ format: ReplyFormat) {
         if format.refusal != nil { return }
+        if reply.status == .tooLarge { tooLarge += 1 }
         switch format.command {
         case .get, .gets, .metaGet:
             if reply.status == .hit {

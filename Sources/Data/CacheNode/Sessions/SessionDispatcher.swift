@@ -18,6 +18,8 @@ struct SessionDispatcher: ~Copyable {
     /// How many keys of one client are looked up in a turn, at most. More is fewer turns for deep pipelines, and
     /// longer waits for everybody else: a key costs about half a microsecond.
     static let keysPerTurnMax = 1024
+    /// How many parts of a key listing one client gets from this node's store in a turn, at most.
+    private static let listingPartsPerTurnMax = 16
 
     private let inPlace = InPlace()
     private let batch = KeyBatch()
@@ -26,16 +28,19 @@ struct SessionDispatcher: ~Copyable {
     var authenticator: Authenticator
     var statistics: StatisticsReporter
     private let writesAwaitReads: Bool
+    private let listings: ListingScope
+    private let allowsFlush: Bool
 
     init(worker: UInt16, configuration: DataPlaneConfiguration) {
         responder = Responder(worker: worker, configuration.buffers)
         writesAwaitReads = configuration.rules.writesAwaitReads
+        (listings, allowsFlush) = (configuration.listings, configuration.allowsFlush)
         authenticator = Authenticator(
             worker: worker,
             users: configuration.users,
             hasCertificates: configuration.hasCertificates
         )
-        statistics = StatisticsReporter(worker: worker)
+        statistics = StatisticsReporter(worker: worker, configuration)
     }
 
     /// See `DataPlane.receive`.
@@ -66,7 +71,7 @@ struct SessionDispatcher: ~Copyable {
         storage.pointee.state.wantsResume = false
         storage.pointee.waitsForRequest = false
         responder.scheduler.equip(session)
-        if session.isListing { advanceListing(session, router, turn.context) }
+        if session.isListing { advanceListing(session, &router, &turn) }
         if storage.pointee.state.login != .done, let consumed = receiveLogin(bytes, session, &router, &turn) {
             return consumed
         }
@@ -74,6 +79,7 @@ struct SessionDispatcher: ~Copyable {
         var keysLeft = Self.keysPerTurnMax
         while !storage.pointee.state.isClosing, !session.isListing, storage.pointee.state.login == .done {
             guard session.hasRoom, keysLeft > 0 else {
+                if keysLeft <= 0 { responder.counts(of: session).pointee.yields &+= 1 }
                 storage.pointee.state.wantsResume = true
                 break
             }
@@ -131,7 +137,7 @@ struct SessionDispatcher: ~Copyable {
                 let rest = UnsafeRawBufferPointer(rebasing: bytes[consumed...])
                 consumed += count
                 run(request, rest, session, &router, &turn)
-                if session.isListing { advanceListing(session, router, turn.context) }
+                if session.isListing { advanceListing(session, &router, &turn) }
             case .close:
                 storage.pointee.state.isClosing = true
                 return bytes.count
@@ -375,7 +381,8 @@ struct SessionDispatcher: ~Copyable {
                 dumpsAllowed: mayList(session),
                 answersPending: session.hasPlaces
             )
-            session.storage.pointee.state.listing = KeyListing.answer(query, session)
+            let isLocal = !listings.coversOtherNodes(in: router.topology)
+            session.storage.pointee.state.listing = KeyListing.answer(query, isLocal: isLocal, session)
         case .configuration: statistics.answerConfiguration(request, session, router.topology.clients)
         case .shutdown:
             if case .refused(let error) = ShutdownMode(arguments: request.arguments(in: bytes), enabled: false) {
@@ -390,7 +397,9 @@ struct SessionDispatcher: ~Copyable {
         }
     }
 
-    private func mayList(_ session: ClientSession) -> Bool { session.storage.pointee.state.rights.contains(.list) }
+    private func mayList(_ session: ClientSession) -> Bool {
+        listings != .none && session.storage.pointee.state.rights.contains(.list)
+    }
 
     /// Answers a command without a key.
     private func finish(_ format: ReplyFormat, _ session: ClientSession) {
@@ -405,7 +414,9 @@ struct SessionDispatcher: ~Copyable {
         _ router: inout ClientRouter,
         _ turn: inout Turn
     ) {
-        guard session.storage.pointee.state.rights.contains(.flush) else {
+        guard session.storage.pointee.state.rights.contains(.flush),
+            allowsFlush || session.storage.pointee.state.isAdministrator
+        else {
             session.write { format.write(.flushNotAllowed, to: &$0) }
             return
         }
@@ -424,11 +435,19 @@ struct SessionDispatcher: ~Copyable {
         router.flush(owed, tenant: tenant, exptime: exptime, &responder, &turn)
     }
 
-    /// Writes the next part of a session's dump, once no earlier answer waits.
-    private func advanceListing(_ session: ClientSession, _ router: borrowing ClientRouter, _ context: Context) {
-        guard var listing = session.storage.pointee.state.listing, !session.hasPlaces else { return }
-        let isDone = listing.advance(session, router, context)
-        session.storage.pointee.state.listing = isDone ? nil : listing
-        if !isDone { session.wantsResume = true }
+    /// Fetches the next parts of a session's key listing, once no earlier answer waits.
+    @inline(never)
+    private mutating func advanceListing(_ session: ClientSession, _ router: inout ClientRouter, _ turn: inout Turn) {
+        for _ in 0..<Self.listingPartsPerTurnMax {
+            guard !session.hasPlaces, session.hasRoom, let listing = session.storage.pointee.state.listing else {
+                break
+            }
+            guard router.hasRoomForListing else { return responder.scheduler.starve(session) }
+            let query = listing.nextQuery(of: session)
+            let owed = Responder.OwedListingPart(session: session, place: session.storage.pointee.replies.reserve())
+            router.list(owed, query, &responder, &turn)
+        }
+        guard session.isListing else { return }
+        if session.hasPlaces { session.waitsForRequest = true } else { session.wantsResume = true }
     }
 }

@@ -25,6 +25,8 @@ package struct SessionState: Sendable {
     /// Some right is missing: each request is looked at.
     private(set) var isRestricted = false
     var isSecured = false
+    /// The admin port has opened the session, which no restart passes on.
+    var isAdministrator = false
     /// The number of the client's tenant; 0 is none. See `StoredKey`.
     private(set) var tenant: UInt32 = 0
     /// When a request was given up last: what comes right after it has waited as long.

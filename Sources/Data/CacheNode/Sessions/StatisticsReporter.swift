@@ -50,10 +50,15 @@ enum ItemClass {
 /// Answers `stats` and `config get cluster`.
 struct StatisticsReporter {
     private let worker: UInt16
+    private let listings: ListingScope
+    private let allowsFlush: Bool
     /// Answers `stats` with what only the shell and the control plane know.
     var source: (any StatisticsSource)?
 
-    init(worker: UInt16) { self.worker = worker }
+    init(worker: UInt16, _ configuration: DataPlaneConfiguration) {
+        self.worker = worker
+        (listings, allowsFlush) = (configuration.listings, configuration.allowsFlush)
+    }
 
     /// What all workers have counted for a client to see: its tenant's requests, or everybody's.
     private func counters(_ tenant: UInt32, _ metrics: borrowing ClientMetrics) -> CommandCounters {
@@ -77,12 +82,20 @@ struct StatisticsReporter {
             session.write { BinaryResponse.error(format.style, .notFound, to: &$0) }
             return
         }
+        let isClusterWide = listings.coversOtherNodes(in: router.topology)
         switch query {
         case .general:
             writeGeneral(writer, session, counters(tenant, metrics), router.storeStatistics(tenant: tenant), context)
         case .settings: writeSettings(writer, session, hasUsers: hasUsers)
-        case .items: writeItems(writer, session, counters(tenant, metrics), router.storeStatistics(tenant: tenant))
-        case .slabs: writeSlabs(writer, session, counters(tenant, metrics), router.storeStatistics(tenant: tenant))
+        case .items, .slabs:
+            let (counters, store) = (counters(tenant, metrics), router.storeStatistics(tenant: tenant))
+            // memcached names no class that is empty, and tools list only the classes that it names.
+            let hasClass = store.items > 0 || (isClusterWide && router.topology.peers.count > 1)
+            if query == .items {
+                writeItems(writer, session, counters, store, hasClass: hasClass)
+            } else {
+                writeSlabs(writer, session, counters, store, hasClass: hasClass)
+            }
         case .connections: writeConnections(writer, session)
         case .externalStore, .proxy, .proxyFunctions, .proxyBackends, .detailDump:
             session.write { writer.end(to: &$0) }
@@ -106,7 +119,8 @@ struct StatisticsReporter {
         case .cacheDump(let classID, _) where classID != ItemClass.number:
             session.write { writer.end(to: &$0) }
         case .cacheDump(_, let limit):
-            session.storage.pointee.state.listing = KeyListing(.cachedump, limit: limit == 0 ? nil : Int(limit))
+            let listing = KeyListing(.cachedump, isLocal: !isClusterWide, limit: limit == 0 ? .max : Int(limit))
+            session.storage.pointee.state.listing = listing
         case .refused(let error): session.write { format.write(error, to: &$0) }
         }
     }
@@ -171,8 +185,8 @@ struct StatisticsReporter {
             stat("cmd_meta", counters.metas)
             stat("get_hits", counters.getHits)
             stat("get_misses", counters.getMisses)
-            stat("get_expired", 0)
-            stat("get_flushed", 0)
+            stat("get_expired", store.expiredReads)
+            stat("get_flushed", store.flushedReads)
             stat("delete_misses", counters.deleteMisses)
             stat("delete_hits", counters.deleteHits)
             stat("incr_misses", counters.incrementMisses)
@@ -193,7 +207,7 @@ struct StatisticsReporter {
             stat("limit_maxbytes", facts.memoryBytes)
             stat("accepting_conns", 1)
             stat("listen_disabled_num", facts.acceptPauses)
-            stat("time_in_listen_disabled_us", 0)
+            stat("time_in_listen_disabled_us", facts.acceptPausedMicroseconds)
             if facts.idleTimeoutSeconds > 0 { stat("idle_kicks", facts.idleTimeouts) }
             if let tls = facts.tls {
                 stat("ssl_handshake_errors", tls.handshakesFailed)
@@ -201,6 +215,10 @@ struct StatisticsReporter {
                 stat("time_since_server_cert_refresh", tls.certificateSeconds)
             }
             stat("threads", facts.workers)
+            stat("conn_yields", counters.yields)
+            // The index has slots of eight bytes.
+            stat("hash_power_level", UInt64(Int.bitWidth - 1 - max(store.indexBytes / 8, 1).leadingZeroBitCount))
+            stat("hash_bytes", UInt64(store.indexBytes))
             for name in Self.zerosOfEngine { stat(name, 0) }
             stat("bytes", UInt64(store.bytes))
             stat("curr_items", UInt64(store.items))
@@ -222,15 +240,18 @@ struct StatisticsReporter {
             ("tcpport", "\(facts.clientPort)"), ("udpport", "0"),
             ("inter", facts.clientAddress.isEmpty ? "NULL" : facts.clientAddress),
             ("verbosity", "\(facts.verbosity)"), ("oldest", "0"), ("evictions", "on"),
-            ("domain_socket", facts.socketPath.isEmpty ? "NULL" : facts.socketPath), ("umask", "700"),
+            ("domain_socket", facts.socketPath.isEmpty ? "NULL" : facts.socketPath),
+            ("umask", String(facts.socketMode, radix: 8)),
             ("growth_factor", "1.25"), ("chunk_size", "48"), ("num_threads", "\(facts.workers)"),
-            ("stat_key_prefix", ":"), ("detail_enabled", "no"), ("reqs_per_event", "20"), ("cas_enabled", "yes"),
-            ("tcp_backlog", "1024"), ("binding_protocol", "auto-negotiate"),
+            ("stat_key_prefix", facts.prefixSeparator), ("detail_enabled", "no"),
+            ("reqs_per_event", "\(SessionDispatcher.keysPerTurnMax)"), ("cas_enabled", "yes"),
+            ("tcp_backlog", "\(facts.backlog)"), ("binding_protocol", "auto-negotiate"),
             ("auth_enabled_sasl", hasUsers ? "yes" : "no"),
             ("auth_enabled_ascii", hasUsers ? "yes" : "no"), ("item_size_max", "\(facts.itemBytesMax)"),
             ("maxconns_fast", "yes"),
             ("hashpower_init", "0"), ("slab_reassign", "no"), ("slab_automove", "0"), ("lru_crawler", "no"),
-            ("flush_enabled", "yes"), ("dump_enabled", "yes"), ("idle_timeout", "\(facts.idleTimeoutSeconds)"),
+            ("flush_enabled", allowsFlush ? "yes" : "no"), ("dump_enabled", listings == .none ? "no" : "yes"),
+            ("idle_timeout", "\(facts.idleTimeoutSeconds)"),
         ]
         session.write {
             for (name, value) in pairs { writer.stat(name, value, to: &$0) }
@@ -243,7 +264,8 @@ struct StatisticsReporter {
         _ writer: StatisticsWriter,
         _ session: ClientSession,
         _ counters: CommandCounters,
-        _ store: StoreStatistics
+        _ store: StoreStatistics,
+        hasClass: Bool
     ) {
         let noMemory = counters.noMemory
         let figures: [(StaticString, UInt64)] = [
@@ -258,8 +280,7 @@ struct StatisticsReporter {
             ("hits_to_cold", 0), ("hits_to_temp", 0),
         ]
         session.write {
-            // memcached names no class that is empty.
-            if store.items > 0 {
+            if hasClass {
                 for (name, value) in figures {
                     writer.stat("items:\(ItemClass.number):\(name)", "\(value)", to: &$0)
                 }
@@ -273,7 +294,8 @@ struct StatisticsReporter {
         _ writer: StatisticsWriter,
         _ session: ClientSession,
         _ counters: CommandCounters,
-        _ store: StoreStatistics
+        _ store: StoreStatistics,
+        hasClass: Bool
     ) {
         let items = UInt64(store.items)
         let chunkBytes = max(1, UInt64(store.bytes) / max(1, items))
@@ -287,10 +309,10 @@ struct StatisticsReporter {
             ("cas_badval", counters.casBadValue), ("touch_hits", counters.touchHits),
         ]
         session.write {
-            if items > 0 {
+            if hasClass {
                 for (name, value) in figures { writer.stat("\(ItemClass.number):\(name)", "\(value)", to: &$0) }
             }
-            writer.stat("active_slabs", items > 0 ? 1 : 0, to: &$0)
+            writer.stat("active_slabs", hasClass ? 1 : 0, to: &$0)
             writer.stat("total_malloced", UInt64(store.memoryUsedBytes), to: &$0)
             writer.end(to: &$0)
         }
@@ -328,7 +350,7 @@ struct StatisticsReporter {
 
     private static var zerosOfEngine: [StaticString] {
         [
-            "conn_yields", "hash_power_level", "hash_bytes", "hash_is_expanding", "slab_reassign_rescues",
+            "hash_is_expanding", "slab_reassign_rescues",
             "slab_reassign_chunk_rescues", "slab_reassign_inline_reclaim", "slab_reassign_busy_items",
             "slab_reassign_busy_deletes", "slab_reassign_busy_nomem", "slab_reassign_last_busy_status",
             "slab_reassign_running", "slabs_moved", "lru_crawler_running", "lru_crawler_starts",

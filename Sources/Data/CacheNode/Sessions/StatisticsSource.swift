@@ -11,6 +11,7 @@ package struct ProcessFacts: Sendable {
     package var connectionsTotal: UInt64 = 0
     package var connectionsRejected: UInt64 = 0
     package var acceptPauses: UInt64 = 0
+    package var acceptPausedMicroseconds: UInt64 = 0
     /// After how many seconds of silence clients are disconnected; 0 is never.
     package var idleTimeoutSeconds: UInt64 = 0
     /// How many were.
@@ -24,6 +25,9 @@ package struct ProcessFacts: Sendable {
     package var clientAddress = ""
     /// Where clients on this host connect; empty where nowhere.
     package var socketPath = ""
+    package var socketMode: UInt32 = 0o700
+    package var backlog = 1024
+    package var prefixSeparator = ":"
     /// Nil where nobody connects by TLS.
     package var tls: TLSFacts?
     package var verbosity: UInt64 = 0
