@@ -50,12 +50,15 @@ class ContainersTest(ClusterTest):
             key.touch()
             settings = self.manifest("ConfigMap")["data"]["henge.toml"]
             file.write_text(settings.replace("/etc/henge/key/cluster.key", str(key)))
-            values = {variable["name"]: "10.1.2.3" for variable in container["env"]}
+            values = {
+                variable["name"]: variable.get("value", "10.1.2.3").replace("$(HENGE_CLUSTER_ADVERTISE)", "10.1.2.3")
+                for variable in container["env"]
+            }
             done = subprocess.run(
                 [support.henge, "config", "print", "--config", file], env=values, capture_output=True, text=True
             )
         self.assertEqual(done.returncode, 0, done.stderr)
-        for line in ('name = "10.1.2.3"  # HENGE_NAME', 'metrics-listen = "0.0.0.0:11215"'):
+        for line in ('name = "10.1.2.3"  # HENGE_NAME', 'metrics-listen = "10.1.2.3:11215"'):
             self.assertIn(line, done.stdout)
 
     @support.long
@@ -102,3 +105,15 @@ class ContainersTest(ClusterTest):
             self.assertEqual(run("podman inspect --type container -f '{{.Config.User}}' henge").strip(), "10001:10001")
         finally:
             run("podman stop --ignore --time 20 henge")
+        # As compose files and charts start memcached.
+        for options, arguments in (
+            ("", "-m 32 -p 5000"),
+            ("", "memcached -m 32 -p 5000 -vv"),
+            ("--user 11211 --entrypoint memcached", "-m 32 --port=5000 --extended=modern -u memcache"),
+        ):
+            text = f"""
+                podman run --detach --name other --network host --read-only {options} henge {arguments}
+                trap 'podman rm --force other' EXIT
+                timeout 30 sh -c 'until memcstat --servers=127.0.0.1:5000; do sleep 0.1; done' || podman logs other
+            """
+            self.assertIn(f"limit_maxbytes: {32 << 20}", run(text, offline=True), arguments)

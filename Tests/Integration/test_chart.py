@@ -1,0 +1,145 @@
+"""The Helm chart against a real API server, with pods that `kubelet.py` runs."""
+
+from __future__ import annotations
+
+import json
+import socket
+import ssl
+import subprocess
+import time
+
+import support
+from control_plane import PROGRAMS, ControlPlane, require_programs
+from documents import TOP
+from harness import load, nodes
+from harness.checker import Checker
+from kubelet import Kubelet
+from support import ClusterTest
+from test_users import PASSWORD, edit
+
+CHART = "ops/kubernetes/henge"
+# The test's pods have no memory limit of which the store could take a share.
+SMALL = r"--set settings.store\.memory=64M --set stopDelaySeconds=2"
+
+
+class ChartTest(ClusterTest):
+    def start(self, is_ipv6: bool) -> None:
+        self.plane = self.enterContext(ControlPlane())
+        self.plane.start(is_ipv6)
+        self.kubelet = self.enterContext(Kubelet(self.plane))
+
+    def wait_for(self, size: int, what: str = "pods") -> None:
+        """Until the StatefulSet is at rest, and the cluster has exactly its pods as members."""
+
+        def is_at_rest() -> bool:
+            self.assertFalse(self.kubelet.faults, self.kubelet.logs())
+            found = self.plane.ask("/apis/apps/v1/namespaces/default/statefulsets/henge")
+            status = found["status"]
+            return (
+                status["observedGeneration"] == found["metadata"]["generation"]
+                and status["readyReplicas"] == status["updatedReplicas"] == len(self.kubelet.pods) == size
+                and not any(pod.ending for pod in list(self.kubelet.pods.values()))
+            )
+
+        try:
+            nodes.poll(f"{size} {what}", time.monotonic() + 200, is_at_rest, 0.3)
+        except nodes.ClusterError as problem:
+            self.fail(f"{problem}{self.kubelet.logs()}")
+        self.kubelet.exec("henge-0", f"henge status --wait --nodes {size} --timeout 60s")
+        members = json.loads(self.kubelet.exec("henge-0", "henge status -o json"))["members"]
+        names = [member["name"] for member in members if member["lifecycle"] != "left"]
+        self.assertEqual(names, [f"henge-{number}" for number in range(size)])
+
+    def scale_and_roll(self) -> None:
+        self.plane.run(f"helm install henge {CHART} {SMALL}")
+        self.wait_for(3)
+        keys = [f"key:{index}" for index in range(5000)]
+        checker, service = Checker(keys), dict.fromkeys("ab", self.kubelet.service)
+        load.fill(checker, service, keys, seed=support.seed)
+        with load.Load(service, keys, checker, seed=support.seed, pause=0.002) as running:
+            for size in (6, 3):
+                self.plane.run(f"kubectl scale statefulset henge --replicas {size}")
+                self.wait_for(size)
+            before = {pod.address for pod in self.kubelet.pods.values()}
+            self.plane.run("kubectl rollout restart statefulset henge")
+            self.wait_for(3, "restarted pods")
+            self.assertFalse(before & {pod.address for pod in self.kubelet.pods.values()})
+            running.progress(1000)
+        self.report(running.counts, checker, "load")
+        self.report(load.sweep(checker, service, keys), checker, "every key")
+        self.assertEqual((checker.stale, checker.lost, checker.foreign), (0, 0, 0), self.kubelet.logs())
+        self.assertFalse(running.trouble)
+        for number in range(6):
+            log = (self.plane.directory / f"henge-{number}/node.log").read_text()
+            self.assertEqual(f"drain of henge-{number} began" in log, number >= 3, log)
+
+    @support.long
+    def test_the_chart_scales_and_rolls_under_load(self) -> None:
+        self.start(is_ipv6=False)
+        self.scale_and_roll()
+        # The volume of a drained pod is used again.
+        self.plane.run("kubectl scale statefulset henge --replicas 4")
+        self.wait_for(4)
+
+    @support.long
+    def test_the_chart_scales_and_rolls_over_ipv6(self) -> None:
+        self.start(is_ipv6=True)
+        self.scale_and_roll()
+
+    @support.long
+    def test_the_chart_with_users_tls_and_monitoring_takes_new_settings(self) -> None:
+        self.start(is_ipv6=False)
+        run, directory = self.plane.run, self.plane.directory
+        for kind in ("ServiceMonitor", "PrometheusRule"):
+            plural, group = f"{kind.lower()}s", "monitoring.coreos.com"
+            schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+            versions = [{"name": "v1", "served": True, "storage": True, "schema": schema}]
+            spec = {
+                "group": group,
+                "scope": "Namespaced",
+                "names": {"kind": kind, "plural": plural},
+                "versions": versions,
+            }
+            document = {"metadata": {"name": f"{plural}.{group}"}, "spec": spec}
+            self.plane.ask("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", "POST", document)
+        run("kubectl wait --for condition=established crd --all")
+        edit(directory / "users", "add", "shop")
+        certificate = self.plane.authority.sign("cache")
+        run(f"kubectl create secret generic users --from-file={directory}/users")
+        run(f"kubectl create secret tls tls --cert={certificate} --key={certificate}")
+        values = "size=1,users.existingSecret=users,tls.existingSecret=tls,networkPolicy.enabled=true"
+        values += ",monitoring.serviceMonitor=true,monitoring.rules=true"
+        run(f"helm install henge {CHART} {SMALL} --set {values}")
+        self.wait_for(1)
+        self.assertIn("HengeDown", run("kubectl get prometheusrule henge -o yaml"))
+
+        pod = self.kubelet.pods["henge-0"]
+        self.assertRaises(ConnectionRefusedError, socket.create_connection, (pod.address, 11211), 5)
+        context = ssl.create_default_context(cafile=self.plane.authority.certificate)
+        with context.wrap_socket(
+            socket.create_connection((pod.address, 11214), 20), server_hostname="localhost"
+        ) as tls:
+            tls.sendall(f"set _ 0 0 {len(PASSWORD) + 5}\r\nshop {PASSWORD}\r\n".encode())
+            self.assertEqual(tls.recv(100), b"STORED\r\n")
+
+        key = run("kubectl get secret henge-key -o jsonpath={.data}")
+        run(rf"helm upgrade henge {CHART} --reuse-values --set settings.client\.max-connections=77")
+        self.assertEqual(run("kubectl get secret henge-key -o jsonpath={.data}"), key)
+        pod.update_volumes()
+        self.assertIn("client.max-connections", self.kubelet.exec("henge-0", "henge reload"))
+        run(f"helm upgrade henge {CHART} --reuse-values --set zones=zone --dry-run=server")
+        run("kubectl apply --dry-run=server -f ops/kubernetes/henge.yaml")
+
+    @support.long
+    def test_the_chart_passes_the_linter_and_generates_the_manifest(self) -> None:
+        require_programs()
+
+        def lint(*arguments: str) -> subprocess.CompletedProcess[str]:
+            command = [PROGRAMS / "helm", "lint", "--strict", TOP / CHART, *arguments]
+            return subprocess.run(command, capture_output=True, text=True)
+
+        self.assertEqual(lint().returncode, 0, lint().stdout)
+        for value in ("replicas=5", "sise=3", "memory=lots"):
+            self.assertNotEqual(lint("--set", value).returncode, 0, value)
+        generated = subprocess.run([TOP / "ops/kubernetes/generate"], capture_output=True, text=True, check=True)
+        self.assertEqual(generated.stdout, (TOP / "ops/kubernetes/henge.yaml").read_text())

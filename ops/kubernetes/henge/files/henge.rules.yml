@@ -1,0 +1,1 @@
+../../../prometheus/henge.rules.yml

@@ -1,0 +1,13 @@
+{{- if not .Values.key.existingSecret }}
+{{- $name := printf "%s-key" .Release.Name }}
+{{- $known := lookup "v1" "Secret" .Release.Namespace $name }}
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $name }}
+  labels: {{ include "henge.labels" . }}
+  # The volumes outlive the release, and their nodes accept only this key.
+  annotations: {helm.sh/resource-policy: keep}
+data:
+  cluster.key: {{ dig "data" "cluster.key" (randBytes 32 | b64enc) $known }}
+{{- end }}

@@ -1,0 +1,24 @@
+{{- $labels := merge (dict "app.kubernetes.io/name" .Release.Name) .Values.monitoring.labels | toJson }}
+{{- if .Values.monitoring.serviceMonitor }}
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{ $labels }}
+spec:
+  selector:
+    matchLabels: {{ include "henge.labels" . }}
+  endpoints:
+    # The rules need Henge's own labels "cluster" and "node".
+    - {port: metrics, interval: 15s, honorLabels: true}
+{{- end }}
+{{- if .Values.monitoring.rules }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{ $labels }}
+spec:
+  {{- .Files.Get "files/henge.rules.yml" | nindent 2 }}
+{{- end }}

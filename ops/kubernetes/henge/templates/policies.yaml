@@ -1,0 +1,35 @@
+{{- if .Values.disruptionBudget.enabled -}}
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{ include "henge.labels" . }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{ include "henge.labels" . }}
+{{- end }}
+{{- if .Values.networkPolicy.enabled }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{ include "henge.labels" . }}
+spec:
+  podSelector:
+    matchLabels: {{ include "henge.labels" . }}
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels: {{ include "henge.labels" . }}
+      ports: [{port: 11212, protocol: TCP}, {port: 11212, protocol: UDP}]
+    - from: {{ toJson .Values.networkPolicy.clients }}
+      ports:
+        {{- range include "henge.clientPorts" . | fromJson }}
+        - port: {{ . }}
+        {{- end }}
+    - from: {{ toJson .Values.networkPolicy.monitoring }}
+      ports: [{port: 11215}]
+{{- end }}

@@ -1,0 +1,27 @@
+# Clients connect here and reach any ready node.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{ include "henge.labels" . }}
+spec:
+  selector: {{ include "henge.labels" . }}
+  ports:
+    {{- range $name, $port := include "henge.clientPorts" . | fromJson }}
+    - {name: {{ $name }}, port: {{ $port }}, targetPort: {{ $name }} }
+    {{- end }}
+---
+# Nodes discover each other here. It includes unready pods, because a node becomes ready only after it has joined.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}-nodes
+  labels: {{ include "henge.labels" . }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {{ include "henge.labels" . }}
+  ports:
+    - {name: cluster-tcp, port: 11212, protocol: TCP}
+    - {name: cluster-udp, port: 11212, protocol: UDP}
+    - {name: metrics, port: 11215}

@@ -1,0 +1,31 @@
+{{- $seeds := list }}
+{{- range until (int (min 3 .Values.size)) }}
+{{- $seeds = append $seeds (printf "%s-%d.%s-nodes" $.Release.Name . $.Release.Name) }}
+{{- end }}
+{{- $settings := dict "cluster.seeds" $seeds "cluster.key-file" "/etc/henge/key/cluster.key" }}
+{{- $_ := set $settings "cluster.replicas" .Values.replicas }}
+{{- $_ := set $settings "store.memory" "75%" }}
+{{- $_ := set $settings "workers" .Values.workers }}
+{{- if .Values.users.existingSecret }}
+{{- $_ := set $settings "client.users-file" "/etc/henge/users/users" }}
+{{- $_ := set $settings "admin.hide-keys" true }}
+{{- end }}
+{{- if .Values.tls.existingSecret }}
+{{- $_ := set $settings "client.listen-tls" "0.0.0.0:11214" }}
+{{- $_ := set $settings "client.tls-certificate" "/etc/henge/tls/tls.crt" }}
+{{- $_ := set $settings "client.tls-key" "/etc/henge/tls/tls.key" }}
+{{- if not .Values.tls.keepPlainPort }}{{ $_ := set $settings "client.listen" "none" }}{{ end }}
+{{- end }}
+{{- range $key, $value := .Values.settings }}{{ $_ := set $settings $key $value }}{{ end -}}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{ include "henge.labels" . }}
+data:
+  henge.toml: |
+    {{- range $key, $value := $settings }}
+    {{ $key }} = {{ toJson $value }}
+    {{- end }}
+  pre-stop.sh: |
+    {{- .Files.Get "files/pre-stop.sh" | trim | nindent 4 }}

@@ -1,0 +1,135 @@
+{{- $secrets := dict "key" (.Values.key.existingSecret | default (printf "%s-key" .Release.Name)) }}
+{{- with .Values.users.existingSecret }}{{ $_ := set $secrets "users" . }}{{ end }}
+{{- with .Values.tls.existingSecret }}{{ $_ := set $secrets "tls" . }}{{ end -}}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{ include "henge.labels" . }}
+spec:
+  replicas: {{ .Values.size }}
+  serviceName: {{ .Release.Name }}-nodes
+  # With ordered startup, the first pod would wait forever for a majority of the seeds.
+  podManagementPolicy: Parallel
+  minReadySeconds: 15
+  selector:
+    matchLabels: {{ include "henge.labels" . }}
+  template:
+    metadata:
+      labels: {{ include "henge.labels" . }}
+    spec:
+      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
+      enableServiceLinks: false
+      serviceAccountName: {{ .Release.Name }}
+      {{- with .Values.image.pullSecrets }}
+      imagePullSecrets: {{ toJson . }}
+      {{- end }}
+      {{- with .Values.nodeSelector }}
+      nodeSelector: {{ toJson . }}
+      {{- end }}
+      {{- with .Values.tolerations }}
+      tolerations: {{ toJson . }}
+      {{- end }}
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        fsGroup: 10001
+        seccompProfile: {type: RuntimeDefault}
+      affinity:
+        podAntiAffinity:
+          {{- if eq .Values.spread "required" }}
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {{ include "henge.labels" . }}
+          {{- else }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {{ include "henge.labels" . }}
+          {{- end }}
+      {{- if eq .Values.zones "zone" }}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: {{ eq .Values.spread "required" | ternary "DoNotSchedule" "ScheduleAnyway" }}
+          labelSelector:
+            matchLabels: {{ include "henge.labels" . }}
+      {{- end }}
+      containers:
+        - name: henge
+          image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+          args: [serve, --config, /etc/henge/settings/henge.toml]
+          env:
+            - {name: HENGE_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: HENGE_CLUSTER_ADVERTISE, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+            - {name: HENGE_ADMIN_METRICS_LISTEN, value: "[$(HENGE_CLUSTER_ADVERTISE)]:11215"}
+            # For commands in 'kubectl exec'.
+            - {name: HENGE_NODE, value: "unix:/data/admin.sock"}
+            {{- if eq .Values.zones "machine" }}
+            - {name: HENGE_ZONE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+            {{- else if eq .Values.zones "zone" }}
+            - {name: HENGE_ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}
+            {{- end }}
+          ports:
+            {{- range $name, $port := include "henge.clientPorts" . | fromJson }}
+            - {name: {{ $name }}, containerPort: {{ $port }} }
+            {{- end }}
+            - {name: cluster-tcp, containerPort: 11212, protocol: TCP}
+            - {name: cluster-udp, containerPort: 11212, protocol: UDP}
+            - {name: metrics, containerPort: 11215}
+          resources:
+            requests:
+              cpu: {{ .Values.workers | quote }}
+              memory: {{ .Values.memory }}
+            limits:
+              memory: {{ .Values.memory }}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          lifecycle:
+            preStop:
+              exec:
+                command: [sh, /etc/henge/settings/pre-stop.sh, {{ .Values.stopDelaySeconds | quote }}]
+          readinessProbe:
+            httpGet: {path: /readyz, port: metrics}
+            periodSeconds: 2
+            failureThreshold: 2
+          livenessProbe:
+            httpGet: {path: /livez, port: metrics}
+            initialDelaySeconds: 10
+            periodSeconds: 10
+            timeoutSeconds: 5
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            - {name: settings, mountPath: /etc/henge/settings, readOnly: true}
+            {{- range $name, $_ := $secrets }}
+            - {name: {{ $name }}, mountPath: /etc/henge/{{ $name }}, readOnly: true}
+            {{- end }}
+      volumes:
+        - name: settings
+          configMap:
+            name: {{ .Release.Name }}
+        {{- range $name, $secret := $secrets }}
+        - name: {{ $name }}
+          secret:
+            secretName: {{ $secret }}
+            # 0440. A node refuses to start with a world-readable key.
+            defaultMode: 288
+        {{- end }}
+  # The node's identity and cluster log. Without them, restarting two of three pods together loses the quorum.
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ .Values.storage.size }}

@@ -1,0 +1,60 @@
+image:
+  repository: henge
+  # Defaults to the chart's appVersion.
+  tag: ""
+  pullSecrets: []
+
+# The number of pods.
+size: 3
+# Replicas of each item, in addition to its primary.
+replicas: 1
+# The memory limit of each pod. The store takes 75% of it.
+memory: 1Gi
+# The CPU request of each pod, and its number of worker threads.
+workers: 1
+
+# "required" gives each pod a machine of its own. With "preferred", one machine can hold a quorum of the pods.
+spread: required
+# The failure domain that an item and its replicas do not share: "machine", "zone" or "none".
+# "zone" needs a Kubernetes that copies the label topology.kubernetes.io/zone to pods.
+zones: machine
+nodeSelector: {}
+tolerations: []
+
+key:
+  # A secret with the entry cluster.key. If empty, the first installation generates one.
+  existingSecret: ""
+users:
+  # A secret with the entry users, written by 'henge user add'. If empty, clients need no password.
+  existingSecret: ""
+tls:
+  # A secret of the type kubernetes.io/tls. It opens port 11214.
+  existingSecret: ""
+  # Whether the unencrypted port 11211 stays open then.
+  keepPlainPort: false
+
+# More settings, such as {client.max-connections: 4096}. They override those of the chart.
+settings: {}
+
+# How long a pod keeps accepting connections after Kubernetes has begun to remove it from the Service.
+stopDelaySeconds: 5
+# The longest stop. A pod that a scale-down removes needs it to move its items.
+terminationGracePeriodSeconds: 600
+
+storage:
+  size: 256Mi
+  className: ""
+
+disruptionBudget:
+  enabled: true
+networkPolicy:
+  enabled: false
+  # Lists of NetworkPolicy peers. The cluster port is open to Henge's own pods only.
+  clients: [{podSelector: {}}]
+  monitoring: [{namespaceSelector: {}}]
+# Needs the Prometheus operator.
+monitoring:
+  serviceMonitor: false
+  rules: false
+  # For the operator's selectors.
+  labels: {}
