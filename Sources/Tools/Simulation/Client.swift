@@ -463,13 +463,7 @@ extension World {
 
 extension World {
     /// Whether some node has had to make room: a copy that did may have become the holder since.
-    private var hasEvicted: Bool {
-        processes.contains { process in
-            (0..<Self.shardsPerNode).contains { index in
-                process.shards.withShard(index) { $0.store.statistics.evictions > 0 }
-            }
-        }
-    }
+    private var hasEvicted: Bool { processes.contains { $0.hadEvicted || $0.hasEvicted } }
 }
 
 /// What a server said to one request.

@@ -135,6 +135,11 @@ final class Process {
     var workersTurn: Range<UInt64> = 0..<0
     var isAlive = true
     var isPaused = false
+    /// `hasEvicted` before its checkpoint, which replaces the stores and their statistics.
+    var hadEvicted = false
+    var hasEvicted: Bool {
+        (0..<shards.count).contains { shards.withShard($0) { $0.store.statistics.evictions > 0 } }
+    }
     var hasHadLease = false
     /// Whether it has discarded its side of a split.
     var hasRejoined = false

@@ -335,6 +335,7 @@ package final class World {
             closeIdleClients(process, thread)
         case .command(let command):
             thread.turn.context = context(process, at: time)
+            if case .checkpoint = command, process.hasEvicted { process.hadEvicted = true }
             process.replication.carryOut(command, &thread.turn)
             for case .checkpoint(let checkpoint) in thread.turn.signals { process.arena.freeze(at: checkpoint) }
         }
