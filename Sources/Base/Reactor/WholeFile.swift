@@ -81,8 +81,12 @@ package enum WholeFile {
             end = path[end...].dropFirst().firstIndex(of: "/") ?? path.endIndex
             // Others' are beside it: only the last one is this caller's own.
             let part = String(path[..<end])
-            if mkdir(part, end == path.endIndex ? mode : 0o755) != 0, errno != EEXIST {
-                throw .last(.other("create the directory \(part)"))
+            let operation = SystemError.Operation.other("create the directory \(part)")
+            if mkdir(part, end == path.endIndex ? mode : 0o755) == 0 {
+                // A parent may be writable without being readable.
+                try? sync(part + "/..", operation)
+            } else if errno != EEXIST {
+                throw .last(operation)
             }
         } while end != path.endIndex
     }

@@ -49,7 +49,7 @@ struct DataDirectory {
         identity = IdentityFile(next, in: path, synced: isReserved ? stored : nil)
         do throws(SystemError) {
             if next.hasLog == true, let journal = contents.journal {
-                log = try LogFile(continuing: journal, in: path)
+                log = try LogFile(continuing: journal, in: path, isSynced: manifest != nil)
             } else {
                 // The stored identity must not claim the empty log if the process crashes before the last save.
                 if let stored, stored.hasLog != false { try identity.save() }

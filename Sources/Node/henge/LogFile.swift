@@ -77,10 +77,14 @@ final class LogFile: Sendable {
     }
 
     /// Opens the log that `read` returned, and cuts off a torn last record.
-    init(continuing journal: LogJournal, in directory: String) throws(SystemError) {
+    ///
+    /// - Parameter isSynced: false if a process may have died between a write and its sync. The node would otherwise count
+    ///   entries as stored that a power loss can still take.
+    init(continuing journal: LogJournal, in directory: String, isSynced: Bool) throws(SystemError) {
         let path = directory + "/" + Self.name
         let descriptor = open(path, O_WRONLY | O_CLOEXEC)
-        guard descriptor >= 0, ftruncate(descriptor, off_t(journal.length)) == 0 else {
+        guard descriptor >= 0, ftruncate(descriptor, off_t(journal.length)) == 0, isSynced || fsync(descriptor) == 0
+        else {
             throw .last(.other("write \(path)"))
         }
         self.directory = directory
@@ -91,7 +95,7 @@ final class LogFile: Sendable {
     convenience init(creatingIn directory: String) throws(SystemError) {
         let journal = LogJournal(StoredLog())
         try WholeFile.replace(directory + "/" + Self.name, with: journal.whole(), mode: 0o600)
-        try self.init(continuing: journal, in: directory)
+        try self.init(continuing: journal, in: directory, isSynced: true)
     }
 
     /// Fails every later write and replacement.
