@@ -18,7 +18,7 @@ struct LastFlushes: ~Copyable {
 
     init(slices: Int) { flushes = SliceColumn(repeating: Flush(), count: slices) }
 
-    /// This node begins to serve the slice.
+    /// This node begins or ceases to serve the slice, or serves it in another way.
     mutating func reset(_ local: Int) { flushes[local] = Flush() }
 
     mutating func note(_ local: Int, version: UInt64) { flushes[local] = Flush(version: version) }

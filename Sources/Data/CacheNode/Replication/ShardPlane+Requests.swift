@@ -289,8 +289,7 @@ extension ShardPlane {
             return .elsewhere
         }
         turn.usedLease = true
-        let row = store.row(slice)
-        if exptime == 0, lastFlushes.isFlushedEverywhere(local, row, states + local) { return .done }
+        if exptime == 0, isFlushedEverywhere(slice) { return .done }
         store.settle(slice: slice, now: turn.now)
         let version = stamp(slice, turn.now)
         let expiry = Exptime.absoluteSeconds(exptime, now: turn.now.unixSeconds)
@@ -305,16 +304,15 @@ extension ShardPlane {
         } else if let due, let deadline {
             store.scheduleFlush(slice: slice, atUnixMilliseconds: due, deadline: deadline)
         } else {
-            flushNow(slice, version)
-            lastFlushes.note(local, version: version)
+            flushAsPrimary(slice, version)
         }
         guard level == .replicated else { return .done }
-        let isWaited = emit(slice, hash: 0, version: due ?? version, &turn) { _, buffer in
+        let isWaited = emit(slice, hash: 0, version: due ?? version, &turn) { store, buffer in
             buffer.appendInteger(due ?? version)
             if let deadline {
                 // Nodes of peer protocol 14 ignore these two fields.
                 buffer.appendInteger(deadline)
-                buffer.appendInteger(row.pointee.flushVersion)
+                buffer.appendInteger(store.row(slice).pointee.flushVersion)
             }
             if let tenant { buffer.appendInteger(tenant) }
             return tenant != nil ? .flushTenant : due == nil ? .flush : .flushAt

@@ -205,7 +205,6 @@ extension ShardPlane {
             // What a delayed flush has taken at an earlier holder is not to be seen again.
             store.settle(slice: slice, now: turn.now)
             state.pointee.servingSince = turn.now.instant
-            lastFlushes.reset(slice - slices.lowerBound)
             readers.serve(slice, now: turn.now.instant)
             refreshReaders(slice, &turn)
             counters.begun += 1

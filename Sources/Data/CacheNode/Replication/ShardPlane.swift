@@ -59,7 +59,7 @@ package struct ShardPlane: ~Copyable {
     var reordering: ReorderBuffer
     private var drops = DropQueue()
     private(set) var changes: ChangedKeys
-    var lastFlushes: LastFlushes
+    private var lastFlushes: LastFlushes
     var pulls = PullQueue()
     package var counters = Counters()
 
@@ -182,6 +182,18 @@ package struct ShardPlane: ~Copyable {
 
     // MARK: - Content
 
+    /// See `LastFlushes`.
+    mutating func isFlushedEverywhere(_ slice: Int) -> Bool {
+        let local = slice - slices.lowerBound
+        return lastFlushes.isFlushedEverywhere(local, store.row(slice), states + local)
+    }
+
+    /// Flushes a slice as its primary.
+    mutating func flushAsPrimary(_ slice: Int, _ version: UInt64) {
+        flushNow(slice, version)
+        lastFlushes.note(slice - slices.lowerBound, version: version)
+    }
+
     /// Removes a slice's items step by step, until `keepItems` is called.
     mutating func dropItems(of slice: Int) { drops.add(slice) }
 
@@ -201,6 +213,7 @@ package struct ShardPlane: ~Copyable {
         let expectsReplicas = pullsResyncs && placement.wantsReplicas
         if services.refresh(local, &state.pointee, peers, life: life, expectsReplicas: expectsReplicas) {
             invalidateCensus()
+            lastFlushes.reset(local)
         }
         roles.refresh(local, state)
         if resyncs.update(local, count: state.pointee.streams.resyncCount) { invalidateCensus() }
