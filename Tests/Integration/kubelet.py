@@ -94,7 +94,7 @@ class Pod:
             (directory / "..new").symlink_to(version.name)
             (directory / "..new").replace(directory / "..data")
 
-    def spawn(self, *command: str, log: str = "") -> subprocess.Popen[str]:
+    def spawn(self, *command: str, log: str = "", prefix: tuple[str, ...] = ()) -> subprocess.Popen[str]:
         """Starts a process in the container. Its output goes to the file `log`, or to a pipe."""
         host, port = self.plane.address
         variables = {"KUBERNETES_SERVICE_HOST": host, "KUBERNETES_SERVICE_PORT": str(port), "HENGE_DATA_DIR": "/data"}
@@ -106,24 +106,26 @@ class Pod:
                 value = functools.reduce(dict.get, variable["valueFrom"]["fieldRef"]["fieldPath"].split("."), fields)
             variables[variable["name"]] = value
         variables["PATH"] = "/image:/usr/sbin:/usr/bin"
-        line = [*self._inside, "chroot", f"--userspec={self.user}:{self.user}", self.root, *command]
+        line = [*self._inside, *prefix, "chroot", f"--userspec={self.user}:{self.user}", self.root, *command]
         with open(self.root / log, "a") if log else contextlib.nullcontext(subprocess.PIPE) as output:
             return subprocess.Popen(
                 line, env=variables, stdout=output, stderr=output, text=True, start_new_session=True
             )
 
     def start(self) -> None:
-        self.process = self.spawn("entrypoint", *self.container["args"], log="node.log")
+        """The node is process 1, which gets only the signals that it handles."""
+        # libdispatch crashes if /proc belongs to another PID namespace.
+        init = ("unshare", "--pid", "--fork", f"--mount-proc={self.root}/proc")
+        self.process = self.spawn("entrypoint", *self.container["args"], log="node.log", prefix=init)
 
     def passes(self, probe: str) -> bool:
         target = self.container[probe]["httpGet"]
         (port,) = (port["containerPort"] for port in self.container["ports"] if port["name"] == target["port"])
         try:
-            return (
-                nodes.http_get((self.address, port), target["path"], self.container[probe]["timeoutSeconds"])[0] == 200
-            )
-        except OSError:
-            return False
+            self.answer = nodes.http_get((self.address, port), target["path"], self.container[probe]["timeoutSeconds"])
+        except OSError as problem:
+            self.answer = (0, repr(problem))
+        return self.answer[0] == 200
 
     def terminate(self) -> None:
         """Runs the preStop hook, which ends with the container, and then sends SIGTERM."""
@@ -134,12 +136,14 @@ class Pod:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(hook.pid, 9)
         hook.wait()
-        self.process.terminate()
+        subprocess.run(["pkill", "-TERM", "--parent", str(self.process.pid)])
         with contextlib.suppress(subprocess.TimeoutExpired):
             self.process.wait(max(2, deadline - time.monotonic()))
         self.kill()
 
     def kill(self) -> None:
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(self.process.pid, 9)
         for process in (self.process, self._sandbox):
             process.kill()
             process.wait()
@@ -241,7 +245,7 @@ class Kubelet:
             raise nodes.ClusterError(f"{pod.name} has exited with {pod.process.returncode}")
         was_live, pod.is_live = pod.is_live, pod.passes("livenessProbe")
         if was_live and not pod.is_live:
-            self.faults.append(f"{pod.name} failed its liveness probe")
+            self.faults.append(f"{pod.name} failed its liveness probe: {pod.answer}")
         was_ready, pod.is_ready = pod.is_ready, pod.passes("readinessProbe")
         if pod.is_ready != was_ready:
             now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
