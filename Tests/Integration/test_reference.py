@@ -15,6 +15,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 METRIC_SOURCES = (
     "Sources/Node/henge/Metrics.swift",
     "Sources/Node/henge/Metrics+Buffers.swift",
+    "Sources/Node/henge/Metrics+Exporter.swift",
     "Sources/Node/henge/Metrics+Resync.swift",
     "Sources/Admin/AdminServer/AdminGate.swift",
 )

@@ -11,8 +11,10 @@ extension Metrics.Page {
         gauge("memcached_time_seconds", "Wall-clock time of this node, in Unix seconds.", UInt64(unixSeconds))
         family("memcached_version", "gauge", "Always 1. The label gives the memcached version that clients see.")
         sample("memcached_version", [("version", "1.6.45")], 1)
-        for (mode, microseconds) in [("user", process.userMicroseconds), ("system", process.systemMicroseconds)] {
-            let name = "memcached_process_\(mode)_cpu_seconds_total"
+        for (name, mode, microseconds) in [
+            ("memcached_process_user_cpu_seconds_total", "user", process.userMicroseconds),
+            ("memcached_process_system_cpu_seconds_total", "system", process.systemMicroseconds),
+        ] {
             family(name, "counter", "CPU time of the process in \(mode) mode, in seconds.")
             sample(name, [], Double(microseconds) / 1e6)
         }
@@ -43,20 +45,31 @@ extension Metrics.Page {
         let slab = ("slab", "1")
         let items = UInt64(store.items)
         let metrics: [(name: String, help: String, value: UInt64)] = [
-            ("current_items", "Items stored", items),
-            ("current_chunks", "Items stored", items),
-            ("chunks_used", "Items stored", items),
-            ("chunk_size_bytes", "Average size of an item, in bytes,", UInt64(store.bytes) / max(items, 1)),
-            ("current_pages", "MiB of the store that are in use", UInt64(store.memoryUsedBytes + (1 << 20) - 1) >> 20),
-            ("mem_requested_bytes", "Bytes used by items", UInt64(store.bytes)),
-            ("items_evicted_total", "Items evicted", store.evictions),
-            ("items_evicted_unfetched_total", "Items evicted without having been read", store.evictedUnfetched),
-            ("items_expired_unfetched_total", "Items that expired without having been read", store.expiredUnfetched),
-            ("items_reclaimed_total", "Expired items whose memory was reclaimed", store.reclaimed),
-            ("items_outofmemory_total", "Writes refused for lack of memory", commands.noMemory),
+            ("memcached_slab_current_items", "Items stored", items),
+            ("memcached_slab_current_chunks", "Items stored", items),
+            ("memcached_slab_chunks_used", "Items stored", items),
+            (
+                "memcached_slab_chunk_size_bytes", "Average size of an item, in bytes,",
+                UInt64(store.bytes) / max(items, 1)
+            ),
+            (
+                "memcached_slab_current_pages", "MiB of the store that are in use",
+                UInt64(store.memoryUsedBytes + (1 << 20) - 1) >> 20
+            ),
+            ("memcached_slab_mem_requested_bytes", "Bytes used by items", UInt64(store.bytes)),
+            ("memcached_slab_items_evicted_total", "Items evicted", store.evictions),
+            (
+                "memcached_slab_items_evicted_unfetched_total", "Items evicted without having been read",
+                store.evictedUnfetched
+            ),
+            (
+                "memcached_slab_items_expired_unfetched_total", "Items that expired without having been read",
+                store.expiredUnfetched
+            ),
+            ("memcached_slab_items_reclaimed_total", "Expired items whose memory was reclaimed", store.reclaimed),
+            ("memcached_slab_items_outofmemory_total", "Writes refused for lack of memory", commands.noMemory),
         ]
-        for (suffix, help, value) in metrics {
-            let name = "memcached_slab_" + suffix
+        for (name, help, value) in metrics {
             family(name, name.hasSuffix("_total") ? "counter" : "gauge", "\(help) on this node. The slab is always 1.")
             sample(name, [slab], value)
         }

@@ -8,6 +8,7 @@ import pathlib
 import re
 import socket
 import subprocess
+import time
 from collections.abc import Iterator
 
 from harness import nodes, ports
@@ -117,6 +118,8 @@ def running(program: str, *, all_features: bool) -> Iterator[nodes.Cluster]:
                 node.arguments += ("--tls-certificate", certificate, "--tls-key", key)
         cluster.start_all()
         cluster.wait_settled()
+        # The port opens a moment after the slices have settled.
+        nodes.poll("the client port", time.monotonic() + 30, lambda: _ask(cluster.nodes[0], "stats", "END"))
         # Enough items for every node to have some, because `stats items` is empty otherwise.
         for name in (KEY, *(f"{KEY}{index}" for index in range(40))):
             _ask(cluster.nodes[0], f"set {name} 0 3600 1\r\nx", "STORED")
