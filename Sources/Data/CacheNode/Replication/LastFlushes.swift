@@ -7,7 +7,8 @@ import SliceTable
 /// not enough, because a replica may keep what its primary has evicted. Nor is an earlier primary's flush, which may have
 /// reached only some replicas, or a delayed one, which may not be due at a replica yet.
 struct LastFlushes: ~Copyable {
-    private struct Flush {
+    /// Not private, because Swift 6.3.1 then crashes in a debug build of `ShardPlane`.
+    struct Flush {
         /// No write has this version.
         var version = UInt64.max
         /// Saves reading the slice's state again, which is most of the cost.
