@@ -27,14 +27,17 @@ final class TestWorker {
         others: [Int: PeerNumber] = [:],
         configuration: DataPlaneConfiguration = DataPlaneConfiguration(),
         hasStore: Bool = true,
+        reads: ReadPlace = .primary,
         firstUse: UInt32 = 1,
         clusterVersion: ClusterVersion = .first
     ) {
         self.clusterVersion = clusterVersion
+        var replication = ReplicationConfiguration()
+        replication.reads = reads
         let shards = ShardTable(
             count: 2,
             store: StoreConfiguration(memoryBytes: 32 * 1024 * 1024),
-            configuration: ReplicationConfiguration(),
+            configuration: replication,
             locks: nil
         )
         holders = (0..<Slice.count).map { others[$0] ?? Self.own }

@@ -358,7 +358,7 @@ package enum SettingsTable {
             .choice,
             help: """
                 where this node gets the items that its clients read: primary (always from the key's primary) or \
-                nearest (from this node's own replica when it has a usable one, otherwise from the primary)
+                nearest (from a usable replica on this node or in its zone, otherwise from the primary)
                 """,
             show: { quoted($0.reads.rawValue) },
             apply: { value, settings throws(SettingsError) in settings.reads = try value.asChoice(ReadPlace.self) }

@@ -105,10 +105,13 @@ extension ControlPlane {
             if configuration.newestVersion > .first { adopt(report.hold, &call) }
             drains.hear(report, from: peers[index].name)
             noteDrains(&call)
-            if isNews { tellShards(of: index, &call) }
+            guard isNews else { return }
+            tellShards(of: index, &call)
+            publisher.invalidate()
         case .log(let bytes, let stamp): receiveLog(bytes, stamp: stamp, from: index, &call)
         case .stopping:
             peers.noteStopping(index)
+            publisher.invalidate()
             hasten(call.now.instant)
             tellShards(of: index, &call)
         case .order(let id, let order, let by):

@@ -1,6 +1,7 @@
 import CacheNode
 import ClusterCore
 import Membership
+import PeerProtocol
 
 /// Collects changes of primaries, members and settings, and publishes them to the workers as one `Topology` at a time.
 struct TopologyPublisher: Sendable {
@@ -66,7 +67,9 @@ struct TopologyPublisher: Sendable {
                     number: PeerNumber(UInt32(index)),
                     life: peers[index].life,
                     name: record.name,
-                    cluster: record.cluster
+                    cluster: record.cluster,
+                    zone: record.zone,
+                    readsReplicas: peers[index].report.readsCopies && !peers[index].isStopping
                 )
             )
         }

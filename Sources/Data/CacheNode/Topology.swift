@@ -11,12 +11,25 @@ package final class Topology: Sendable {
         package var life: Life
         package var name: String
         package var cluster: Endpoint
+        /// Empty if it has none.
+        package var zone: String
+        /// Whether it answers reads from its replicas.
+        package var readsReplicas: Bool
 
-        package init(number: PeerNumber, life: Life, name: String, cluster: Endpoint) {
+        package init(
+            number: PeerNumber,
+            life: Life,
+            name: String,
+            cluster: Endpoint,
+            zone: String = "",
+            readsReplicas: Bool = false
+        ) {
             self.number = number
             self.life = life
             self.name = name
             self.cluster = cluster
+            self.zone = zone
+            self.readsReplicas = readsReplicas
         }
     }
 
@@ -88,6 +101,12 @@ package final class Topology: Sendable {
 
     /// This node's life, once it is among the peers.
     package var ownLife: Life? { peer(own)?.life }
+
+    /// Whether a member is known to be in another zone than this node.
+    package func isInOtherZone(_ number: PeerNumber) -> Bool {
+        guard let zone = peer(number)?.zone, let ownZone = peer(own)?.zone else { return false }
+        return zone != ownZone
+    }
 
     package func number(of life: Life) -> PeerNumber? {
         peers.first { $0.life == life }?.number

@@ -3,6 +3,7 @@ import ClusterCore
 import PeerProtocol
 import Reactor
 import Sealing
+import Synchronization
 
 /// Who handles what a thread's links bring.
 protocol LinkOwner: AnyObject {
@@ -48,6 +49,7 @@ final class Link: EventHandler {
     /// Whether it has frames that wait for others.
     fileprivate var isPatient = false
     fileprivate(set) var isClosed = false
+    fileprivate var leavesZone = false
     /// The unsent bytes that the owner knows of.
     private var backlogBytes = 0
     private var isConnecting: Bool
@@ -175,12 +177,17 @@ final class Link: EventHandler {
     /// Sends what is there; what the kernel does not take goes when it has room.
     func flush() {
         guard !isClosed, !isConnecting, let registration else { return }
+        let before = output.pointee.unsentBytes
         let sent: Sent
         if let seal {
             sent = seal.send(descriptor, from: &output.pointee)
         } else {
             sent = Socket.send(descriptor, from: &output.pointee)
             if case .all = sent { output.pointee.removeAll() }
+        }
+        if leavesZone {
+            let bytes = UInt64(before - output.pointee.unsentBytes)
+            table.owner.shared.counters.crossZoneBytes.add(bytes, ordering: .relaxed)
         }
         switch sent {
         case .all:
@@ -217,6 +224,7 @@ final class LinkTable {
     private let recent: UnsafeMutablePointer<(target: Turn.Target, link: Unmanaged<Link>)?>
     private static let recentCount = 64
     private var counter: UInt32 = 0
+    private var topology: Topology?
 
     init(owner: any LinkOwner) {
         self.owner = owner
@@ -234,6 +242,9 @@ final class LinkTable {
 
     /// Follows the members: new ones are called, those that are gone are let go.
     func adopt(_ topology: Topology) {
+        self.topology = topology
+        // A link to a member that has left keeps its zone until it closes.
+        for link in links.values where !link.leavesZone { link.leavesZone = topology.isInOtherZone(link.peer) }
         close(rules.adopt(topology, now: owner.loop.now.instant))
         connect(owner.loop.now.instant)
     }
@@ -297,6 +308,7 @@ final class LinkTable {
             table: self
         )
         links[counter] = link
+        link.leavesZone = topology?.isInOtherZone(peer) ?? false
         let interest: Interest = isOutgoing ? [.readable, .writable] : .readable
         do throws(SystemError) {
             link.registration = try owner.loop.add(descriptor, interest: interest, handler: link)

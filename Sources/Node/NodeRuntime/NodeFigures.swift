@@ -26,6 +26,8 @@ package struct NodeFigures: Sendable {
     package var staleTurns: UInt64
     /// Times that frames left a busy worker at a limit of `LinkCork`.
     package var linkCorkLimits: UInt64
+    /// Bytes of frames sent to members in other zones.
+    package var crossZoneBytes: UInt64
     /// The longest that an answer has waited for copies.
     package var longestPauseNanoseconds: UInt64
     /// The resync data that the node may have requested at a time, and how often slow clients have reduced that.
@@ -71,6 +73,7 @@ extension SharedState {
             certificateExpiresAt: certificates?.expiresAt,
             staleTurns: counters.staleTurns.load(ordering: .relaxed),
             linkCorkLimits: counters.linkCorkLimits.load(ordering: .relaxed),
+            crossZoneBytes: counters.crossZoneBytes.load(ordering: .relaxed),
             longestPauseNanoseconds: longestPauseNanoseconds,
             resyncWindowBytes: replication.windowBytes.load(ordering: .relaxed),
             resyncBackoffs: replication.backoffCount.load(ordering: .relaxed)

@@ -12,6 +12,7 @@ struct RuntimeCounters: ~Copyable, Sendable {
     /// Connections closed because the node was paused in the middle of answering.
     let staleTurns = Atomic<UInt64>(0)
     let linkCorkLimits = Atomic<UInt64>(0)
+    let crossZoneBytes = Atomic<UInt64>(0)
     /// Handshakes of clients that were done, and connections to the TLS port that ended before.
     let handshakes = Atomic<UInt64>(0)
     let handshakesFailed = Atomic<UInt64>(0)

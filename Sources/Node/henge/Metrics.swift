@@ -152,6 +152,11 @@ enum Metrics {
             commands.served
         )
         page.counter(
+            "henge_cross_zone_sent_bytes_total",
+            "Bytes that this node sent to nodes in other zones, without gossip and the overhead of TCP and encryption.",
+            facts.crossZoneBytes
+        )
+        page.counter(
             "henge_outdated_requests_total",
             "Forwarded writes that this node rejected because they were sent before the slice changed its primary.",
             commands.outdated

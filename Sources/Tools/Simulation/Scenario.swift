@@ -130,6 +130,7 @@ package struct Scenario: Sendable {
     package var finalizeDelayMilliseconds: UInt64?
     package var partition = PartitionPolicy.safe
     package var reads = ReadPlace.primary
+    package var zones = 0
     package var clients = 8
     /// Whether an old value is a failure once a split is over in which both sides served, though one side's write covers it.
     package var judgesMerges = false
@@ -195,6 +196,7 @@ extension Scenario {
         options.finalizeDelayMilliseconds = finalizeDelayMilliseconds
         options.partition = partition
         options.reads = reads
+        options.zones = zones
         options.clients = clients
         options.racers = racers
         options.rules = rules

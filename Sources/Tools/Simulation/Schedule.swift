@@ -42,6 +42,7 @@ package struct Schedule: Sendable {
         if let delay = scenario.finalizeDelayMilliseconds { options.append("finalizeDelay=\(delay)") }
         if scenario.partition != .safe { options.append("partition=\(scenario.partition)") }
         if scenario.reads != .primary { options.append("reads=\(scenario.reads)") }
+        if scenario.zones != 0 { options.append("zones=\(scenario.zones)") }
         if scenario.clients != 8 { options.append("clients=\(scenario.clients)") }
         let (load, usual) = (scenario.load, Load())
         if load.registerKeys != usual.registerKeys { options.append("keys=\(load.registerKeys)") }
@@ -97,6 +98,7 @@ package struct Schedule: Sendable {
         case "orderedIDs": scenario.hasOrderedIDs = try flag()
         case "program": scenario.program = ClusterVersion(UInt16(try count(1...Int(ClusterVersion.newest.number))))
         case "finalizeDelay": scenario.finalizeDelayMilliseconds = UInt64(try count(0...1_000_000))
+        case "zones": scenario.zones = try count(0...64)
         case "clients": scenario.clients = try count(0...1000)
         case "keys": scenario.load.registerKeys = try count(1...1_000_000)
         case "varied": scenario.load.isVaried = try flag()

@@ -79,6 +79,7 @@ extension World {
             id: node.id,
             generation: generation,
             name: node.name,
+            zone: options.zones == 0 ? "" : "z\(index % options.zones)",
             weight: options.hasWitness && index == options.nodes - 1 ? 0 : 1000,
             client: Endpoint(node.endpoint.address, port: 11_211),
             cluster: node.endpoint,

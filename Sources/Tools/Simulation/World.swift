@@ -35,6 +35,8 @@ package struct WorldOptions: Sendable {
     package var finalizeDelayMilliseconds: UInt64?
     package var partition = PartitionPolicy.safe
     package var reads = ReadPlace.primary
+    /// The machines are dealt out to so many zones; 0: they have none.
+    package var zones = 0
     package var load = Load()
     package var clients = 8
     /// Clients that ask for keys which nobody has made yet.

@@ -83,6 +83,9 @@ struct Cluster: ParsableCommand {
     @Option(help: "Read mode of the nodes: primary or nearest.")
     var reads: ReadPlace?
 
+    @Option(help: "Number of zones that the nodes are spread over.")
+    var zones: Int?
+
     @Flag(help: "Randomize only the faults; use the default clients, nodes and partition policy.")
     var plain = false
 
@@ -116,6 +119,7 @@ struct Cluster: ParsableCommand {
                 chosen = [Scenario.random(seed: seed, links: links, isPlain: plain)]
             }
             if let reads { for index in chosen.indices { chosen[index].reads = reads } }
+            if let zones { for index in chosen.indices { chosen[index].zones = zones } }
             if printSchedule {
                 for scenario in chosen { print(Schedule(scenario, seed: seed).text) }
                 continue

@@ -24,6 +24,7 @@ struct PendingRequest<Tag> {
     let isCarriedOutOnce: Bool
     let isRemembered: Bool
     let isRead: Bool
+    let isPlainRead: Bool
     let returnsValue: Bool
     /// Whether its value can be fetched again. A read that expires its item cannot be repeated.
     let isRepeatable: Bool
@@ -52,6 +53,7 @@ struct PendingRequest<Tag> {
         isCarriedOutOnce = frame.isCarriedOutOnce
         isRemembered = frame.isRemembered
         isRead = frame.isRead
+        isPlainRead = frame.isPlainRead
         returnsValue = frame.returnsValue
         isRepeatable = returnsValue && frame.exptime >= 0
         transferBytes = frame.value.count

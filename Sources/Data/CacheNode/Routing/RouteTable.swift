@@ -13,14 +13,21 @@ struct RouteTable: ~Copyable {
         case primary
     }
 
+    private struct Route {
+        var primary: PeerNumber
+        var epoch: UInt32
+        /// A replica in this node's zone, if plain reads would otherwise leave the zone.
+        var zoneReplica = PeerNumber.none
+    }
+
     private let inPlace = InPlace()
     private(set) var topology: Topology
     private(set) var own: PeerNumber
     /// Where reads are served. Nil on a node without a store, which has no role in any slice.
     private let reads: ReadPlace?
     private let roles: UnsafeMutablePointer<SliceRole>
-    /// Where a request that is sent on goes, for each slice: the topology's two words, in one line of memory.
-    private let routes: UnsafeMutablePointer<(primary: PeerNumber, epoch: UInt32)>
+    /// Where a request that is sent on goes, for each slice.
+    private let routes: UnsafeMutablePointer<Route>
     /// Members to which this worker has a connection that works.
     private var connected = PeerMarks()
     /// Whether these are all that the topology names: then copies may answer in a holder's place, whichever they are.
@@ -49,6 +56,13 @@ struct RouteTable: ~Copyable {
     /// `PeerNumber.none` where it is unknown.
     @inline(__always)
     func primary(of slice: Int) -> PeerNumber { routes[slice].primary }
+
+    /// Where a plain read goes that this node cannot answer: to a replica in its zone, or else to the primary.
+    @inline(__always)
+    func nearestNode(for slice: Int) -> PeerNumber {
+        let replica = routes[slice].zoneReplica
+        return replica != .none && connected.contains(replica) ? replica : routes[slice].primary
+    }
 
     @inline(__always)
     func epoch(of slice: Int) -> UInt32 { routes[slice].epoch }
@@ -80,12 +94,28 @@ struct RouteTable: ~Copyable {
         let ownRole: SliceRole = reads == nil ? .none : .primary
         for slice in 0..<Slice.count {
             roles[slice] = topology.holders[slice] == own ? ownRole : .none
-            routes[slice] = (topology.holders[slice], topology.epochs[slice])
+            routes[slice] = Route(primary: topology.holders[slice], epoch: topology.epochs[slice])
         }
         guard reads == .nearest else { return }
         for (place, owner) in topology.wanted.enumerated() where owner == own {
             let slice = place / topology.copies
             if roles[slice] == .none { roles[slice] = .replica }
+        }
+        refreshZoneReplicas()
+    }
+
+    /// Goes by the desired placement. A replica that is not in sync yet redirects its reads to the primary.
+    private func refreshZoneReplicas() {
+        guard let zone = topology.peer(own)?.zone, !zone.isEmpty else { return }
+        var inZone = PeerMarks()
+        var readers = PeerMarks()
+        for peer in topology.peers where peer.zone == zone {
+            inZone.insert(peer.number)
+            if peer.readsReplicas { readers.insert(peer.number) }
+        }
+        for (place, owner) in topology.wanted.enumerated() where readers.contains(owner) {
+            let slice = place / topology.copies
+            if roles[slice] == .none, !inZone.contains(routes[slice].primary) { routes[slice].zoneReplica = owner }
         }
     }
 

@@ -179,7 +179,8 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             return
         }
         guard entry.pointee.shard >= 0, let shards else {
-            sendAway(entry, to: routes.primary(of: Int(entry.pointee.slice)), caller, &delegate, &turn)
+            let peer = destination(Int(entry.pointee.slice), isPlainRead: entry.pointee.isPlainRead, turn.now.instant)
+            sendAway(entry, to: peer, caller, &delegate, &turn)
             return
         }
         if entry.pointee.isPlainRead, takesItem {
@@ -187,6 +188,12 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         } else {
             executeHere(entry, shards, caller, &delegate, &turn)
         }
+    }
+
+    /// The node to ask first. Retries go to the primary.
+    @inline(__always)
+    private func destination(_ slice: Int, isPlainRead: Bool, _ now: Instant) -> PeerNumber {
+        isPlainRead && answerableFrom <= now ? routes.nearestNode(for: slice) : routes.primary(of: slice)
     }
 
     /// A plain read of a slice that this node holds: the answer goes from the item to the delegate.
@@ -367,11 +374,12 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     /// Sends the queued requests for which there is room.
     private mutating func sendQueued(_ delegate: inout Delegate, _ turn: inout Turn) {
         while let id = windows.takeReady() {
-            guard let request = requests[id], let primary = request.pointee.window else { continue }
+            guard let request = requests[id], let window = request.pointee.window else { continue }
             extendQueued(request)
-            windows.occupy(request.pointee.transferBytes, of: primary)
+            windows.occupy(request.pointee.transferBytes, of: window)
             request.pointee.park()
-            dispatch(id, request, to: routes.primary(of: request.pointee.slice), &delegate, &turn)
+            let peer = destination(request.pointee.slice, isPlainRead: request.pointee.isPlainRead, turn.now.instant)
+            dispatch(id, request, to: peer, &delegate, &turn)
         }
     }
 
@@ -438,13 +446,13 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         deferredCount -= 1
         request.pointee.restart(until: turn.now.instant.advanced(byMilliseconds: configuration.requestMilliseconds))
         request.pointee.park()
-        let primary = routes.primary(of: request.pointee.slice)
+        let peer = destination(request.pointee.slice, isPlainRead: request.pointee.isPlainRead, turn.now.instant)
         if request.pointee.transferBytes > configuration.buffers.smallBytes {
-            guard windows.hasRoom(for: primary) else { return enqueue(id, for: primary) }
-            request.pointee.occupyWindow(of: primary)
-            windows.occupy(request.pointee.transferBytes, of: primary)
+            guard windows.hasRoom(for: peer) else { return enqueue(id, for: peer) }
+            request.pointee.occupyWindow(of: peer)
+            windows.occupy(request.pointee.transferBytes, of: peer)
         }
-        dispatch(id, request, to: primary, &delegate, &turn)
+        dispatch(id, request, to: peer, &delegate, &turn)
     }
 
     /// Forgets a deferred read.
@@ -863,6 +871,9 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             } else if case .forwarded(let peer) = request.pointee.state, request.pointee.isOverdue(now),
                 routes.primary(of: request.pointee.slice) != peer
             {
+                if request.pointee.isPlainRead, routes.nearestNode(for: request.pointee.slice) == peer {
+                    answerableFrom = now.advanced(byMilliseconds: Self.silenceMilliseconds)
+                }
                 lost(id, &turn)
             } else if case .forwarded = request.pointee.state, request.pointee.isUnanswered(now) {
                 answerableFrom = now.advanced(byMilliseconds: Self.silenceMilliseconds)
