@@ -47,6 +47,8 @@ import Testing
 
         mutating func finishListing(_ tag: String, _ part: ListingPart?, hasRoom: Bool) { results.append(tag) }
 
+        func abandons(_ request: UnsafeMutablePointer<PendingRequest<Int>>, _ now: Instant) -> Bool { false }
+
         func admits(valueBytes: Int, for tag: Int) -> Bool { true }
 
         mutating func deferValue(of request: UnsafeMutablePointer<PendingRequest<Int>>, id: UInt64, valueBytes: Int) {

@@ -151,6 +151,7 @@ final class TestWorker {
         var ticket: UInt64 = 0
         var ageMilliseconds: UInt32 = 0
         var allowanceBytes: UInt64 = 0
+        var abandonableAt: UInt64 = 0
     }
 
     /// Takes the requests that were sent to other nodes, in that epoch.
@@ -171,7 +172,8 @@ final class TestWorker {
                     key: String(decoding: frame.key, as: UTF8.self),
                     ticket: frame.ticket,
                     ageMilliseconds: frame.ageMilliseconds,
-                    allowanceBytes: frame.allowanceBytes
+                    allowanceBytes: frame.allowanceBytes,
+                    abandonableAt: frame.abandonableAt
                 )
             )
         }

@@ -147,7 +147,7 @@ import Testing
                 buffer.appendInteger(UInt32(3))
             }
             let isResponse = response.withUnsafeBytes { (try? ResponseFrame($0)) != nil }
-            #expect(isResponse == (1...18).contains(status), "status \(status)")
+            #expect(isResponse == (1...19).contains(status), "status \(status)")
         }
     }
 

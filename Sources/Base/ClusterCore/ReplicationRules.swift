@@ -10,6 +10,10 @@ package struct ReplicationRules: RuleSet {
     package var refusesLateWrites = true
     /// A retried request is not executed again.
     package var executesOnce = true
+    /// An overdue write whose client has closed the connection stores no value.
+    package var dropsAbandonedWrites = true
+    /// A forwarded write is returned to its coordinator if the slice has been written since it became overdue.
+    package var refusesOvertakenWrites = true
     /// Requests of a node's earlier generation are not read after those of a later one.
     package var ignoresOldGenerations = true
     /// A replica applies deletes.

@@ -116,6 +116,20 @@ package struct DataPlane: ~Copyable {
         set { sessions.responder.valueSender = newValue }
     }
 
+    /// Nil where there are no sockets. It is not retained, and must outlive the data plane.
+    package var closureProbe: (any ClosureProbe)? {
+        get { sessions.responder.abandonment.probe }
+        set { sessions.responder.abandonment.probe = newValue }
+    }
+
+    /// The worker has stalled, so the input of any client may be overdue.
+    package mutating func noteStall(now: Instant) { sessions.responder.abandonment.noteStall(now: now) }
+
+    /// A new session's input may be overdue: it has waited in the listener's queue, or through a restart.
+    package func noteStall(of session: ClientSession, now: Instant) {
+        session.storage.pointee.abandonment.noteStall(now: now)
+    }
+
     // MARK: - Logins
 
     /// A client has come.

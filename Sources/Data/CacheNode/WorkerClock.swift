@@ -8,6 +8,9 @@ package struct WorkerClock: Sendable {
     private var setting: ClockSetting
     /// Whether the last reading showed a pause that the control plane has not handled yet.
     package private(set) var suspectsPause = false
+    /// Whether the last two readings were a stall apart. It goes by the wall clock, which counts every kind of pause.
+    package private(set) var hasStalled = false
+    private var lastUnixMilliseconds = UInt64.max
 
     package init(_ setting: ClockSetting) { self.setting = setting }
 
@@ -15,6 +18,9 @@ package struct WorkerClock: Sendable {
     package mutating func check(_ reading: Now, _ setting: ClockSetting) {
         self.setting = setting
         suspectsPause = reading.origin > setting.wallOriginMax
+        let gap = reading.unixMilliseconds - min(reading.unixMilliseconds, lastUnixMilliseconds)
+        hasStalled = gap >= AbandonmentWatch.stallMilliseconds
+        lastUnixMilliseconds = reading.unixMilliseconds
     }
 
     /// The context for calls of the data plane. It has no lease after a pause, so requests wait for the next one.

@@ -8,7 +8,7 @@ import Reactor
 import Synchronization
 
 /// A worker thread: an event loop with its share of the clients, one link to every member, and the data plane.
-final class Worker: LinkOwner, ValueSender {
+final class Worker: LinkOwner, ValueSender, ClosureProbe {
     /// How often connections are looked at that are silent.
     static let sweepMilliseconds: UInt64 = 1000
     /// How often a busy worker tells its latencies: rates over a second or two are made of them.
@@ -66,6 +66,8 @@ final class Worker: LinkOwner, ValueSender {
     /// The number of the pause whose completion has not been reported yet.
     private var unreportedPause: Int?
     private var keepsClients = false
+    /// Connections to a unix socket do not say how long they have waited, so a stall counts even without clients.
+    private let hasLocalListener: Bool
     private var readBytes: UInt64 = 0
     private var writtenBytes: UInt64 = 0
     /// What other threads can read of the buffers.
@@ -77,6 +79,7 @@ final class Worker: LinkOwner, ValueSender {
         self.shared = shared
         port = shared.workers[Int(index)]
         let configuration = shared.configuration
+        hasLocalListener = configuration.clientPlaces.contains { if case .local = $0 { true } else { false } }
         hello = Hello(
             clusterName: configuration.clusterName,
             node: configuration.own.id,
@@ -103,6 +106,7 @@ final class Worker: LinkOwner, ValueSender {
         sealedInput = .allocate(capacity: 1)
         sealedInput.initialize(to: ByteBuffer(capacity: 0))
         plane.pointee.valueSender = self
+        plane.pointee.closureProbe = self
     }
 
     deinit {
@@ -142,11 +146,19 @@ final class Worker: LinkOwner, ValueSender {
     private func checkClocks() {
         let setting = shared.clock.load()
         clock.pointee.check(Now(instant: loop.now.instant, unixMilliseconds: SystemClock.wallMilliseconds()), setting)
+        noteStall()
         guard clock.pointee.suspectsPause else { return }
         // A long iteration looks the same until the monotonic clock is read too.
         clock.pointee.check(SystemClock.read(), setting)
+        noteStall()
         if clock.pointee.suspectsPause { shared.control.waker.wake() }
     }
+
+    private func noteStall() {
+        if clock.pointee.hasStalled, watchesStalls { plane.pointee.noteStall(now: loop.readMonotonicClock()) }
+    }
+
+    private var watchesStalls: Bool { !connections.isEmpty || hasLocalListener }
 
     private func executeGathered() {
         checkClocks()
@@ -230,7 +242,8 @@ final class Worker: LinkOwner, ValueSender {
         shared.replication.wakeIfIdle()
         guard unfinished.isEmpty, !areFramesWaiting else { return Instant(nanoseconds: 0) }
         let planeDeadline = min(plane.pointee.nextDeadline, plane.pointee.nextStallCheck)
-        return min(min(planeDeadline, links.nextDeadline), min(sweepAt, uncorkAt))
+        let wakeAt = watchesStalls ? began.advanced(byMilliseconds: AbandonmentWatch.sleepMillisecondsMax) : sweepAt
+        return min(min(planeDeadline, links.nextDeadline), min(min(sweepAt, wakeAt), uncorkAt))
     }
 
     /// Sends what there is for other nodes, unless it is to wait for the next turn; returns whether it does.
@@ -386,6 +399,7 @@ final class Worker: LinkOwner, ValueSender {
             case .administrator(let tenant): plane.pointee.open(connection.session, administrating: tenant)
             case .kept: break
             }
+            if hasWaited(client) { plane.pointee.noteStall(of: connection.session, now: loop.now.instant) }
             connection.registration = try loop.add(
                 client.descriptor,
                 interest: [.readable, .writable, .peerClosed, .edges],
@@ -400,6 +414,20 @@ final class Worker: LinkOwner, ValueSender {
             Socket.close(client.descriptor)
             left()
         }
+    }
+
+    /// Whether a client may have timed out before this worker got its connection.
+    private func hasWaited(_ client: ArrivingClient) -> Bool {
+        switch client.way {
+        case .kept: true
+        case .open: Socket.inputAgeMilliseconds(client.descriptor) ?? 0 >= AbandonmentWatch.overdueMilliseconds
+        // A TLS client sends no request before its handshake.
+        case .secured, .local, .administrator: false
+        }
+    }
+
+    func hasClientClosed(_ session: ClientSession) -> Bool {
+        ClientConnection.of(session).map { Socket.hasPeerClosed($0.descriptor) } ?? true
     }
 
     func restoreSession(_ state: SessionState) -> ClientSession { plane.pointee.restoreSession(state, token: 0) }

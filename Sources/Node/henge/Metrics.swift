@@ -162,6 +162,16 @@ enum Metrics {
             commands.outdated
         )
         page.counter(
+            "henge_overtaken_writes_total",
+            "Delayed writes that this node returned to the forwarding node, to check that their client is still waiting.",
+            commands.overtaken
+        )
+        page.counter(
+            "henge_abandoned_writes_total",
+            "Overdue writes that were dropped, or replaced by a delete, because their client had closed the connection.",
+            commands.abandonedWrites
+        )
+        page.counter(
             "henge_parked_requests_total",
             "Times a client request had to wait for its slice to have an available primary.",
             commands.parked

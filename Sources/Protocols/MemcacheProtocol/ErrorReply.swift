@@ -87,6 +87,8 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
     case noHolder
     /// The node that was asked is gone: nobody knows what it did.
     case nodeLost
+    /// The client closed its side of the connection while the write was overdue.
+    case abandoned
     /// Too many writes wait for copies.
     case busy
     /// Not every slice could be flushed.
@@ -156,6 +158,7 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
         case .certificatesKept: "SERVER_ERROR the certificate stays as it was; the log says why\r\n"
         case .noHolder: "SERVER_ERROR no node holds this key now; try again\r\n"
         case .nodeLost: "SERVER_ERROR a node was lost; the command may have taken effect\r\n"
+        case .abandoned: "SERVER_ERROR write was overdue when the client closed; the key may have been deleted\r\n"
         case .busy: "SERVER_ERROR busy; try again\r\n"
         case .flushFailed: "SERVER_ERROR some slices could not be flushed; try again\r\n"
         case .listingFailed: "SERVER_ERROR some slices could not be listed; try again\r\n"
@@ -170,7 +173,7 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
         case .nonNumericValue: .nonNumericValue
         case .flushNotAllowed, .unauthenticated, .authenticationFailure, .loginTooLong: .authenticationFailed
         case .outOfMemoryStoring, .outOfMemoryIncrementing, .crawlerBusy, .crawlerLocked, .tooManyConnections,
-            .noHolder, .nodeLost, .busy, .flushFailed, .listingFailed, .certificatesKept:
+            .noHolder, .nodeLost, .abandoned, .busy, .flushFailed, .listingFailed, .certificatesKept:
             .outOfMemory
         case .badCommandLine, .badDataChunk, .invalidDelta, .invalidExptime, .shutdownNotEnabled, .invalidShutdownMode,
             .memoryLimitTooSmall, .memoryLimitInBytes, .memoryLimitOutOfBounds, .watchNotAllowed, .statsDetailUsage,

@@ -42,6 +42,9 @@ public struct RequestFrame {
     public var ticket: UInt64 = 0
     /// Where it may have been carried out already, how long ago it was asked for the first time, in milliseconds; else 0.
     public var ageMilliseconds: UInt32 = 0
+    /// The cluster time, in Unix milliseconds, from which the client may have given up on this write. If the slice has
+    /// been written later than that, the primary responds `overtaken`. 0: it may not.
+    public var abandonableAt: UInt64 = 0
     public var verb: Verb
     public var flags: UInt32
     public var exptime: Int64
@@ -139,6 +142,8 @@ public struct RequestFrame {
             buffer.appendInteger(terms.newUnique)
             buffer.appendInteger(terms.initial)
         }
+        // Nodes of peer protocol 14 ignore it.
+        if abandonableAt != 0 { buffer.appendInteger(abandonableAt) }
         Frame.endFields(start, in: &buffer)
         buffer.append(key)
         buffer.append(value)
@@ -172,6 +177,7 @@ public struct RequestFrame {
             terms.newUnique = try fields.integer()
             terms.initial = try fields.integer()
         }
+        if fields.remaining >= 8 { abandonableAt = try fields.integer() }
         key = try reader.bytes(length)
         value = try reader.rest()
     }
@@ -196,7 +202,15 @@ public struct RequestFrame {
     @inlinable public static var epochOffset: Int { Frame.fieldsOffset + 9 }
     @inlinable public static var ticketOffset: Int { Frame.fieldsOffset + 13 }
     @inlinable public static var ageOffset: Int { Frame.fieldsOffset + 21 }
+    @inlinable public static var verbOffset: Int { Frame.fieldsOffset + 25 }
     @inlinable public static var allowanceOffset: Int { Frame.fieldsOffset + 46 }
+    @inlinable public static var optionsOffset: Int { Frame.fieldsOffset + 55 }
+
+    /// Where `abandonableAt` stands in a frame that was encoded with one.
+    @inlinable
+    public static func abandonableOffset(inFrame frame: UnsafeRawBufferPointer) -> Int {
+        Frame.fieldsOffset + Int(frame[Frame.headerBytes]) - 8
+    }
 }
 
 /// What a holder answers.
@@ -226,6 +240,8 @@ public enum ReplyStatus: UInt8, Sendable {
     case forgotten = 17
     /// The value exceeds the request's allowance while the link has a backlog; `number` is its length. Nothing took effect.
     case deferred = 18
+    /// The slice was written after the request's `abandonableAt`. Nothing took effect.
+    case overtaken = 19
 }
 
 /// What a holder answers, but for the value: the same between nodes, while copies are waited for, and for the client.

@@ -43,7 +43,8 @@ extension World {
         case 5:
             // Nobody hears of the first one; the answer to the second shows that it left none.
             let text = write(key).text
-            return (command(.get([key])), "set r\(key) 0 0 \(text.utf8.count) noreply\r\n\(text)\r\nget r\(key)\r\n")
+            let get = Command(kind: .get([key]), invoked: time, quietKey: key)
+            return (get, "set r\(key) 0 0 \(text.utf8.count) noreply\r\n\(text)\r\nget r\(key)\r\n")
         case 6:
             let ticket = history.beginIncrement(reversed, at: time)
             return (command(.increment(reversed, ticket: ticket)), "decr c\(reversed) 1\r\n")

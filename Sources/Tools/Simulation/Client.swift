@@ -20,6 +20,9 @@ final class Client {
     var output: [UInt8] = []
     var inFlight: [Command] = []
     var sentAt: UInt64 = 0
+    var heardAt: UInt64 = 0
+    /// Whether this is only what a client has left in a connection that it closed.
+    var isClosed = false
     /// What `gets` said last: key, unique, and the write that was seen.
     var uniques: [(key: Int, unique: UInt64, write: Int, seen: UInt64)] = []
     /// Races of which the answer never came, until the world takes note.
@@ -51,7 +54,10 @@ final class Client {
 
     /// The connection is gone: what was asked may have happened.
     func lose(_ history: History, at time: UInt64) {
-        for command in inFlight { history.lost(command, at: time) }
+        for command in inFlight {
+            history.lost(command, at: time)
+            if process?.isAlive == true { history.allowRemoval(by: command) }
+        }
         lostRaces += inFlight.compactMap { if case .race(let race) = $0.kind { race } else { nil } }
         inFlight = []
         closeSession()
@@ -89,13 +95,26 @@ struct Command {
     var invoked: UInt64
     /// The key whose item it lets live for good.
     var prolonged: Int?
+    /// The key of a `set noreply` in front of it.
+    var quietKey: Int?
 
-    /// Whether it stores the value with that number.
-    func stores(_ number: Int) -> Bool {
+    /// The key that is deleted in its place if its client abandons it.
+    var removableKey: String? {
         switch kind {
-        case .set(_, let write), .compareAndSet(_, let write, _, _), .add(_, let write), .replace(_, let write):
-            write == number
-        default: false
+        case .set(let key, _), .replace(let key, _): "r\(key)"
+        case .increment(let key, _): "c\(key)"
+        case .append(let key, _): "l\(key)"
+        default: quietKey.map { "r\($0)" }
+        }
+    }
+
+    /// The key and the number of the value that it stores in a register.
+    var storedValue: (key: Int, number: Int)? {
+        switch kind {
+        case .set(let key, let write), .compareAndSet(let key, let write, _, _), .add(let key, let write),
+            .replace(let key, let write):
+            (key, write)
+        default: nil
         }
     }
 
@@ -125,6 +144,7 @@ extension World {
 
     /// A client looks at what it could do.
     func turn(_ client: Client) {
+        timeOut(client)
         if !client.inFlight.isEmpty {
             if time - client.sentAt > Self.clientPatienceMilliseconds * 1_000_000 {
                 log("client \(client.index) gives up on \(client.process?.node.name ?? "nobody")")
@@ -319,7 +339,8 @@ extension World {
                 return
             }
             let sent = session.output.array()
-            client.output += sent
+            if !client.isClosed { client.output += sent }
+            client.heardAt = time
             session.output.removeAll()
             process.workers[client.thread - 1].plane.reclaim(session, sentBytes: sent.count)
         }
@@ -335,7 +356,9 @@ extension World {
             fail("client \(client.index) got more than it asked for: \(String(decoding: client.output, as: UTF8.self))")
             client.output = []
         }
-        if process.drainFinished, client.isIdle { client.disconnect() }
+        if client.isClosed ? client.input.isEmpty && session.isIdle : process.drainFinished && client.isIdle {
+            client.disconnect()
+        }
     }
 
     private func judge(_ command: Command, _ answer: Answer, _ client: Client) {
@@ -425,7 +448,7 @@ extension World {
     private func read(_ key: Int, _ values: [Answer.Value], _ command: Command, _ client: Client) {
         let value = values.first { $0.key == "r\(key)" }
         if let write = value.flatMap({ History.writeNumber($0.text) }),
-            client.inFlight.contains(where: { $0.stores(write) })
+            client.inFlight.contains(where: { $0.storedValue?.number == write })
         {
             fail("REORDERED: a read of r\(key) returned a write that client \(client.index) sent after it")
         }
@@ -454,7 +477,7 @@ extension World {
         }
         // Where both sides of a split serve, what one has reaches the other only with the merge.
         guard isSafe || monitor.impaired.isEmpty else { return }
-        guard !isExcused, !monitor.isLossAllowed, !hasEvicted else { return }
+        guard !isExcused, !monitor.isLossAllowed, !hasEvicted, !history.mayBeRemoved(key) else { return }
         monitor.misses += 1
         log("MISS of \(key) after \((time - command.invoked) / 1_000_000) ms")
         if monitor.misses <= 3 { fail("\(key) was acknowledged, should have survived, and is missing") }

@@ -4,7 +4,8 @@ import ClusterCore
 ///
 /// A read may return any write that was not certainly overwritten before the read began: some write or delete that
 /// began after the returned one was acknowledged and that had taken effect (was acknowledged, or seen by a read that
-/// had ended) before the read began. A write without an answer may take effect at any time, or never. A miss is judged
+/// had ended) before the read began. A write without an answer may take effect at any time, or never, but not after its
+/// client has timed out and closed the connection. A miss is judged
 /// apart: it is always consistent, since a cache may lose, but not always excusable.
 final class History {
     struct Write {
@@ -15,6 +16,8 @@ final class History {
         var acknowledged = UInt64.max
         /// When it had certainly taken effect: acknowledged, or seen.
         var effectiveBy = UInt64.max
+        /// When its client timed out. If it has any effect, that precedes the writes that began later.
+        var abandonedAt = UInt64.max
         /// When it ends by itself, by a clock that is right.
         var expiresAt = UInt64.max
         /// How long after its answer a flush takes effect, in nanoseconds.
@@ -70,6 +73,8 @@ final class History {
     private var increments: [Int: [Increment]] = [:]
     private var lists: [Int: [ListLife]] = [:]
     private var appends: [Int: [Append]] = [:]
+    /// Keys that an abandoned write may have deleted. Looked up only.
+    private var removableKeys: Set<String> = []
 
     /// How long a request that was given up may still take effect: until a node that stood still goes on.
     private static let aftermathNanoseconds: UInt64 = 20_000_000_000
@@ -142,6 +147,21 @@ final class History {
         prolong(key, at: time + Self.aftermathNanoseconds)
     }
 
+    /// The client has timed out and closed its connection.
+    func abandon(_ command: Command, at time: UInt64) {
+        guard let (key, number) = command.storedValue,
+            let index = writes[key]?.firstIndex(where: { $0.number == number })
+        else { return }
+        writes[key]?[index].abandonedAt = time
+    }
+
+    /// The connection of a command has been closed while its node lives on.
+    func allowRemoval(by command: Command) {
+        if let key = command.removableKey { removableKeys.insert(key) }
+    }
+
+    func mayBeRemoved(_ key: String) -> Bool { removableKeys.contains(key) }
+
     /// There was no room for a value: what the key had is gone with it.
     func refused(_ command: Command) {
         guard case .set(let key, let number) = command.kind,
@@ -179,7 +199,9 @@ final class History {
             }
         }
         for other in all + flushes where other.number != number && !other.isVoid && other.invoked > forgivenUntil {
-            guard other.invoked > write.effectiveBy, other.effectiveBy < command.invoked else { continue }
+            guard other.invoked > min(write.effectiveBy, write.abandonedAt), other.effectiveBy < command.invoked else {
+                continue
+            }
             let kind = other.isDelete ? "deleted by" : "overwritten by"
             fail(
                 "STALE: r\(key) read through \(node) in \(Self.span(command.invoked, time)) is write \(number)"

@@ -27,6 +27,10 @@ package struct Load: Hashable, Sendable {
     package var lagMillisecondsMax: UInt64 = 0
     /// The longest that a client waits before its next request, in milliseconds.
     package var pauseMillisecondsMax: UInt64 = 20
+    /// After so long without a reply a client closes its connection and carries on at any node. Nil: it waits.
+    package var timeoutMilliseconds: UInt64?
+    /// Nodes do not recognize the abandoned writes of clients that give up sooner.
+    package static let timeoutMillisecondsRange: ClosedRange<UInt64> = 100...10_000
     /// Clients belong to a tenant, and another one has keys of the same names.
     package var hasTenants = false
     /// What a machine has sent and the network lost is not sent again once its power is gone.

@@ -145,7 +145,8 @@ final class Process {
     var hasRejoined = false
     /// When its disk has finished all syncs that were asked for.
     var lastSyncEnd: UInt64 = 0
-    /// When it went on after a pause.
+    /// When its last pause began and ended.
+    var pausedAt: UInt64 = 0
     var resumedAt: UInt64 = 0
     /// What came while the process was paused.
     var backlog: [Event.Kind] = []

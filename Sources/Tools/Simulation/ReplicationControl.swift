@@ -98,12 +98,25 @@ package struct ReplicationControl: Sendable {
             breaks: .oneHolder,
             in: "nodes=3 replicas=1; partition n1 | n2 n3; run 2500"
         ),
+        // With the first program, because later ones would refuse most of these writes as overtaken.
         ReplicationControl(
             "lateWritesRefused",
             NodeRules(.without(\.refusesLateWrites)),
             breaks: .nothingStale,
             in:
-                "nodes=4 replicas=1 clients=40 keys=24; cut n3 n1; run 100; drain n1; run 700; undrain n1; run 1200; heal; run 1000"
+                "nodes=4 replicas=1 program=1 clients=200 keys=24 seed=14; cut n3 n1; run 100; drain n1; run 700; undrain n1; run 1200; heal; run 500"
+        ),
+        ReplicationControl(
+            "abandonedWritesDropped",
+            NodeRules(.without(\.dropsAbandonedWrites)),
+            breaks: .nothingStale,
+            in: "nodes=3 replicas=1 clients=40 keys=24 timeout=200; pause n1; run 2500; resume n1; run 1500"
+        ),
+        ReplicationControl(
+            "overtakenWritesRefused",
+            NodeRules(.without(\.refusesOvertakenWrites)),
+            breaks: .nothingStale,
+            in: "nodes=4 replicas=1 clients=40 keys=24 timeout=100; cut n4 n1; run 400; heal; run 1000"
         ),
         ReplicationControl(
             "requestsOnce",
@@ -145,9 +158,9 @@ package struct ReplicationControl: Sendable {
         ReplicationControl(
             "answersOfCopiesCount",
             NodeRules(.without(\.countsReplicaReplies)),
-            breaks: .nothingStale,
+            breaks: .nothingLost,
             in:
-                "nodes=3 replicas=1 clients=40 snapshots=64; late 20; addNode; run 360; cut n1 n4; run 40; crash n1; run 1500"
+                "nodes=3 replicas=1 clients=100 snapshots=64 seed=4; late 20; addNode; run 300; cut n1 n4; run 40; crash n1; run 1500"
         ),
         ReplicationControl(
             "readersAreAwaited",

@@ -351,6 +351,13 @@ extension Scenario {
     /// The stories that are told by name.
     package static let all = basics + recoveries + restarts
 
+    /// With clients that contend for few keys, and close their connection after 100 ms without a reply.
+    private static func impatient(_ scenario: Scenario) -> Scenario {
+        var scenario = scenario
+        (scenario.load.timeoutMilliseconds, scenario.load.registerKeys, scenario.load.isVaried) = (100, 24, true)
+        return scenario
+    }
+
     private static let basics: [Scenario] = [
         Scenario("formation of three", nodes: 3, []),
         Scenario("formation of five", []),
@@ -416,6 +423,17 @@ extension Scenario {
             ]
         ),
         Scenario("pause", [.pause(2), .run(10_000), .resume(2), .run(3000), .settle(60_000)]),
+        impatient(
+            Scenario(
+                "clients that time out",
+                workers: 2,
+                [
+                    .pause(2), .run(300), .resume(2), .run(1000), .pause(1), .run(2500), .resume(1), .settle(60_000),
+                    .crash(3), .run(2000), .start(3), .settle(60_000), .cut(from: 4, to: 0), .run(400), .heal,
+                    .settle(60_000), .partition([0], [1, 2, 3, 4]), .run(2000), .heal, .settle(60_000),
+                ]
+            )
+        ),
         Scenario("short pause", [.pause(2), .run(900), .resume(2), .run(3000), .settle(60_000)]),
         Scenario(
             "drain",

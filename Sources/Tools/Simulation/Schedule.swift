@@ -59,6 +59,7 @@ package struct Schedule: Sendable {
         if load.pauseMillisecondsMax != usual.pauseMillisecondsMax {
             options.append("pauses=\(load.pauseMillisecondsMax)")
         }
+        if let timeout = load.timeoutMilliseconds { options.append("timeout=\(timeout)") }
         if load.hasTenants { options.append("tenants=true") }
         if load.diesWithPower { options.append("diesWithPower=true") }
         if scenario.judgesMerges { options.append("merged=true") }
@@ -112,6 +113,9 @@ package struct Schedule: Sendable {
         case "turns": scenario.load.turnMillisecondsMax = UInt64(try count(0...1000))
         case "lag": scenario.load.lagMillisecondsMax = UInt64(try count(0...10_000))
         case "pauses": scenario.load.pauseMillisecondsMax = UInt64(try count(1...10_000))
+        case "timeout":
+            let range = Load.timeoutMillisecondsRange
+            scenario.load.timeoutMilliseconds = UInt64(try count(Int(range.lowerBound)...Int(range.upperBound)))
         case "tenants": scenario.load.hasTenants = try flag()
         case "diesWithPower": scenario.load.diesWithPower = try flag()
         case "racers": scenario.racers = try count(0...1000)

@@ -38,6 +38,7 @@ extension World {
         replication.fenceDelayMilliseconds = node.fenceDelayMilliseconds
         replication.reads = options.reads
         replication.rules = options.rules.replication
+        if node.program == .first { replication.rules.refusesOvertakenWrites = false }
         replication.clusterRules = options.rules.cluster
         if let bytes = options.load.snapshotBytesMax {
             replication.snapshotBytesMax = bytes
@@ -122,6 +123,7 @@ extension World {
                 )
             )
         }
+        for worker in process.workers { worker.plane.closureProbe = closedConnections }
         let roles: [SimulatedThread.Role] = [.control] + process.workers.map { _ in .worker } + [.replication]
         process.threads = roles.enumerated().map { SimulatedThread(index: $0, role: $1, rules: options.rules) }
         processes.append(process)
@@ -207,6 +209,7 @@ extension World {
         log("\(nodes[index].name) is paused")
         hurt(index)
         process.isPaused = true
+        process.pausedAt = time
     }
 
     /// SIGCONT.
@@ -216,6 +219,9 @@ extension World {
         nodes[index].clock.setFrozen(false, at: time)
         process.isPaused = false
         process.resumedAt = time
+        if time - process.pausedAt >= AbandonmentWatch.stallMilliseconds * 1_000_000 {
+            for worker in process.workers { worker.plane.noteStall(now: nodes[index].instant(at: time)) }
+        }
         let backlog = process.backlog
         process.backlog = []
         // What waits comes in its order, within the next moments; threads run side by side.

@@ -116,7 +116,11 @@ extension World {
             }
             guard let state else { preconditionFailure("the state of client \(client.index) cannot be read back") }
             client.process = process
-            client.session = process.workers[client.thread - 1].plane.restoreSession(state, token: client.index)
+            let worker = process.workers[client.thread - 1]
+            let token = client.isClosed ? ClosedConnections.token : client.index
+            let session = worker.plane.restoreSession(state, token: token)
+            worker.plane.noteStall(of: session, now: process.node.instant(at: time))
+            client.session = session
             process.clients.append(client)
             schedule(.clientInput(client, life: life), after: 1000)
         }

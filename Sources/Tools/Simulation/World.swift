@@ -78,6 +78,7 @@ package final class World {
     /// Prints each line as it comes, if set.
     package var onLine: ((String) -> Void)?
     let history = History()
+    let closedConnections = ClosedConnections()
     var clients: [Client] = []
     /// How many frames of each kind were received.
     var frames: [UInt64] = Array(repeating: 0, count: 256)

@@ -86,12 +86,19 @@ struct Cluster: ParsableCommand {
     @Option(help: "Number of zones that the nodes are spread over.")
     var zones: Int?
 
+    @Option(help: "Milliseconds after which a client closes its connection and carries on at any node.")
+    var clientTimeout: UInt64?
+
     @Flag(help: "Randomize only the faults; use the default clients, nodes and partition policy.")
     var plain = false
 
     func validate() throws {
         if let scenario, !Scenario.all.contains(where: { $0.name == scenario }) {
             throw ValidationError("unknown scenario '\(scenario)'; --help lists the scenarios")
+        }
+        if let zones, zones < 0 { throw ValidationError("--zones must not be negative") }
+        if let clientTimeout, !Load.timeoutMillisecondsRange.contains(clientTimeout) {
+            throw ValidationError("--client-timeout must be in \(Load.timeoutMillisecondsRange)")
         }
         if plain, scenario != nil || scenarios {
             throw ValidationError("--plain cannot be combined with --scenario or --scenarios")
@@ -120,6 +127,9 @@ struct Cluster: ParsableCommand {
             }
             if let reads { for index in chosen.indices { chosen[index].reads = reads } }
             if let zones { for index in chosen.indices { chosen[index].zones = zones } }
+            if let clientTimeout {
+                for index in chosen.indices { chosen[index].load.timeoutMilliseconds = clientTimeout }
+            }
             if printSchedule {
                 for scenario in chosen { print(Schedule(scenario, seed: seed).text) }
                 continue

@@ -32,6 +32,10 @@ package struct CommandCounters: Counts, Hashable {
     package var served: UInt64 = 0
     /// Of those, writes that were sent in an epoch that is over, and refused.
     package var outdated: UInt64 = 0
+    /// Of those, writes that were returned to their coordinator because the slice had been written since they were overdue.
+    package var overtaken: UInt64 = 0
+    /// Overdue writes of clients that had closed their connections.
+    package var abandonedWrites: UInt64 = 0
     package var logins: UInt64 = 0
     package var refusedLogins: UInt64 = 0
 
@@ -44,6 +48,7 @@ package struct CommandCounters: Counts, Hashable {
         ambiguous += routing.ambiguous
         served += routing.served
         outdated += routing.outdated
+        overtaken += routing.overtaken
     }
 }
 
@@ -55,4 +60,5 @@ struct RoutingCounters {
     var ambiguous: UInt64 = 0
     var served: UInt64 = 0
     var outdated: UInt64 = 0
+    var overtaken: UInt64 = 0
 }

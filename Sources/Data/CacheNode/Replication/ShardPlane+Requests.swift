@@ -55,6 +55,14 @@ extension ShardPlane {
         return served > epoch && configuration.rules.refusesLateWrites ? served : 0
     }
 
+    /// Whether the slice has been written since the client of a forwarded write may have given up on it.
+    @inline(__always)
+    func isOvertaken(_ frame: RequestFrame, slice: Int) -> Bool {
+        frame.abandonableAt != 0 && stamps.lastWriteMilliseconds(store.row(slice)) >= frame.abandonableAt
+            && AbandonedWrite(frame.verb) != .execute && services.level(slice - slices.lowerBound) != .none
+            && configuration.rules.refusesOvertakenWrites
+    }
+
     /// Runs a request on the slice that it concerns. `frame.key` and `frame.value` need to live for the call only. `peer`: who
     /// asked, if not this node.
     package mutating func execute(
@@ -289,7 +297,7 @@ extension ShardPlane {
             return .elsewhere
         }
         turn.usedLease = true
-        if exptime == 0, isFlushedEverywhere(slice) { return .done }
+        if exptime == 0, skipFlush(slice, turn.now) { return .done }
         store.settle(slice: slice, now: turn.now)
         let version = stamp(slice, turn.now)
         let expiry = Exptime.absoluteSeconds(exptime, now: turn.now.unixSeconds)

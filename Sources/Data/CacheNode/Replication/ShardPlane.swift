@@ -182,10 +182,12 @@ package struct ShardPlane: ~Copyable {
 
     // MARK: - Content
 
-    /// See `LastFlushes`.
-    mutating func isFlushedEverywhere(_ slice: Int) -> Bool {
+    /// Whether a flush of the slice is done without any work; see `LastFlushes`.
+    mutating func skipFlush(_ slice: Int, _ now: Now) -> Bool {
         let local = slice - slices.lowerBound
-        return lastFlushes.isFlushedEverywhere(local, store.row(slice), states + local)
+        guard lastFlushes.isFlushedEverywhere(local, store.row(slice), states + local) else { return false }
+        stamps.noteSkippedFlush(now)
+        return true
     }
 
     /// Flushes a slice as its primary.

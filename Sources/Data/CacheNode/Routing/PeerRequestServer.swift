@@ -58,6 +58,11 @@ struct PeerRequestServer {
             refuse(frame.id, link, named: routes.own, epoch: later, routes, &turn)
             return
         }
+        if shard.pointee.isOvertaken(frame, slice: slice) {
+            counters.overtaken += 1
+            turn.send(to: .link(link)) { ResponseFrame(id: frame.id, ReplyHead(.overtaken)).append(to: &$0) }
+            return
+        }
         let execution = shard.pointee.execute(
             frame,
             hash: hash,

@@ -26,6 +26,10 @@ struct PendingRequest<Tag> {
     let isRead: Bool
     let isPlainRead: Bool
     let returnsValue: Bool
+    /// What is done in its place if the client gives up. Unless that is `execute`, the frame has an `abandonableAt`.
+    private(set) var ifAbandoned: AbandonedWrite
+    /// How often a primary has responded `overtaken`.
+    private var refusalCount: UInt8 = 0
     /// Whether its value can be fetched again. A read that expires its item cannot be repeated.
     let isRepeatable: Bool
     /// The length of the value that it carries, or that it is known to return; 0 for a read that was never deferred.
@@ -55,6 +59,7 @@ struct PendingRequest<Tag> {
         isRead = frame.isRead
         isPlainRead = frame.isPlainRead
         returnsValue = frame.returnsValue
+        ifAbandoned = AbandonedWrite(frame.verb)
         isRepeatable = returnsValue && frame.exptime >= 0
         transferBytes = frame.value.count
         self.state = state
@@ -124,6 +129,28 @@ struct PendingRequest<Tag> {
         guard mayBeDone else { return }
         let age = UInt32(clamping: now.milliseconds(since: since) + 1)
         bytes.storeBytes(of: age.littleEndian, toByteOffset: RequestFrame.ageOffset, as: UInt32.self)
+    }
+
+    /// Writes into the frame of an abandonable write from when its client may have given up. It has just been seen waiting.
+    @inline(__always)
+    mutating func setAbandonableTime(_ now: Now) {
+        let waited = min(now.instant.milliseconds(since: since), AbandonedWrite.overdueMilliseconds)
+        let time = now.unixMilliseconds &+ AbandonedWrite.overdueMilliseconds &- waited
+        bytes.storeBytes(
+            of: (refusalCount < AbandonedWrite.refusalsMax ? time : 0).littleEndian,
+            toByteOffset: RequestFrame.abandonableOffset(inFrame: frame),
+            as: UInt64.self
+        )
+    }
+
+    mutating func countRefusal() { refusalCount = min(refusalCount, .max - 1) + 1 }
+
+    /// Turns an abandoned write into the removal of its key. It keeps its request id, so a primary that has executed the
+    /// write already leaves the key alone.
+    mutating func becomeRemoval() {
+        ifAbandoned = .execute
+        bytes[RequestFrame.verbOffset] = RequestFrame.Verb.discard.rawValue
+        bytes.storeBytes(of: 0, toByteOffset: RequestFrame.optionsOffset, as: OperationTerms.Options.RawValue.self)
     }
 
     mutating func park() {

@@ -325,6 +325,8 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         let suspension = delegate.suspend(entry, of: caller, isForwarded: isForwarded)
         var frame = entry.pointee.frame
         if frame.returnsValue { frame.allowanceBytes = UInt64(truncatingIfNeeded: configuration.buffers.tinyBytes) }
+        // Makes room in the frame; each attempt sets the time.
+        if AbandonedWrite(frame.verb) != .execute { frame.abandonableAt = .max }
         if timeoutCheckAt == .distantFuture { timeoutCheckAt = now.advanced(byMilliseconds: 100) }
         let isBehind = now.milliseconds(since: suspension.lastTimeout) < configuration.requestBehindMilliseconds
         let patience = isBehind ? configuration.requestBehindMilliseconds : configuration.requestMilliseconds
@@ -486,6 +488,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             turn.now.instant
         )
         if request.pointee.isRemembered { request.pointee.sign(after: &lastTicket, turn.now.instant) }
+        if request.pointee.ifAbandoned != .execute { request.pointee.setAbandonableTime(turn.now) }
         counters.forwarded += 1
         let frame = request.pointee.frame
         turn.send(to: .peer(peer)) { $0.append(frame) }
@@ -551,6 +554,14 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ delegate: inout Delegate,
         _ turn: inout Turn
     ) {
+        if request.pointee.ifAbandoned != .execute, holder == routes.own || routes.isConnected(to: holder),
+            delegate.abandons(request, turn.now.instant)
+        {
+            guard request.pointee.ifAbandoned == .deleteKey else {
+                return finish(id, ReplyView(ReplyHead(.notStored)), .answered, &delegate, turn.now.instant)
+            }
+            request.pointee.becomeRemoval()
+        }
         guard holder == routes.own, let shards else {
             forward(id, to: holder, &turn)
             return
@@ -634,12 +645,15 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             let hint = holder(namedIn: response.value)
             if hint == peer, request.pointee.learn(epoch: response.head.number) {
                 // It serves the slice, in an epoch that this node did not know.
-                forward(response.id, to: peer, &turn)
+                dispatch(response.id, request, to: peer, &delegate, &turn)
             } else if isFirst, hint != .none, hint != peer {
                 dispatch(response.id, request, to: hint, &delegate, &turn)
             } else {
                 park(response.id, turn.now.instant)
             }
+        case .overtaken:
+            request.pointee.countRefusal()
+            dispatch(response.id, request, to: asked, &delegate, &turn)
         case .unknown:
             lost(response.id, &turn)
         case .deferred

@@ -44,6 +44,9 @@ protocol RouterDelegate: ~Copyable {
         hasRoom: Bool,
         _ now: Instant
     )
+    /// Whether the caller has given up on a write that is about to be sent. If so, the delegate reports an error to it,
+    /// whatever `finish` brings.
+    func abandons(_ request: UnsafeMutablePointer<PendingRequest<Tag>>, _ now: Instant) -> Bool
     /// Whether the caller has room for a value that has arrived. If not, the value is dropped and `deferValue` follows.
     func admits(valueBytes: Int, for tag: Tag) -> Bool
     /// A read waits until the delegate's owner passes `id` to `Router.fetch` or `Router.cancel`.

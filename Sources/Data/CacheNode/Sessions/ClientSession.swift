@@ -11,6 +11,7 @@ package final class ClientSession {
         var order = WriteOrder()
         var load = SessionLoad()
         var memory = ClientBudget.Account()
+        var abandonment = AbandonmentWatch.Record()
         /// Where its requests are counted; nil: among those of clients without a tenant.
         var account: UnsafeMutablePointer<CommandCounters>?
         /// Until when the output waits for the answers behind it; nil where it does not.

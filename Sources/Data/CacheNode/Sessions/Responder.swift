@@ -41,10 +41,12 @@ struct Responder: ~Copyable, RouterDelegate {
     var scheduler: SessionScheduler
     var budget: ClientBudget
     var metrics: ClientMetrics
+    var abandonment: AbandonmentWatch
     /// Nil where there are no sockets. It outlives the data plane.
     unowned(unsafe) var valueSender: (any ValueSender)?
 
-    init(worker: UInt16, _ limits: BufferLimits) {
+    init(worker: UInt16, _ limits: BufferLimits, rules: ReplicationRules = .all) {
+        abandonment = AbandonmentWatch(rules)
         scheduler = SessionScheduler(limits)
         budget = ClientBudget(limits)
         metrics = ClientMetrics(worker: worker)
@@ -202,6 +204,7 @@ struct Responder: ~Copyable, RouterDelegate {
                 session.storage.pointee.state.gaveUpAt = now
             }
             measure(request, reply, of: session, now)
+            session.storage.pointee.abandonment.noteProgress(waitingSince: request.pointee.since, now: now)
             counts(of: session).pointee.count(reply, request.pointee.tag.format)
             if request.pointee.tag.isOrdered { session.storage.pointee.order.ended(request.pointee.slice) }
             if request.pointee.returnsValue { session.storage.pointee.order.endedRead() }
@@ -219,6 +222,15 @@ struct Responder: ~Copyable, RouterDelegate {
         }
         request.pointee.tag.session.release()
         if hasRoom { scheduler.resumeStarved() }
+    }
+
+    func abandons(_ request: UnsafeMutablePointer<PendingRequest<OwedReply>>, _ now: Instant) -> Bool {
+        let (session, format) = (request.pointee.tag.session.takeUnretainedValue(), request.pointee.tag.format)
+        guard abandonment.isAbandoned(since: request.pointee.since, isQuiet: format.quiet, session, now: now) else {
+            return false
+        }
+        request.pointee.tag.format.refusal = .abandoned
+        return true
     }
 
     func admits(valueBytes: Int, for owed: OwedReply) -> Bool {
@@ -302,7 +314,10 @@ struct Responder: ~Copyable, RouterDelegate {
 extension CommandCounters {
     /// Counts a request about a key, as memcached does.
     fileprivate mutating func count(_ reply: ReplyView, _ format: ReplyFormat) {
-        if format.refusal != nil { return }
+        if let refusal = format.refusal {
+            if refusal == .abandoned { abandonedWrites += 1 }
+            return
+        }
         if reply.status == .tooLarge { tooLarge += 1 }
         switch format.command {
         case .get, .gets, .metaGet:

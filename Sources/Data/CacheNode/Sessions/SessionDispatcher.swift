@@ -32,7 +32,7 @@ struct SessionDispatcher: ~Copyable {
     private let allowsFlush: Bool
 
     init(worker: UInt16, configuration: DataPlaneConfiguration) {
-        responder = Responder(worker: worker, configuration.buffers)
+        responder = Responder(worker: worker, configuration.buffers, rules: configuration.rules)
         writesAwaitReads = configuration.rules.writesAwaitReads
         (listings, allowsFlush) = (configuration.listings, configuration.allowsFlush)
         authenticator = Authenticator(
@@ -68,6 +68,11 @@ struct SessionDispatcher: ~Copyable {
         _ turn: inout Turn
     ) -> Int {
         let storage = session.storage
+        let hasWaited = storage.pointee.state.wantsResume || storage.pointee.waitsForRequest
+        storage.pointee.abandonment.noteProgress(
+            waitingSince: hasWaited ? Instant(nanoseconds: 0) : nil,
+            now: turn.now.instant
+        )
         storage.pointee.state.wantsResume = false
         storage.pointee.waitsForRequest = false
         responder.scheduler.equip(session)
@@ -227,6 +232,11 @@ struct SessionDispatcher: ~Copyable {
         if storage.pointee.state.isRestricted, refuse(entry, session) { return true }
         responder.metrics.latencies.pointee.take(isRead: entry.pointee.isPlainRead)
         if responder.metrics.sampler.pointee.isDue() { sample(entry, router, turn.now) }
+        if !entry.pointee.isPlainRead, responder.abandonment.isSuspect(storage, now: turn.now.instant),
+            replaceAbandoned(entry, session, turn.now.instant) == .drop
+        {
+            return true
+        }
         if responder.budget.isShort, deferLocalValue(entry, session, &router, turn.now) { return true }
         router.submit(
             entry,
@@ -237,6 +247,25 @@ struct SessionDispatcher: ~Copyable {
             &turn
         )
         return true
+    }
+
+    /// Answers an abandoned write, or turns it into the removal of its key. Returns which it did, or `execute` for neither.
+    @inline(never)
+    private func replaceAbandoned(
+        _ entry: UnsafeMutablePointer<BatchKey>,
+        _ session: ClientSession,
+        _ now: Instant
+    ) -> AbandonedWrite {
+        let action = AbandonedWrite(entry.pointee.frame.verb)
+        guard action != .execute, responder.abandonment.hasClientLeft(session, now: now) else { return .execute }
+        var details = entry.pointee.details
+        details.format.refusal = .abandoned
+        let shard = entry.pointee.shard
+        let removal = RequestFrame(id: 0, epoch: 0, verb: .discard, key: entry.pointee.frame.key)
+        entry.pointee = BatchKey(removal, isPlainRead: false, details)
+        entry.pointee.shard = shard
+        if action == .drop { responder.answer(ReplyView(ReplyHead(.notStored)), entry, of: .passUnretained(session)) }
+        return action
     }
 
     /// Defers a read whose value is on this node and does not fit the budget. Returns whether it did.

@@ -1,0 +1,86 @@
+import ClusterCore
+
+/// The seam to clients' sockets, for the end of a connection that has not been read yet.
+package protocol ClosureProbe: AnyObject {
+    /// Whether the client has closed at least its own side.
+    func hasClientClosed(_ session: ClientSession) -> Bool
+}
+
+/// Decides whether a client has abandoned its writes; see `AbandonedWrite`.
+///
+/// A socket does not say how long its input has waited. So a session is *suspect* for a while after it or the whole worker
+/// has stalled. Each write of a suspect session is preceded by a look at the socket, and other sessions pay nothing.
+package struct AbandonmentWatch {
+    /// A session's part.
+    struct Record {
+        fileprivate var suspectUntil = Instant(nanoseconds: 0)
+        /// When its input was last taken, or one of its requests ended.
+        fileprivate var progressAt = Instant(nanoseconds: 0)
+        /// When its connection was last seen open.
+        fileprivate var probedAt = Instant(nanoseconds: 0)
+        /// Once set, it holds for all the session's remaining writes.
+        fileprivate var isAbandoned = false
+
+        /// Input or a request that has been waiting since then moves on. A long pipeline is not overdue while it moves.
+        @inline(__always)
+        mutating func noteProgress(waitingSince since: Instant?, now: Instant) {
+            if let since, now.milliseconds(since: max(since, progressAt)) >= AbandonedWrite.overdueMilliseconds {
+                noteStall(now: now)
+            }
+            progressAt = now
+        }
+
+        mutating func noteStall(now: Instant) {
+            suspectUntil = max(suspectUntil, now.advanced(byMilliseconds: AbandonmentWatch.suspicionMilliseconds))
+        }
+    }
+
+    /// A worker that has not read its clock for this long has stalled.
+    package static let stallMilliseconds: UInt64 = 100
+    /// How long a worker with clients may sleep, so that a stall differs from sleep.
+    package static let sleepMillisecondsMax: UInt64 = 50
+    /// Enough to read what has waited, and the end of the connection behind a large value.
+    static let suspicionMilliseconds: UInt64 = 250
+    /// A new connection has stalled if its input has waited this long.
+    package static var overdueMilliseconds: UInt64 { AbandonedWrite.overdueMilliseconds }
+
+    private let isEnabled: Bool
+    private var suspectUntil = Instant(nanoseconds: 0)
+    /// Nil where there are no sockets. It outlives the data plane.
+    unowned(unsafe) var probe: (any ClosureProbe)?
+
+    init(_ rules: ReplicationRules) { isEnabled = rules.dropsAbandonedWrites }
+
+    /// Makes all sessions suspect.
+    mutating func noteStall(now: Instant) { suspectUntil = now.advanced(byMilliseconds: Self.suspicionMilliseconds) }
+
+    @inline(__always)
+    func isSuspect(_ storage: UnsafeMutablePointer<ClientSession.Storage>, now: Instant) -> Bool {
+        now < max(suspectUntil, storage.pointee.abandonment.suspectUntil)
+    }
+
+    /// For a write that has been pending since then.
+    ///
+    /// - Parameter isQuiet: the client waits for no reply, so only a stall of its whole session makes the write overdue.
+    func isAbandoned(since: Instant, isQuiet: Bool, _ session: ClientSession, now: Instant) -> Bool {
+        let start = isQuiet ? max(since, session.storage.pointee.abandonment.progressAt) : since
+        let isOverdue = now.milliseconds(since: start) >= AbandonedWrite.overdueMilliseconds
+        return (isOverdue || isSuspect(session.storage, now: now)) && hasClientLeft(session, now: now)
+    }
+
+    /// For a session whose writes may be overdue.
+    func hasClientLeft(_ session: ClientSession, now: Instant) -> Bool {
+        let storage = session.storage
+        if storage.pointee.abandonment.isAbandoned { return true }
+        guard isEnabled else { return false }
+        if !session.isGone {
+            // A stall may have come in the middle of this iteration, after the last look.
+            if storage.pointee.abandonment.probedAt == now, suspectUntil <= now { return false }
+            storage.pointee.abandonment.probedAt = now
+            guard probe?.hasClientClosed(session) == true else { return false }
+        }
+        storage.pointee.abandonment.isAbandoned = true
+        storage.pointee.abandonment.suspectUntil = .distantFuture
+        return true
+    }
+}

@@ -1,0 +1,33 @@
+import CacheNode
+
+// Clients that time out, close their connection and carry on elsewhere.
+
+/// Stands in for the sockets of a node.
+final class ClosedConnections: ClosureProbe {
+    /// Marks the session of a connection that its client has closed.
+    static let token = -2
+
+    func hasClientClosed(_ session: ClientSession) -> Bool { session.token == Self.token }
+}
+
+extension World {
+    /// Closes the connection if the client has waited for too long. What it has sent stays in the node's socket.
+    func timeOut(_ client: Client) {
+        guard let timeout = options.load.timeoutMilliseconds, !client.inFlight.isEmpty,
+            time - max(client.sentAt, client.heardAt) >= timeout * 1_000_000, let process = client.process,
+            let session = client.session
+        else { return }
+        log("client \(client.index) times out at \(process.node.name)")
+        monitor.errors += 1
+        for command in client.inFlight { history.abandon(command, at: time) }
+        let remnant = Client(index: client.index, seed: 0)
+        (remnant.process, remnant.thread, remnant.session) = (process, client.thread, session)
+        (remnant.input, remnant.isClosed) = (client.input, true)
+        session.token = ClosedConnections.token
+        client.session = nil
+        client.lose(history, at: time)
+        process.clients.removeAll { $0 === client }
+        process.clients.append(remnant)
+        schedule(.clientInput(remnant, life: remnant.life), after: 1000)
+    }
+}

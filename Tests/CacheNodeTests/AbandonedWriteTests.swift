@@ -1,0 +1,169 @@
+import ClusterCore
+import PeerProtocol
+import Testing
+
+@testable import CacheNode
+
+@Suite struct AbandonedWriteTests {
+    private final class Probe: ClosureProbe {
+        var isClosed = false
+        var count = 0
+
+        func hasClientClosed(_ session: ClientSession) -> Bool {
+            count += 1
+            return isClosed
+        }
+    }
+
+    private static let error =
+        "SERVER_ERROR write was overdue when the client closed; the key may have been deleted\r\n"
+    private let probe = Probe()
+    private let worker: TestWorker
+    private let slice = Slice.index(of: KeyHash.hash(Array("far".utf8)))
+
+    /// Node 2 is the primary of the key `far`, and is not connected yet.
+    init() {
+        worker = TestWorker(others: [slice: PeerNumber(2)])
+        worker.plane.closureProbe = probe
+    }
+
+    private func ask(_ text: String) -> String { TestClient(worker).ask(text) }
+
+    @Test(arguments: [
+        ("set k 0 0 1\r\n2\r\n", true), ("replace k 0 0 1\r\n2\r\n", true), ("append k 0 0 1\r\n2\r\n", true),
+        ("prepend k 0 0 1\r\n2\r\n", true), ("incr k 1\r\n", true), ("decr k 1\r\n", true),
+        ("ms k 1 T5 I\r\n2\r\n", true), ("ma k N0\r\n", true), ("add k 0 0 1\r\n2\r\n", false),
+        ("cas k 0 0 1 1\r\n2\r\n", false), ("ms k 1 ME\r\n2\r\n", false), ("touch k -1\r\n", false),
+    ])
+    func `after a stall, a closed client's write deletes its key or is dropped`(request: String, deletes: Bool) {
+        #expect(ask("set k 0 0 1\r\n1\r\n") == "STORED\r\n")
+        probe.isClosed = true
+        worker.plane.noteStall(now: worker.now.instant)
+        #expect(ask(request) == Self.error)
+        #expect(ask("get k\r\n") == (deletes ? "END\r\n" : "VALUE k 0 1\r\n1\r\nEND\r\n"))
+        #expect(worker.plane.counters.abandonedWrites == 1)
+    }
+
+    @Test func `reads and deletes of a closed client are still executed and answered`() {
+        #expect(ask("set k 0 0 1\r\n1\r\n") == "STORED\r\n")
+        probe.isClosed = true
+        worker.plane.noteStall(now: worker.now.instant)
+        #expect(ask("get k\r\ndelete k\r\nget k\r\n") == "VALUE k 0 1\r\n1\r\nEND\r\nDELETED\r\nEND\r\n")
+    }
+
+    @Test func `a client that is still waiting after a stall is served`() {
+        worker.plane.noteStall(now: worker.now.instant)
+        #expect(ask("set k 0 0 1\r\n1\r\n") == "STORED\r\n")
+        #expect(probe.count == 1)
+    }
+
+    @Test func `without a stall no socket is looked at, and a closed client's write is stored`() {
+        worker.plane.noteStall(now: worker.now.instant)
+        worker.pass(AbandonmentWatch.suspicionMilliseconds)
+        probe.isClosed = true
+        #expect(ask("set k 0 0 1 noreply\r\n1\r\n") == "")
+        #expect(ask("get k\r\n") == "VALUE k 0 1\r\n1\r\nEND\r\n")
+        #expect(probe.count == 0)
+    }
+
+    @Test(arguments: [
+        ("set far 0 0 1", 74, true, [RequestFrame.Verb.set]), ("set far 0 0 1", 75, false, [.set]),
+        ("set far 0 0 1", 75, true, [.discard]), ("ms far 1 I C9 MA", 75, true, [.discard]),
+        ("add far 0 0 1", 75, true, []),
+    ])
+    func `a parked write is abandoned if it is overdue and its client has closed`(
+        line: String,
+        milliseconds: UInt64,
+        isClosed: Bool,
+        sent: [RequestFrame.Verb]
+    ) throws {
+        let client = TestClient(worker)
+        client.send(line + "\r\n1\r\n")
+        worker.pass(milliseconds)
+        probe.isClosed = isClosed
+        worker.connect(2)
+        let requests = try worker.takeForwarded()
+        #expect(requests.map(\.verb) == sent)
+        for request in requests { worker.respond(request, request.verb == .set ? .stored : .deleted) }
+        #expect(client.take() == (sent == [.set] ? "STORED\r\n" : Self.error))
+    }
+
+    @Test func `input behind a stalled request is overdue too`() throws {
+        worker.connect(2)
+        let client = TestClient(worker)
+        client.send("delete far\r\nget far\r\nset k 0 0 1\r\n1\r\n")
+        let request = try #require(try worker.takeForwarded().first)
+        worker.pass(200)
+        probe.isClosed = true
+        worker.respond(request, .deleted)
+        client.pump()
+        #expect(client.untaken == 0)
+        #expect(ask("get k\r\n") == "END\r\n")
+    }
+
+    @Test func `a long pipeline of a closed client is stored as long as it moves`() throws {
+        worker.connect(2)
+        probe.isClosed = true
+        let client = TestClient(worker)
+        client.send(String(repeating: "set far 0 0 1 noreply\r\n1\r\n", count: 10))
+        for _ in 0..<10 {
+            let request = try #require(try worker.takeForwarded().first)
+            #expect(request.verb == .set)
+            worker.pass(50)
+            worker.respond(request, .stored)
+            client.pump()
+        }
+    }
+
+    @Test func `a write that the primary returns is sent again, unless its client has left`() throws {
+        worker.connect(2)
+        let start = worker.now.unixMilliseconds
+        let client = TestClient(worker)
+        client.send("set far 0 0 1\r\n1\r\n")
+        var times: [UInt64] = []
+        for _ in 0...AbandonedWrite.refusalsMax {
+            let request = try #require(try worker.takeForwarded().first)
+            times.append(request.abandonableAt)
+            worker.pass(100)
+            worker.respond(request, .overtaken)
+        }
+        #expect(times == [start + 75, start + 100, 0])
+        let request = try #require(try worker.takeForwarded().first)
+        worker.pass(1)
+        probe.isClosed = true
+        worker.respond(request, .overtaken)
+        #expect(try worker.takeForwarded().map(\.verb) == [.discard])
+    }
+
+    @Test(arguments: ["set k 0 0 1\r\n1\r\n", "delete k\r\n", "flush_all\r\n"])
+    func `a primary returns a write if its slice was changed after the client may have given up`(change: String) {
+        let primary = TestWorker()
+        #expect(TestClient(primary).ask("flush_all\r\n") == "OK\r\n")
+        primary.pass(1000)
+        #expect(!TestClient(primary).ask(change).isEmpty)
+        func isReturned(_ verb: RequestFrame.Verb, abandonableAt: UInt64) -> Bool {
+            let before = primary.plane.counters.overtaken
+            Array("k".utf8).withUnsafeBytes { key in
+                var frame = RequestFrame(id: 1, epoch: 1, verb: verb, key: key, value: key)
+                frame.abandonableAt = abandonableAt
+                primary.receive(frame)
+            }
+            return primary.plane.counters.overtaken > before
+        }
+        let now = primary.now.unixMilliseconds
+        #expect(isReturned(.set, abandonableAt: now - 1))
+        #expect(!isReturned(.set, abandonableAt: now + 1))
+        #expect(!isReturned(.set, abandonableAt: 0))
+        #expect(!isReturned(.discard, abandonableAt: now - 1))
+    }
+
+    @Test func `a worker has stalled if two readings of its clock are 100 ms apart`() {
+        let setting = ClockSetting(origin: 0)
+        var clock = WorkerClock(setting)
+        let stalls = [5000, 5099, 5199, 5200, 1000].map { (milliseconds: UInt64) in
+            clock.check(Now(instant: Instant(nanoseconds: 0), unixMilliseconds: milliseconds), setting)
+            return clock.hasStalled
+        }
+        #expect(stalls == [false, false, true, false, false])
+    }
+}
