@@ -38,6 +38,25 @@ import Testing
         #expect(client.session.isIdle)
     }
 
+    @Test(arguments: [false, true])
+    func `a read is a miss after the read timeout, and writes wait on`(isConnected: Bool) {
+        var configuration = DataPlaneConfiguration()
+        configuration.readMilliseconds = 40
+        let worker = TestWorker(others: [slice: away], configuration: configuration)
+        if isConnected { worker.connect(2) }
+        let client = TestClient(worker)
+        client.send("get far\r\n")
+        for _ in 0..<3 { worker.pass(10) }
+        #expect(client.take() == "")
+        worker.pass(10)
+        #expect(client.take() == "END\r\n")
+        client.send("delete far\r\n")
+        for _ in 0..<499 { worker.pass(10) }
+        #expect(client.take() == "")
+        worker.pass(10)
+        #expect(client.take().hasPrefix("SERVER_ERROR"))
+    }
+
     @Test func `what was asked for at once leaves at once`() throws {
         let worker = worker()
         let client = TestClient(worker)

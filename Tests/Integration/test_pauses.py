@@ -5,7 +5,8 @@ from __future__ import annotations
 import time
 
 import support
-from harness.nodes import http_get
+from harness.clients import Pymemcache
+from harness.nodes import http_get, poll
 from test_upgrade import NAMES, RollingTest
 
 ITEMS = 2_000
@@ -71,3 +72,17 @@ class PauseTest(RollingTest):
         self.assert_fenced_stays(before)
         self.pause(["n3"], 6.0)
         self.until("n3 fenced", lambda: self.fenced()["n3"] > before["n3"])
+
+
+class ReadTimeoutTest(support.ClusterTest):
+    def test_reads_of_a_paused_primary_miss_before_its_failover(self) -> None:
+        cluster = self.cluster(arguments=("--read-timeout", "100ms", "--fence-delay", "10s"))
+        _, keys = self.filled(cluster, 300)
+        client = Pymemcache(cluster.node("n1").client)
+        self.addCleanup(client.close)
+        self.assertEqual(len(client.get_many(keys)), len(keys))
+        cluster.pause("n3")
+        self.assertTrue(0 < len(client.get_many(keys)) < len(keys))
+        self.assertGreater(cluster.metrics("n1")["henge_timed_out_requests_total"], 0)
+        cluster.resume("n3")
+        poll("all keys hit again", time.monotonic() + 10, lambda: len(client.get_many(keys)) == len(keys))

@@ -37,6 +37,7 @@ private let others: [(key: String, text: String, toml: String)] = [
     ("weight", "2.125", "2.125"), ("witness", "true", "true"),
     ("client.listen", "10.0.0.7,[::1]:99", "[\"10.0.0.7\", \"[::1]:99\"]"),
     ("client.max-connections", "77", "77"), ("client.idle-timeout", "5m", "\"5m\""),
+    ("client.read-timeout", "150ms", "\"150ms\""),
     ("cluster.name", "prod", "\"prod\""), ("cluster.key-file", "/etc/key", "\"/etc/key\""),
     ("cluster.insecure", "true", "true"), ("cluster.gossip", "tcp", "\"tcp\""),
     ("cluster.listen", "10.0.0.7", "\"10.0.0.7\""), ("cluster.advertise", "10.0.0.8", "\"10.0.0.8\""),
@@ -70,6 +71,7 @@ private func expectOthers(_ settings: NodeSettings) {
     #expect(settings.clientListen.map(\.description) == ["10.0.0.7:11211", "[::1]:99"])
     #expect(settings.maxConnections == 77)
     #expect(settings.idleTimeoutSeconds == 300)
+    #expect(settings.readTimeoutMilliseconds == 150)
     #expect(settings.clusterName == "prod")
     #expect(settings.clusterKeyFile == "/etc/key" && settings.isInsecure && settings.gossip == .tcp)
     #expect(settings.clusterListen.description == "10.0.0.7:11212")

@@ -120,6 +120,7 @@ package struct NodeSettings: Hashable, Sendable {
     /// How long a client may be silent before it is disconnected, in seconds; 0 is for ever. 0 to 86,400. Shorter frees
     /// connections that nobody uses, and disconnects pools of clients that keep some in reserve.
     package var idleTimeoutSeconds = 0
+    package var readTimeoutMilliseconds: UInt64 = 5000
 
     /// Connections that the kernel queues at a client listener before they are accepted.
     package var backlog = 1024

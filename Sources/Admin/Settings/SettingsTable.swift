@@ -195,6 +195,19 @@ package enum SettingsTable {
             }
         ),
         Setting(
+            "client.read-timeout",
+            "--read-timeout",
+            .milliseconds,
+            help: """
+                answer a read with a miss after it has waited this long for another node, 20ms to 5s; set it below the \
+                timeout of clients that give up during a failover
+                """,
+            show: { quoted(Units.text(milliseconds: $0.readTimeoutMilliseconds)) },
+            apply: { value, settings throws(SettingsError) in
+                settings.readTimeoutMilliseconds = try value.asMilliseconds(in: 20...5000)
+            }
+        ),
+        Setting(
             "client.backlog",
             "--backlog",
             .integer,

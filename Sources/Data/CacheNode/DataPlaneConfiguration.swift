@@ -6,6 +6,8 @@ package struct DataPlaneConfiguration: Sendable {
     package var itemBytesMax = 1024 * 1024
     /// How long a request may wait for a holder before it is given up.
     package var requestMilliseconds: UInt64 = 5000
+    /// The same for a read that changes nothing, which then is a miss.
+    package var readMilliseconds: UInt64 = 5000
     /// The same for one that has waited behind another of its session which was given up: a client that sends many at once
     /// does not wait so long for each.
     package var requestBehindMilliseconds: UInt64 = 500
@@ -25,4 +27,12 @@ package struct DataPlaneConfiguration: Sendable {
     package var rules: ReplicationRules = .all
 
     package init() {}
+
+    /// How long a request may wait for other nodes.
+    @inline(__always)
+    func timeoutMilliseconds(isRead: Bool) -> UInt64 { isRead ? readMilliseconds : requestMilliseconds }
+
+    /// How often pending requests are checked for their deadlines.
+    @inline(__always)
+    var checkMilliseconds: UInt64 { min(100, readMilliseconds / 4) }
 }

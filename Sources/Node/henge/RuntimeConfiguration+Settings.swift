@@ -41,6 +41,7 @@ extension RuntimeConfiguration {
         dataPlane.buffers = control.replication.buffers
         dataPlane.hasCertificates = !secured.isEmpty
         (dataPlane.listings, dataPlane.allowsFlush) = (settings.listings, !settings.disablesFlush)
+        dataPlane.readMilliseconds = settings.readTimeoutMilliseconds
         var membership = MembershipConfiguration()
         membership.clusterName = settings.clusterName
         if keyRing != nil { membership.datagramBytesMax -= GossipSealer.overheadBytes }

@@ -46,7 +46,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     private(set) var buffers = BufferStatistics()
     /// The last ticket of a request; other workers and nodes begin elsewhere.
     private var lastTicket: UInt64 = 0
-    /// No copy answers in a holder's place before this moment, since one was silent.
+    /// Until then no replica is asked for a read, or responds to a write, because one was silent.
     private var answerableFrom = Instant(nanoseconds: 0)
     private var retryAt = Instant.distantFuture
     private var timeoutCheckAt = Instant.distantFuture
@@ -327,9 +327,12 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         if frame.returnsValue { frame.allowanceBytes = UInt64(truncatingIfNeeded: configuration.buffers.tinyBytes) }
         // Makes room in the frame; each attempt sets the time.
         if AbandonedWrite(frame.verb) != .execute { frame.abandonableAt = .max }
-        if timeoutCheckAt == .distantFuture { timeoutCheckAt = now.advanced(byMilliseconds: 100) }
+        if timeoutCheckAt == .distantFuture {
+            timeoutCheckAt = now.advanced(byMilliseconds: configuration.checkMilliseconds)
+        }
         let isBehind = now.milliseconds(since: suspension.lastTimeout) < configuration.requestBehindMilliseconds
-        let patience = isBehind ? configuration.requestBehindMilliseconds : configuration.requestMilliseconds
+        let timeout = configuration.timeoutMilliseconds(isRead: frame.isRead)
+        let patience = isBehind ? min(timeout, configuration.requestBehindMilliseconds) : timeout
         var request = PendingRequest(
             suspension.tag,
             slice: Int(entry.pointee.slice),
@@ -388,7 +391,8 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     /// A queued request does not time out as long as its primary answers those before it.
     private func extendQueued(_ request: Pending) {
         guard let answeredAt = request.pointee.window.flatMap(windows.lastAnswer) else { return }
-        let deadline = answeredAt.advanced(byMilliseconds: configuration.requestMilliseconds)
+        let timeout = configuration.timeoutMilliseconds(isRead: request.pointee.isRead)
+        let deadline = answeredAt.advanced(byMilliseconds: timeout)
         request.pointee.restart(until: max(request.pointee.deadline, deadline))
     }
 
@@ -446,7 +450,8 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     mutating func fetch(_ id: UInt64, _ delegate: inout Delegate, _ turn: inout Turn) {
         guard let request = requests[id] else { preconditionFailure("request \(id) is not deferred") }
         deferredCount -= 1
-        request.pointee.restart(until: turn.now.instant.advanced(byMilliseconds: configuration.requestMilliseconds))
+        let timeout = configuration.timeoutMilliseconds(isRead: request.pointee.isRead)
+        request.pointee.restart(until: turn.now.instant.advanced(byMilliseconds: timeout))
         request.pointee.park()
         let peer = destination(request.pointee.slice, isPlainRead: request.pointee.isPlainRead, turn.now.instant)
         if request.pointee.transferBytes > configuration.buffers.smallBytes {
@@ -894,6 +899,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
                 lost(id, &turn)
             }
         }
-        timeoutCheckAt = requests.isEmpty ? .distantFuture : now.advanced(byMilliseconds: 100)
+        timeoutCheckAt =
+            requests.isEmpty ? .distantFuture : now.advanced(byMilliseconds: configuration.checkMilliseconds)
     }
 }

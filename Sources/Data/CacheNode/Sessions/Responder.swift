@@ -42,13 +42,15 @@ struct Responder: ~Copyable, RouterDelegate {
     var budget: ClientBudget
     var metrics: ClientMetrics
     var abandonment: AbandonmentWatch
+    private let hasShortReadTimeout: Bool
     /// Nil where there are no sockets. It outlives the data plane.
     unowned(unsafe) var valueSender: (any ValueSender)?
 
-    init(worker: UInt16, _ limits: BufferLimits, rules: ReplicationRules = .all) {
-        abandonment = AbandonmentWatch(rules)
-        scheduler = SessionScheduler(limits)
-        budget = ClientBudget(limits)
+    init(worker: UInt16, _ configuration: DataPlaneConfiguration) {
+        abandonment = AbandonmentWatch(configuration.rules)
+        hasShortReadTimeout = configuration.readMilliseconds < configuration.requestMilliseconds
+        scheduler = SessionScheduler(configuration.buffers)
+        budget = ClientBudget(configuration.buffers)
         metrics = ClientMetrics(worker: worker)
     }
 
@@ -201,7 +203,8 @@ struct Responder: ~Copyable, RouterDelegate {
         request.pointee.tag.session._withUnsafeGuaranteedRef { session in
             if ending != .answered {
                 metrics.latencies.pointee.gaveUpAt = now
-                session.storage.pointee.state.gaveUpAt = now
+                // A read with a short timeout must not shorten that of the writes behind it.
+                if !request.pointee.isRead || !hasShortReadTimeout { session.storage.pointee.state.gaveUpAt = now }
             }
             measure(request, reply, of: session, now)
             session.storage.pointee.abandonment.noteProgress(waitingSince: request.pointee.since, now: now)

@@ -32,7 +32,7 @@ struct SessionDispatcher: ~Copyable {
     private let allowsFlush: Bool
 
     init(worker: UInt16, configuration: DataPlaneConfiguration) {
-        responder = Responder(worker: worker, configuration.buffers, rules: configuration.rules)
+        responder = Responder(worker: worker, configuration)
         writesAwaitReads = configuration.rules.writesAwaitReads
         (listings, allowsFlush) = (configuration.listings, configuration.allowsFlush)
         authenticator = Authenticator(
