@@ -68,6 +68,7 @@ class NetworkFaultTest(NetworkTest):
         answer = self.tell(cluster.node(name).client, b"stats\r\n")
         return int(next(line.split()[2] for line in answer.splitlines() if line.startswith(b"STAT time ")))
 
+    @support.long
     def test_a_split_heals_into_one_ring_and_what_was_deleted_stays_deleted(self) -> None:
         cluster = self.cluster(5, replicas=2)
         majority, minority = ["n1", "n2", "n3"], ["n4", "n5"]

@@ -149,6 +149,7 @@ class CutTest(NetworkTest):
         self.assertLess(took, BACK_SECONDS)
         cluster.wait_settled()
 
+    @support.long
     def test_what_a_client_was_shown_outlives_the_cut_of_its_holder(self) -> None:
         """A write that nobody has but the holder is seen by no reader: it would vanish with it."""
         cluster = self.cluster(5)
