@@ -37,7 +37,7 @@ class AbandonedWriteTest(support.ClusterTest):
         before = cluster.metrics("n1")[ABANDONED]
         cluster.pause("n1")
         connections = connections or [self.connect(cluster, is_accepted=False) for _ in KEYS]
-        for connection, key in zip(connections, KEYS):
+        for connection, key in zip(connections, KEYS, strict=True):
             connection.sendall(store(key, value))
         connections[-1].settimeout(0.2)
         self.assertRaises(TimeoutError, connections[-1].recv, 1)
