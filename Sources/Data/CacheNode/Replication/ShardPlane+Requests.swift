@@ -56,10 +56,11 @@ extension ShardPlane {
     }
 
     /// Whether the slice has been written since the client of a forwarded write may have given up on it.
+    /// The removal that replaces an abandoned write keeps its frame, but may come at any time.
     @inline(__always)
     func isOvertaken(_ frame: RequestFrame, slice: Int) -> Bool {
         frame.abandonableAt != 0 && stamps.lastWriteMilliseconds(store.row(slice)) >= frame.abandonableAt
-            && AbandonedWrite(frame.verb) != .execute && services.level(slice - slices.lowerBound) != .none
+            && frame.verb != .discard && services.level(slice - slices.lowerBound) != .none
             && configuration.rules.refusesOvertakenWrites
     }
 
