@@ -248,8 +248,8 @@ let package = Package(
         tests(
             "NodeRuntimeTests",
             [
-                "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "Membership", "NodeRuntime", "PeerProtocol",
-                "Reactor", "Sealing",
+                "Accounts", "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "Membership", "NodeRuntime",
+                "PeerProtocol", "Reactor", "Sealing",
             ]
         ),
         tests("PeerProtocolTests", ["ClusterCore", "PeerProtocol", "Sealing", "SliceTable"]),

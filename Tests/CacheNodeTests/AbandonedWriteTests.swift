@@ -121,13 +121,13 @@ import Testing
         let client = TestClient(worker)
         client.send("set far 0 0 1\r\n1\r\n")
         var times: [UInt64] = []
-        for _ in 0...AbandonedWrite.refusalsMax {
+        for _ in 0..<4 {
             let request = try #require(try worker.takeForwarded().first)
             times.append(request.abandonableAt)
             worker.pass(100)
             worker.respond(request, .overtaken)
         }
-        #expect(times == [start + 75, start + 100, 0])
+        #expect(times == [start + 75, start + 100, start + 204, start + 308])
         let request = try #require(try worker.takeForwarded().first)
         worker.pass(1)
         probe.isClosed = true

@@ -24,13 +24,19 @@ import Testing
         return Set(names.filter { $0.kind == "long" }.map { "--" + $0.name }).subtracting(["--help"])
     }
 
+    private static let ofNodes = SettingsTable.all.filter { $0.key != "cluster.gateway-key-file" }
+
+    @Test func `the flags of gateway are those of its table`() throws {
+        #expect(try longFlags(of: GatewayCommand.self) == Set(SettingsTable.gateway.map(\.flag)).union(["--config"]))
+    }
+
     @Test func `the flags of serve and config print are those of the table`() throws {
-        let table = Set(SettingsTable.all.map(\.flag)).union(["--config", "--memcached-config"])
+        let table = Set(Self.ofNodes.map(\.flag)).union(["--config", "--memcached-config"])
         #expect(try longFlags(of: Serve.self) == table)
         #expect(try longFlags(of: Config.Print.self) == table.union(["--node", "--timeout", "--ca"]))
     }
 
-    @Test(arguments: SettingsTable.all.map { ($0.key, $0.flag) })
+    @Test(arguments: ofNodes.map { ($0.key, $0.flag) })
     func `every flag sets its own setting`(_ key: String, _ flag: String) async throws {
         let values = [
             "name": "n7", "data-dir": "/tmp/n7", "workers": "5", "zone": "r2", "weight": "2.5",
@@ -39,7 +45,7 @@ import Testing
             "client.tls-key": "k.pem", "client.tls-client-ca": "ca.pem", "client.tls-minimum": "1.3",
             "client.unix-socket": "/run/henge.sock", "client.unix-mode": "0770", "client.users-file": "/etc/users",
             "client.idle-timeout": "5m", "client.read-timeout": "150ms",
-            "cluster.name": "prod", "cluster.key-file": "/etc/key",
+            "cluster.name": "prod", "cluster.key-file": "/etc/key", "cluster.gateways-file": "/etc/gateways",
             "cluster.insecure": "", "witness": "", "cluster.gossip": "tcp",
             "cluster.listen": "10.0.0.7", "cluster.advertise": "10.0.0.8", "cluster.seeds": "a,b",
             "cluster.replicas": "2", "cluster.partition": "safe", "cluster.reads": "nearest",

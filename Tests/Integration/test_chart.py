@@ -13,6 +13,7 @@ from control_plane import PROGRAMS, ControlPlane, require_programs
 from documents import TOP
 from harness import load, nodes
 from harness.checker import Checker
+from harness.gateways import add_key
 from kubelet import Kubelet
 from support import ClusterTest
 from test_users import PASSWORD, edit
@@ -106,8 +107,12 @@ class ChartTest(ClusterTest):
         edit(directory / "users", "add", "shop")
         certificate = self.plane.authority.sign("cache")
         run(f"kubectl create secret generic users --from-file={directory}/users")
+        add_key(support.henge, directory / "gateways", "web")
+        run(f"kubectl create secret generic gateways --from-file={directory}/gateways")
+        run(f"kubectl apply --dry-run=server -f {TOP}/ops/kubernetes/gateway-sidecar.yaml")
         run(f"kubectl create secret tls tls --cert={certificate} --key={certificate}")
         values = "size=1,users.existingSecret=users,tls.existingSecret=tls,networkPolicy.enabled=true"
+        values += ",gateways.existingSecret=gateways"
         values += ",monitoring.serviceMonitor=true,monitoring.rules=true"
         run(f"helm install henge {CHART} {SMALL} --set {values}")
         self.wait_for(1)

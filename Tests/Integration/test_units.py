@@ -102,6 +102,25 @@ class UnitsTest(ClusterTest):
         self.assertEqual(talk.socket.recv(1), b"")
         self.assertIn("restart refused", self.inside("journalctl", "-u", "henge", "-o", "cat"))
 
+    def test_the_gateway_unit_keeps_connections_through_restarts_and_a_stop_of_the_node(self) -> None:
+        host = self.served_at()[0]
+        unit = subprocess.run([UNITS / "gateway-unit"], capture_output=True, check=True).stdout
+        (self.root / "etc/systemd/system/henge-gateway.service").write_bytes(unit)
+        (self.root / "etc/henge/gateway.toml").write_text(
+            f'[client]\nlisten = "{host}:11311"\n[cluster]\nseeds = ["127.0.0.1"]\n[admin]\nlisten = "127.0.0.1:11313"\n'
+        )
+        self.inside("systemctl", "daemon-reload")
+        self.assertEqual(self.inside("systemctl", "start", "henge-gateway"), "")
+        talk = Talk((host, 11_311))
+        self.addCleanup(talk.close)
+        self.assertEqual(talk.set("key", "value"), "STORED")
+        for command in ("systemctl restart henge-gateway", "henge restart -n unix:/run/henge/gateway/admin.sock"):
+            self.assertEqual(self.machine.run(*command.split()).returncode, 0)
+            self.assertEqual(talk.get("key"), "value")
+        for command in ("reload henge-gateway", "stop henge", "start henge"):
+            self.assertEqual(self.inside("systemctl", *command.split()), "")
+        nodes.poll("a write", time.monotonic() + 30, lambda: talk.set("key", "new") == "STORED")
+
     @support.long
     def test_libraries_at_their_defaults_do_not_notice_restarts_of_the_unit(self) -> None:
         self.addCleanup(Wire([self.machine]).close)

@@ -1,3 +1,4 @@
+import Accounts
 import ClusterCore
 import PeerProtocol
 import Reactor
@@ -66,6 +67,40 @@ import Testing
         let connection = try call(peer, lane: .control)
         try peer.node.run { connection.isClosed() }
         #expect(peer.links.isEmpty)
+    }
+
+    @Test(arguments: [Hello.Lane.control, .data, .exchange, .gossip, .gateway])
+    func `a gateway's key opens only the gateways' lane`(_ lane: Hello.Lane) throws {
+        let peer = try TestPeer(on: EventLoop(), keyRing: randomKeyRing())
+        let (shared, material) = (peer.node.shared, [UInt8](repeating: 3, count: GatewayKey.bytes))
+        let key = try GatewayKey(name: "web", tenants: "*", rights: "read,write,flush,list", material: material)
+        shared.gateways.adopt(try GatewayKeys(key.line))
+        let ring = KeyRing(try #require(ClusterKey(material: material)))
+        var sealer = LinkSealer(.caller, ring: ring, clusterName: TestNode.clusterName, secret: material)
+        let connection = try TestConnection(to: peer.endpoint)
+        try connection.send(to: peer.node) { $0.append(sealer.greeting) }
+        try peer.node.run { !connection.isClosed() && !connection.received.isEmpty }
+        try connection.send(to: peer.node) { buffer in
+            var input = ByteBuffer()
+            var plain = ByteBuffer()
+            var hello = ByteBuffer()
+            input.append(connection.received)
+            try? sealer.open(&input, into: &plain, answer: &buffer)
+            let node = NodeID(high: 2, low: 2)
+            Hello(clusterName: TestNode.clusterName, node: node, generation: 1, lane: lane, worker: 0).append(
+                to: &hello
+            )
+            sealer.seal(hello.bytes, into: &buffer)
+        }
+        try peer.node.run { connection.isClosed() || !shared.workers[0].mailbox.isEmpty }
+        var admitted: [GatewayKey?] = []
+        for case .gateway(let arriving) in shared.workers[0].mailbox.drain() {
+            admitted.append(arriving.key)
+            Socket.close(arriving.descriptor)
+        }
+        #expect(admitted == (lane == .gateway ? [key] : []))
+        #expect(shared.gateways.figures.refusedLinks == (lane == .gateway ? 0 : 1))
+        #expect(peer.links.isEmpty && peer.exchanged.isEmpty)
     }
 
     @Test func `a node with a cluster key refuses and counts an unencrypted caller`() throws {

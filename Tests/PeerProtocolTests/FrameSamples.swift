@@ -172,6 +172,26 @@ enum FrameSamples {
         return hello
     }
 
+    static func topology(_ random: inout Xoshiro256) -> TopologyUpdate {
+        var update = TopologyUpdate()
+        (update.version, update.clusterMilliseconds, update.copies) = (random.next(), version(&random), 2)
+        update.nodes = (1...3).map {
+            TopologyUpdate.Node(
+                number: PeerNumber($0),
+                life: member(&random),
+                name: text(20, &random),
+                cluster: Endpoint(.v4($0), port: 11_212),
+                zone: text(8, &random),
+                readsReplicas: Bool.random(using: &random)
+            )
+        }
+        for slice in Set((0..<10).map { _ in slice(&random) }).sorted() {
+            update.routes.append(.init(slice: slice, primary: PeerNumber(1), epoch: epoch(&random)))
+            update.owners += [PeerNumber(1), PeerNumber(UInt32(truncatingIfNeeded: random.next()))]
+        }
+        return update
+    }
+
     /// The frames of all families, as bytes.
     static func frames(_ random: inout Xoshiro256) -> [[UInt8]] {
         var all = messages(&random).map(encoded) + sliceMessages(&random).map(encoded)
@@ -205,6 +225,11 @@ enum FrameSamples {
         var evictions = ByteBuffer()
         EvictionsFrame.append(hashes.map { InventoryEntry(hash: $0, version: ~$0) }[...], to: &evictions)
         all.append(evictions.array())
+        var question = ByteBuffer()
+        var update = ByteBuffer()
+        TopologyRequest(knownVersion: random.next()).append(to: &question)
+        topology(&random).append(to: &update)
+        all += [question.array(), update.array()]
         for kind in (1...10).filter({ $0 != 7 }) {
             all.append(entry(EntryFrame.Kind(rawValue: UInt8(kind)) ?? .stored, &random))
         }
@@ -368,6 +393,8 @@ func rewritten(_ kind: Frame.Kind, _ body: UnsafeRawBufferPointer) throws(Malfor
     case .offer, .learn, .pull, .refusal, .end:
         guard let message = try SliceMessage(kind, body) else { throw MalformedBytes() }
         message.append(to: &buffer)
+    case .topologyRequest: try TopologyRequest(body).append(to: &buffer)
+    case .topology: try TopologyUpdate(body).append(to: &buffer)
     case .exchange, .exchangeReply:
         let start = Frame.begin(kind, in: &buffer)
         // The body has its own length of fields.

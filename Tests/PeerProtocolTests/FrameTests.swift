@@ -99,6 +99,7 @@ import Testing
                 switch kind {
                 // These end in bytes without a length of their own.
                 case .request, .response, .entry, .orderReply, .learn, .pull, .evictions, .log, .question, .answer,
+                    .topology,
                     // Older nodes end before the last text.
                     .examined:
                     if let copy { #expect(Array(copy[Frame.headerBytes...]) == Array(body[..<count])) }

@@ -147,7 +147,7 @@ import Testing
                 buffer.appendInteger(UInt32(3))
             }
             let isResponse = response.withUnsafeBytes { (try? ResponseFrame($0)) != nil }
-            #expect(isResponse == (1...19).contains(status), "status \(status)")
+            #expect(isResponse == (1...21).contains(status), "status \(status)")
         }
     }
 
@@ -232,7 +232,7 @@ import Testing
         #expect(!isEntry(slice: 0, kind: 1, position: 1 << 63))
         for kind in 0...255 as ClosedRange<UInt8> {
             #expect(
-                isEntry(slice: 0, kind: kind, position: 0) == ((1...13).contains(kind) && kind != 7),
+                isEntry(slice: 0, kind: kind, position: 0) == ((1...13).contains(kind & 0x7f) && kind & 0x7f != 7),
                 "kind \(kind)"
             )
         }
@@ -301,6 +301,6 @@ import Testing
     }
 
     @Test func `a lane that does not exist is malformed`() {
-        #expect(throws: MalformedBytes.self) { try shortHello(lane: 4) }
+        #expect(throws: MalformedBytes.self) { try shortHello(lane: 5) }
     }
 }

@@ -39,6 +39,8 @@ private let others: [(key: String, text: String, toml: String)] = [
     ("client.max-connections", "77", "77"), ("client.idle-timeout", "5m", "\"5m\""),
     ("client.read-timeout", "150ms", "\"150ms\""),
     ("cluster.name", "prod", "\"prod\""), ("cluster.key-file", "/etc/key", "\"/etc/key\""),
+    ("cluster.gateways-file", "/etc/gateways", "\"/etc/gateways\""),
+    ("cluster.gateway-key-file", "/etc/web.key", "\"/etc/web.key\""),
     ("cluster.insecure", "true", "true"), ("cluster.gossip", "tcp", "\"tcp\""),
     ("cluster.listen", "10.0.0.7", "\"10.0.0.7\""), ("cluster.advertise", "10.0.0.8", "\"10.0.0.8\""),
     ("cluster.seeds", "a,b:5", "[\"a\", \"b:5\"]"), ("cluster.replicas", "2", "2"),
@@ -63,6 +65,7 @@ private let others: [(key: String, text: String, toml: String)] = [
 ]
 
 private func expectOthers(_ settings: NodeSettings) {
+    #expect(settings.gatewaysFile == "/etc/gateways" && settings.gatewayKeyFile == "/etc/web.key")
     #expect(settings.name == "n7")
     #expect(settings.dataDirectory == "/tmp/n7")
     #expect(settings.workers == 5)

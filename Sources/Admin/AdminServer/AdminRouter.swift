@@ -74,7 +74,7 @@ package struct AdminRouter: Sendable {
         }
     }
 
-    private let administration: any NodeAdministration
+    private let administration: any ProcessAdministration
     private let gate: AdminGate
     private let version: String
     private let hostNames: Set<String>?
@@ -85,7 +85,7 @@ package struct AdminRouter: Sendable {
     ///   - hostNames: names by which this port may be addressed, beside `localhost` and every IP address. Nil
     ///     allows every name.
     package init(
-        administration: any NodeAdministration,
+        administration: any ProcessAdministration,
         gate: AdminGate,
         version: String,
         hostNames: [String]?,
@@ -104,7 +104,7 @@ package struct AdminRouter: Sendable {
         let isProbe = Route(rawValue: path)?.isForProbes == true
         // Health checks by HTTP/1.0 send no Host header, which no browser omits.
         if request.host != nil || !isProbe, let refusal = refusal(host: request.host) { return refusal }
-        if scope == .everything, request.method == "GET", let page = Page.files[path] {
+        if scope == .everything, administration.asNode != nil, request.method == "GET", let page = Page.files[path] {
             return AdminResponse(contentType: page.contentType, body: page.bytes)
         }
         guard let route = Route(rawValue: path), scope == .everything || route.isForProbes else {
@@ -273,29 +273,46 @@ package struct AdminRouter: Sendable {
             !$0.hasPrefix("node=")
         }
         let target = pairs.isEmpty ? path : path + "?" + pairs.joined(separator: "&")
-        guard let answer = try await administration.ask(node: name, target) else { return nil }
+        guard let answer = try await administration.asNode?.ask(node: name, target) else { return nil }
         let type =
             answer.status >= 400 ? Self.problemType : call.route == .metrics ? Self.metricsType : "application/json"
         return AdminResponse(status: answer.status, contentType: type, body: answer.body)
     }
 
     private func carryOut(_ call: Call) async throws(AdministrationError) -> AdminResponse {
-        let (node, query) = (administration, call.query)
         switch call.route {
         case .livez:
-            return await node.liveness() ? Self.text("live\n") : Self.text("an event loop is stalled\n", status: 503)
-        case .readyz: return await readiness(verbose: query.has("verbose"))
+            return await administration.liveness()
+                ? Self.text("live\n") : Self.text("an event loop is stalled\n", status: 503)
+        case .readyz: return await readiness(verbose: call.query.has("verbose"))
         case .version: return Self.json(Version(name: "henge", version: version))
-        case .metrics: return Self.text(await node.metrics() + gate.metrics, contentType: Self.metricsType)
+        case .metrics: return Self.text(await administration.metrics() + gate.metrics, contentType: Self.metricsType)
         case .access: return await access(call.request)
+        case .tasks: return Self.json(await administration.tasks(call.reach))
+        case .settings: return Self.json(await administration.settings())
+        case .log: return Self.json(await administration.log())
+        case .reload: return Self.json(try await administration.reload())
+        case .restart: return Self.json(try await administration.restart(try call.restartRequest()), status: 202)
+        default:
+            if let node = administration.asNode { return try await carryOut(call, at: node) }
+            throw .refused(check: "gateway", detail: "this is a gateway; ask a node, for example with -n HOST")
+        }
+    }
+
+    private func carryOut(
+        _ call: Call,
+        at node: any NodeAdministration
+    ) async throws(AdministrationError) -> AdminResponse {
+        let query = call.query
+        switch call.route {
+        case .livez, .readyz, .version, .metrics, .access, .tasks, .settings, .log, .reload, .restart:
+            preconditionFailure("\(call.route) is not for nodes only")
         case .status: return Self.json(await node.status())
         case .ring: return Self.json(await node.ring(key: query.has("key") ? try query.key() : nil))
-        case .tasks: return Self.json(await node.tasks(call.reach))
         case .events:
             var list = await node.events(call.reach, changes: gate.changes)
             if query.has("changes") { list.events = [] }
             return Self.json(list)
-        case .settings: return Self.json(await node.settings())
         case .keyring: return Self.json(try await node.keyRing())
         case .figures: return Self.json(await node.figures())
         case .overview: return Self.json(await node.overview())
@@ -305,19 +322,16 @@ package struct AdminRouter: Sendable {
             var response = AdminResponse(contentType: "text/event-stream", body: [])
             response.feed = LiveFeed(administration: node, gate: gate, request: call.request)
             return response
-        case .log: return Self.json(await node.log())
-        case .preview: return Self.json(try await preview(query))
+        case .preview: return Self.json(try await preview(query, node))
         case .key: return Self.json(try await node.inspect(try query.key(), call.reach))
         case .value: return AdminResponse(contentType: Self.rawType, body: try await node.run(.get(try query.key())))
         case .valueSet:
             let (flags, seconds): (UInt32, UInt32) = (try query.number("flags"), try query.number("seconds"))
-            return try await run(.set(try query.key(), value: call.request.body, flags: flags, seconds: seconds))
-        case .valueDelete: return try await run(.delete(try query.key()))
-        case .flush: return try await run(.flush(tenant: try call.flushedTenant()))
+            return try await run(.set(try query.key(), value: call.request.body, flags: flags, seconds: seconds), node)
+        case .valueDelete: return try await run(.delete(try query.key()), node)
+        case .flush: return try await run(.flush(tenant: try call.flushedTenant()), node)
         case .doctor: return Self.json(try await node.examine())
         case .settingsCompare: return Self.json(try await node.compareSettings())
-        case .reload: return Self.json(try await node.reload())
-        case .restart: return Self.json(try await node.restart(try call.restartRequest()), status: 202)
         case .drain:
             let task = try await node.drain(node: try call.named(\.node), force: call.isForced, by: call.caller)
             return Self.json(task, status: 202)
@@ -368,7 +382,7 @@ package struct AdminRouter: Sendable {
         if isLate { try? await Task.sleep(for: .milliseconds(AdminGate.penaltyMilliseconds)) }
     }
 
-    private func preview(_ query: Query) async throws(AdministrationError) -> Preview {
+    private func preview(_ query: Query, _ node: any NodeAdministration) async throws(AdministrationError) -> Preview {
         guard let act = try query.text("act").flatMap(Preview.Act.init) else {
             throw .malformed(
                 "parameter 'act' must be one of " + Preview.Act.allCases.map(\.rawValue).joined(separator: ", ")
@@ -379,11 +393,14 @@ package struct AdminRouter: Sendable {
             throw .malformed("parameter 'target' must be a node name or address")
         }
         let force = query.has("force") && (try? query.text("force")) != "false"
-        return try await administration.preview(act, target: target, force: force)
+        return try await node.preview(act, target: target, force: force)
     }
 
-    private func run(_ request: ItemRequest) async throws(AdministrationError) -> AdminResponse {
-        _ = try await administration.run(request)
+    private func run(
+        _ request: ItemRequest,
+        _ node: any NodeAdministration
+    ) async throws(AdministrationError) -> AdminResponse {
+        _ = try await node.run(request)
         return Self.json([String: String]())
     }
 

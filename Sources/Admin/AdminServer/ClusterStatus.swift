@@ -30,6 +30,8 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
     /// Nil from a node that has not joined a cluster yet, and from older nodes; so is `upgrade`.
     package var clusterVersion: Int?
     package var upgrade: UpgradeReport?
+    /// The gateways that are connected to the answering node; nil if there are none.
+    package var gateways: Int?
     /// Problems that do not affect the health, a sentence each; nil if there are none.
     package var warnings: [String]?
 

@@ -1,5 +1,39 @@
-/// What the admin port asks of the node behind it.
-package protocol NodeAdministration: Sendable {
+/// What the admin port asks of the node or the gateway behind it.
+package protocol ProcessAdministration: Sendable {
+    /// Nil for a gateway.
+    var asNode: (any NodeAdministration)? { get }
+
+    /// Starts a hot restart. For one node, it returns when the preflight has passed.
+    func restart(_ request: RestartRequest) async throws(AdministrationError) -> TaskReport
+
+    /// What the node runs with.
+    func settings() async -> SettingsReport
+
+    /// Tasks that go on, and the last that ended.
+    func tasks(_ reach: Reach) async -> TaskList
+
+    /// The end of this node's log.
+    func log() async -> LogReport
+
+    /// Reads the settings again, and the files that they name. Where something cannot be used, nothing changes.
+    func reload() async throws(AdministrationError) -> ReloadReport
+
+    /// Counters and gauges in Prometheus' text format.
+    func metrics() async -> String
+
+    /// Whether all loops turn. False has the process restarted.
+    func liveness() async -> Bool
+
+    /// Whether clients may be sent here.
+    func readiness() async -> Readiness
+}
+
+extension NodeAdministration {
+    package var asNode: (any NodeAdministration)? { self }
+}
+
+/// What it asks of a node only.
+package protocol NodeAdministration: ProcessAdministration {
     /// The cluster as this node sees it.
     func status() async -> ClusterStatus
 
@@ -9,9 +43,6 @@ package protocol NodeAdministration: Sendable {
     /// Starts to move everything that a node has elsewhere, or returns the task that already does. `node` is a name
     /// or an address; `force` goes on where too few copies or too little memory would remain; `caller` is who wants it.
     func drain(node: String, force: Bool, by caller: String) async throws(AdministrationError) -> TaskReport
-
-    /// Starts a hot restart. For one node, it returns when the preflight has passed.
-    func restart(_ request: RestartRequest) async throws(AdministrationError) -> TaskReport
 
     /// Cancels a drain.
     func undrain(node: String) async throws(AdministrationError) -> TaskReport
@@ -40,9 +71,6 @@ package protocol NodeAdministration: Sendable {
     /// Tests what this node and the other members need from each other; takes a second where somebody is silent.
     func examine() async throws(AdministrationError) -> DoctorReport
 
-    /// What the node runs with.
-    func settings() async -> SettingsReport
-
     /// What this node does and has.
     func figures() async -> FiguresReport
 
@@ -51,12 +79,6 @@ package protocol NodeAdministration: Sendable {
 
     /// What clients asked for in the last minute.
     func traffic(_ reach: Reach) async -> TrafficReport
-
-    /// Tasks that go on, and the last that ended.
-    func tasks(_ reach: Reach) async -> TaskList
-
-    /// The end of this node's log.
-    func log() async -> LogReport
 
     /// What an act would do. `target` is a node's name or address; for a flush a tenant, or nil.
     func preview(_ act: Preview.Act, target: String?, force: Bool) async throws(AdministrationError) -> Preview
@@ -76,20 +98,9 @@ package protocol NodeAdministration: Sendable {
     /// What all members run with; takes a second where somebody is silent.
     func compareSettings() async throws(AdministrationError) -> SettingsComparison
 
-    /// Reads the settings again, and the files that they name. Where something cannot be used, nothing changes.
-    func reload() async throws(AdministrationError) -> ReloadReport
-
     /// The node's last events, with `changes`, which were made through it, and those made through others.
     func events(_ reach: Reach, changes: [ChangeReport]) async -> EventList
 
-    /// Counters and gauges in Prometheus' text format.
-    func metrics() async -> String
-
-    /// Whether all loops turn. False has the process restarted.
-    func liveness() async -> Bool
-
-    /// Whether clients may be sent here.
-    func readiness() async -> Readiness
 }
 
 /// A hot restart. It names no program, arguments or environment: those are fixed when a node starts.

@@ -98,10 +98,11 @@ package struct Henge: ParsableCommand {
         commandName: "henge",
         abstract: "A memcached-compatible cache cluster.",
         subcommands: [
-            Serve.self, Status.self, Top.self, Events.self, Tasks.self, RingView.self, KeyView.self, GetItem.self,
+            Serve.self, GatewayCommand.self, Status.self, Top.self, Events.self, Tasks.self, RingView.self,
+            KeyView.self, GetItem.self,
             SetItem.self, DeleteItem.self, Flush.self, Drain.self, Undrain.self, Forget.self, Form.self, Brake.self,
             Doctor.self, Reload.self, Restart.self, Upgrade.self, KeyRingCommand.self, UserCommand.self,
-            TokenCommand.self,
+            TokenCommand.self, GatewayKeyCommand.self,
             Config.self,
             DebugBundle.self, ManualCommand.self, Completion.self, VersionView.self,
         ]

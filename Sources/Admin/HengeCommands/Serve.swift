@@ -47,11 +47,13 @@ struct Config: ParsableCommand {
         )
 
         @Argument(help: "the settings file (TOML)", completion: .file(extensions: ["toml"])) var file: String
+        @Flag(help: "check it as the settings of a gateway") var gateway = false
 
         func run(in context: CommandContext) async throws -> ExitStatus {
             var layers = SettingsLayers(host: context.host)
             layers.file = try SettingsFile(name: file, text: context.readFile(file, SettingsFile.bytesMax))
             layers.hasFile = context.hasFile
+            layers.isGateway = gateway
             var faults = layers.faults.map(\.description)
             if faults.isEmpty {
                 let resolved = try layers.resolve()

@@ -20,13 +20,13 @@ struct SettingDescription {
     ]
     private static let reloadedFiles: Set<String> = [
         "client.tls-certificate", "client.tls-key", "client.tls-client-ca", "client.users-file", "admin.tokens-file",
-        "admin.tls-certificate", "admin.tls-key",
+        "admin.tls-certificate", "admin.tls-key", "cluster.gateways-file", "cluster.gateway-key-file",
     ]
     /// The settings that nodes compare with each other, and those without which they cannot communicate.
     private static let clusterWide: Set<String> = [
         "client.users-file", "cluster.name", "cluster.key-file", "cluster.gossip", "cluster.replicas",
         "cluster.partition", "cluster.fence-delay", "cluster.cas-bits", "cluster.fill-delay", "store.max-item-size",
-        "admin.tokens-file",
+        "admin.tokens-file", "cluster.gateways-file",
     ]
     private static let computedDefaults: [String: String] = [
         "name": "the host name up to the first dot",

@@ -1,7 +1,7 @@
 import ArgumentParser
 import Settings
 
-/// The flags that set a node up: one for each row of `SettingsTable`. `MemcachedOptions` reads memcached's.
+/// The flags that set a node up: one for each row of `SettingsTable` but the gateway's key. `MemcachedOptions` reads memcached's.
 ///
 /// All are optional text without defaults: what is not given must not hide what the file or the environment says, and
 /// values of one form are read in one place.
@@ -35,6 +35,7 @@ struct SettingsFlags: ParsableArguments {
     @Option(name: .customLong("cluster-name"), help: help("cluster.name", "NAME")) var clusterName: String?
     @Option(name: .customLong("cluster-key-file"), help: help("cluster.key-file", "FILE"), completion: .file())
     var clusterKeyFile: String?
+    @Option(name: .long, help: help("cluster.gateways-file", "FILE"), completion: .file()) var gatewaysFile: String?
     @Option(name: .long, help: help("cluster.gossip", "TRANSPORT")) var gossip: String?
     @Flag(name: .long, help: help("cluster.insecure", "")) var insecure = false
     @Option(name: .long, help: help("cluster.listen", "ADDR")) var cluster: String?
@@ -86,7 +87,7 @@ struct SettingsFlags: ParsableArguments {
 
     @OptionGroup var memcached: CommonMemcachedFlags
 
-    private static func help(_ key: String, _ value: String) -> ArgumentHelp {
+    static func help(_ key: String, _ value: String) -> ArgumentHelp {
         guard let setting = SettingsTable.setting(key) else { preconditionFailure("no setting '\(key)'") }
         return ArgumentHelp(stringLiteral: setting.help).named(value)
     }
@@ -129,6 +130,7 @@ struct SettingsFlags: ParsableArguments {
         add("client.disable-flush-all", "--disable-flush-all", disableFlushAll ? "true" : nil)
         add("cluster.name", "--cluster-name", clusterName)
         add("cluster.key-file", "--cluster-key-file", clusterKeyFile)
+        add("cluster.gateways-file", "--gateways-file", gatewaysFile)
         add("cluster.gossip", "--gossip", gossip)
         add("cluster.insecure", "--insecure", insecure ? "true" : nil)
         add("cluster.listen", "--cluster", cluster)

@@ -22,7 +22,9 @@ struct StatusText {
 
     private var head: [Line] {
         let facts: [String?] = [
-            "cluster \(status.cluster)", Self.nodesUp(status), status.$replicas.map { "replicas \($0)" },
+            "cluster \(status.cluster)", Self.nodesUp(status),
+            status.gateways.map { $0 == 1 ? "1 gateway" : "\($0) gateways" },
+            status.$replicas.map { "replicas \($0)" },
             "partition \(status.partition)", "ring \(status.ring.hash.description.prefix(8))",
             status.clusterId.map { "id \($0)" }, status.clusterVersion.map { "cluster version \($0)" },
         ]

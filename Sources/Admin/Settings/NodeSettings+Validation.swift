@@ -53,7 +53,7 @@ extension NodeSettings {
             """
         )
         list.check(
-            memoryBytes <= memoryBytesAvailable,
+            isGateway || memoryBytes <= memoryBytesAvailable,
             """
             memory \(Units.text(bytes: memoryBytes)) is more than the \(memoryBytesAvailable >> 20)MiB that this \
             machine or the process's cgroup limit allows: lower --memory
@@ -61,10 +61,13 @@ extension NodeSettings {
         )
         list.check((1024...(128 << 20)).contains(itemBytesMax), "max-item-size must be from 1 KiB to 128 MiB")
         list.check(
-            itemBytesMax <= memoryBytes / shardCount / 2,
+            isGateway || itemBytesMax <= memoryBytes / shardCount / 2,
             "max-item-size \(Units.text(bytes: itemBytesMax)) is more than half of memory "
                 + "\(Units.text(bytes: memoryBytes)): raise memory or lower max-item-size"
         )
+        list.check(!isGateway || !seeds.isEmpty, "a gateway needs the cluster addresses of some nodes: pass --seeds")
+        // The highest number in a hello is that of the link for the topology.
+        list.check(!isGateway || workers < Self.workersMax, "a gateway has at most \(Self.workersMax - 1) workers")
         checkListeners(&list)
         checkAdmin(&list)
         checkAdvertised(&list)
@@ -77,10 +80,15 @@ extension NodeSettings {
         if tlsListen.isEmpty, tlsCertificate != nil {
             warnings.append("client.tls-certificate is set, but there is no TLS listener: set client.listen-tls")
         }
-        if usersFile != nil, !hidesKeys {
+        if gatewayKeyFile != nil, !isGateway {
+            warnings.append(
+                "cluster.gateway-key-file is for gateways only; nodes list the keys in cluster.gateways-file"
+            )
+        }
+        if usersFile != nil, !hidesKeys, !isGateway {
             warnings.append("every local user can read hot keys on the admin port without a login: set admin.hide-keys")
         }
-        if memoryBytes > memoryBytesUnthrottled {
+        if memoryBytes > memoryBytesUnthrottled, !isGateway {
             warnings.append(
                 """
                 memory \(Units.text(bytes: memoryBytes)) is more than the cgroup's memory.high of \
@@ -137,9 +145,10 @@ extension NodeSettings {
 
     /// Two listeners on one TCP port fail with "address in use" at a time when nobody can tell them apart any more.
     private func checkListeners(_ list: inout FaultList) {
+        let cluster = isGateway ? [] : [("cluster.listen", clusterListen)]
         let places =
-            clientListen.map { ("client.listen", $0) } + tlsListen.map { ("client.listen-tls", $0) } + [
-                ("cluster.listen", clusterListen), ("admin.listen", adminListen),
+            clientListen.map { ("client.listen", $0) } + tlsListen.map { ("client.listen-tls", $0) } + cluster + [
+                ("admin.listen", adminListen)
             ] + (metricsListen.map { [("admin.metrics-listen", $0)] } ?? [])
         for (index, (name, place)) in places.enumerated() {
             for (otherName, other) in places[..<index] where other.port == place.port {

@@ -84,6 +84,12 @@ package struct NodeSettings: Hashable, Sendable {
     /// The file with the cluster key, 32 bytes in base64: whoever has it is a member. Nil: nodes talk in the clear, and
     /// on loopback only unless `isInsecure`. It counts at the first start; from then on the data directory has the keys.
     package var clusterKeyFile: String?
+    /// The file with the keys of the gateways that may connect, the same on all nodes.
+    package var gatewaysFile: String?
+    /// The file with a gateway's own key.
+    package var gatewayKeyFile: String?
+    /// Whether these are the settings of `henge gateway`.
+    package let isGateway: Bool
 
     /// How nodes gossip. Where a network drops UDP, `tcp` on all nodes.
     package var gossip = GossipTransport.udp
@@ -174,7 +180,8 @@ package struct NodeSettings: Hashable, Sendable {
     package var logLevel = LogLevel.info
 
     /// The defaults, which depend on the host.
-    package init(host: HostFacts) {
+    package init(host: HostFacts, isGateway: Bool = false) {
+        self.isGateway = isGateway
         name = host.name
         dataDirectory = host.dataDirectory(forNode: host.name)
         memoryBytesAvailable = host.memoryBytes
@@ -182,6 +189,10 @@ package struct NodeSettings: Hashable, Sendable {
         adminSocket = host.adminSocket(dataDirectory: dataDirectory)
         adminSocketMode = host.runtimeDirectory == nil ? 0o600 : 0o660
         workers = min(max(host.processors, 1), Self.workersMax)
+        guard isGateway else { return }
+        (workers, clientListen) = (1, [HostAndPort(host: "127.0.0.1", port: 11211)])
+        // A gateway has no directory of its own, so it has no socket either.
+        if host.runtimeDirectory == nil { adminSocket = "" }
     }
 
     /// The least memory with which a node works, in bytes.
@@ -243,7 +254,8 @@ package struct NodeSettings: Hashable, Sendable {
     static let fileSettings: [(key: String, path: any KeyPath<NodeSettings, String?> & Sendable)] = [
         ("client.tls-certificate", \.tlsCertificate), ("client.tls-key", \.tlsKey),
         ("client.tls-client-ca", \.tlsClientAuthority), ("client.users-file", \.usersFile),
-        ("cluster.key-file", \.clusterKeyFile), ("admin.tokens-file", \.tokensFile),
+        ("cluster.key-file", \.clusterKeyFile), ("cluster.gateways-file", \.gatewaysFile),
+        ("cluster.gateway-key-file", \.gatewayKeyFile), ("admin.tokens-file", \.tokensFile),
         ("admin.tls-certificate", \.adminCertificate), ("admin.tls-key", \.adminKey),
     ]
 

@@ -40,6 +40,7 @@ package struct NodeFlags: Codable, Hashable, Sendable {
     package var memcachedFile: String?
     package var memcachedArguments: [String] = []
     package var values: [FlagValue] = []
+    package var isGateway = false
 
     package init() {}
 }
@@ -48,6 +49,7 @@ package struct NodeFlags: Codable, Hashable, Sendable {
 package struct SettingsLayers: Sendable {
     /// What the defaults depend on.
     package var host: HostFacts
+    package var isGateway = false
     package var file: SettingsFile?
     /// All variables; those that do not begin with `HENGE_` are left alone.
     package var environment: [String: String] = [:]
@@ -66,7 +68,7 @@ package struct SettingsLayers: Sendable {
     package mutating func take(_ given: NodeFlags, readFile: (_ path: String) throws -> String) throws {
         file = try given.file.map { try SettingsFile(name: $0, text: readFile($0)) }
         memcachedFile = try given.memcachedFile.map { ($0, try readFile($0)) }
-        (flags, memcachedArguments) = (given.values, given.memcachedArguments)
+        (flags, memcachedArguments, isGateway) = (given.values, given.memcachedArguments, given.isGateway)
     }
 
     /// With quotes or whitespace removed, these would name another directory, socket, cluster or zone than they did for a
@@ -89,7 +91,7 @@ package struct SettingsLayers: Sendable {
     package var faults: [SettingsError] { examine().faults }
 
     private func examine() -> (ResolvedSettings, faults: [SettingsError]) {
-        var resolved = ResolvedSettings(settings: NodeSettings(host: host), layers: self)
+        var resolved = ResolvedSettings(settings: NodeSettings(host: host, isGateway: isGateway), layers: self)
         var faults = file?.faults ?? []
         func check(_ body: () throws(SettingsError) -> Void) {
             do { try body() } catch { faults.append(error) }
@@ -128,8 +130,13 @@ package struct SettingsLayers: Sendable {
         if resolved.origins["data-dir"] == nil {
             resolved.settings.dataDirectory = host.dataDirectory(forNode: resolved.settings.name)
         }
-        if resolved.origins["admin.socket"] == nil {
+        if resolved.origins["admin.socket"] == nil, !isGateway {
             resolved.settings.adminSocket = host.adminSocket(dataDirectory: resolved.settings.dataDirectory)
+        }
+        for setting in SettingsTable.all
+        where isGateway && !SettingsTable.gateway.contains(where: { $0.key == setting.key }) {
+            guard let origin = resolved.origins[setting.key] else { continue }
+            faults.append(SettingsError("\(setting.key) does not apply to a gateway: remove it").at(origin))
         }
         return (resolved, faults + resolved.settings.faults)
     }
@@ -188,6 +195,7 @@ package struct ResolvedSettings: Sendable {
         var flags = NodeFlags()
         (flags.file, flags.memcachedFile) = (layers.file?.name, layers.memcachedFile?.name)
         (flags.values, flags.memcachedArguments) = (layers.flags, layers.memcachedArguments)
+        flags.isGateway = layers.isGateway
         return flags
     }
 
@@ -259,7 +267,9 @@ package struct ResolvedSettings: Sendable {
 
     /// Each setting with its value in `settings`, which may have changed since, as the file writes it; and its origin.
     package func values(in settings: NodeSettings) -> [(key: String, value: String, origin: String)] {
-        SettingsTable.all.map { ($0.key, $0.show(settings), "\(origin(of: $0))") }
+        (settings.isGateway ? SettingsTable.gateway : SettingsTable.all).map {
+            ($0.key, $0.show(settings), "\(origin(of: $0))")
+        }
     }
 
     /// The whole configuration as a TOML file, each line with its origin.

@@ -11,6 +11,18 @@ package enum SettingsTable {
         all.first { $0.key == key }
     }
 
+    /// The settings of `henge gateway`.
+    package static let gateway: [Setting] = all.filter { setting in
+        switch setting.key {
+        case "client.listings", "admin.prefix-separator", "admin.hide-keys": false
+        case "name", "workers", "zone", "cluster.name", "cluster.gateway-key-file", "cluster.seeds",
+            "store.buffer-memory",
+            "store.max-item-size", "stop.delay", "log.level":
+            true
+        default: setting.section == "client" || setting.section == "admin"
+        }
+    }
+
     private static let top: [Setting] = [
         Setting(
             "name",
@@ -258,6 +270,28 @@ package enum SettingsTable {
                 """,
             show: { quoted($0.clusterKeyFile ?? "") },
             apply: { value, settings throws(SettingsError) in settings.clusterKeyFile = try value.asOptionalString() }
+        ),
+        Setting(
+            "cluster.gateways-file",
+            "--gateways-file",
+            .text,
+            help: """
+                file with the keys, tenants and rights of the gateways that may connect, managed with 'henge \
+                gateway-key'; must be the same on all nodes; needs a cluster key
+                """,
+            show: { quoted($0.gatewaysFile ?? "") },
+            apply: { value, settings throws(SettingsError) in settings.gatewaysFile = try value.asOptionalString() }
+        ),
+        Setting(
+            "cluster.gateway-key-file",
+            "--gateway-key-file",
+            .text,
+            help: """
+                for 'henge gateway' only: file with the gateway's key, as printed by 'henge gateway-key add'; needed if \
+                the nodes have a cluster key
+                """,
+            show: { quoted($0.gatewayKeyFile ?? "") },
+            apply: { value, settings throws(SettingsError) in settings.gatewayKeyFile = try value.asOptionalString() }
         ),
         Setting(
             "cluster.gossip",

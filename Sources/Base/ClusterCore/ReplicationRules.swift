@@ -32,6 +32,14 @@ package struct ReplicationRules: RuleSet {
     package var replicasReadSettled = true
     /// A replica answers reads only if it has applied the log as far as its primary.
     package var readPermitsNeedLog = true
+    /// A read whose primary is silent is sent to the replicas too.
+    package var readsFailOver = true
+    /// Such a replica answers only when a quorum of voters has confirmed its log after the read began.
+    package var failoverReadsNeedQuorum = true
+    /// It answers only with a version that the other in-sync replicas have too, or have overwritten.
+    package var failoverReadsCompareReplicas = true
+    /// It does not answer with a write that a replica may lack which is being added.
+    package var failoverReadsSkipTentative = true
     /// A replica that keeps sending data is waited for, not removed.
     package var awaitsProgressingReplicas = true
     /// A client's write waits for its earlier reads of the slice, which may be repeated.

@@ -42,6 +42,19 @@ package enum ClusterLogEffect: Hashable, Sendable {
     /// The quorum is lost for good. Discard all items, and start the log anew from `recovered`, or from `founding` if this
     /// node has no log.
     case recover
+    /// These calls of `confirm` are answered. The effects before this one have reported all entries that were committed then.
+    case confirmed([ReadConfirmation])
+}
+
+/// Identifies a call of `ClusterLog.confirm`, in the caller's terms.
+package struct ReadConfirmation: Hashable, Sendable {
+    package var owner: Int
+    package var number: UInt64
+
+    package init(owner: Int, number: UInt64) {
+        self.owner = owner
+        self.number = number
+    }
 }
 
 /// What is new in the table.
@@ -108,6 +121,7 @@ package struct ClusterLog: ~Copyable, Sendable {
     /// Until when this node, which began the log and votes alone, gives no lease that rests on it alone.
     private var foundingUntil: Instant?
     private var lease: ServingLease
+    private var readIndex = ReadIndex<ReadConfirmation>()
     /// A lease that was given lasts, also where the voters change meanwhile: they wait for it.
     private(set) var leaseGiven = Instant(nanoseconds: 0)
     /// Voters that answered a ping lately.
@@ -376,6 +390,13 @@ package struct ClusterLog: ~Copyable, Sendable {
             let isChecked = configuration.clusterRules.detectsForks ? message.stamp : nil
             let counts = isChecked.map { forks.mayCount(answerTo: pong.number, $0) } ?? true
             receive(pong, from: sender.node, counts: counts, now)
+            if counts, let stamp = message.stamp {
+                readIndex.receive(pong.number, from: sender.node, lastIndex: max(stamp.lastIndex, stamp.applied.index))
+                // The voter that this node pulls from may be the one that has failed.
+                if !readIndex.isEmpty, stamp.applied.index > appliedIndex, isFed, feed.incoming == nil {
+                    (feed.source, feed.nextPull) = (sender.node, now)
+                }
+            }
         case .silences(let report):
             if raft.isLeader, report.term == raft.term { office?.receive(report, from: sender.node, now: now) }
         case .pull(let after, let index, let bytes):
@@ -434,6 +455,12 @@ package struct ClusterLog: ~Copyable, Sendable {
     /// Asks for the lease now: somebody wants to know whether the voters still answer.
     package mutating func renewLease() { ping.hasten(to: Instant(nanoseconds: 0)) }
 
+    /// Asks whether this node has applied every entry that is committed by now. Without a quorum there is no answer.
+    package mutating func confirm(_ request: ReadConfirmation) {
+        readIndex.add(request)
+        if let due = readIndex.nextPing { ping.hasten(to: due) }
+    }
+
     /// Drops the lease and the pings in flight, since more time may have passed than the clock shows.
     package mutating func voidLease(now: Instant) {
         lease.void()
@@ -472,6 +499,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         isEndTold = false
         lease = ServingLease(configuration.leases)
         leaseGiven = Instant(nanoseconds: 0)
+        readIndex = ReadIndex()
         nextOwnProposal = now
         ping = Routine(due: now)
         look = Routine(due: now)
@@ -603,6 +631,11 @@ package struct ClusterLog: ~Copyable, Sendable {
             news = TableNews()
             mayLackCopies = true
         }
+        if !readIndex.isEmpty {
+            let confirmed = readIndex.takeConfirmed(appliedIndex: appliedIndex, voters: appliedVoters)
+            if !confirmed.isEmpty { effects.append(.confirmed(confirmed)) }
+            if let due = readIndex.nextPing { ping.hasten(to: due) }
+        }
         if appliedIndex == 0 || (arrival?.emptied != nil && !table.branches.hasReturned(life)) { return }
         arrival = nil
         if !isEndTold, table.hasEnded(life) {
@@ -617,12 +650,15 @@ package struct ClusterLog: ~Copyable, Sendable {
         contacts.removeAll { now.milliseconds(since: $0.heard) > configuration.pullMilliseconds * 2 }
         let number = lease.ping(now: now)
         forks.notePing(number)
+        readIndex.notePing(number, now: now)
         let isVoting = isVoter
         let isStranded = hasLeaseExpired(now)
         for voter in VoterLists(appliedVoters.all + lease.namedVoters + (isVoting ? raft.newestVoters.all : [])).current
         {
             if voter == id {
-                if let pong = answer(number, from: life, isStranded: isStranded, now) { receive(pong, from: id, now) }
+                guard let pong = answer(number, from: life, isStranded: isStranded, now) else { continue }
+                receive(pong, from: id, now)
+                readIndex.receive(number, from: id, lastIndex: raft.last.index)
             } else {
                 send(.ping(number: number, isVoting: isVoting, isStranded: isStranded), to: voter, &effects)
             }

@@ -7,6 +7,7 @@
 // fork has recorded that.
 
 import ClusterCore
+import Leases
 import SliceTable
 
 /// Decides whether another node's log is the same as this node's.
@@ -68,7 +69,7 @@ struct ForkDetector: Sendable {
     }
 
     mutating func notePing(_ number: UInt64) {
-        pings = pings.suffix(15).filter { $0.number < number } + [(number, applied.index)]
+        pings = pings.suffix(ServingLease.pingsMax - 1).filter { $0.number < number } + [(number, applied.index)]
     }
 
     /// Whether a voter's answer to a ping may count towards a lease: its log must reach as far as this node had applied.

@@ -27,7 +27,8 @@ package struct ServingLease: Sendable {
         var voters: VoterLists
     }
 
-    private static let pingsMax = 16
+    /// Longer than a lease lasts, even at the rate of `ReadIndex`.
+    package static let pingsMax = 64
 
     private let configuration: LeaseConfiguration
     private var lastNumber: UInt64 = 0

@@ -365,7 +365,7 @@ package struct SliceKeeper: Sendable {
 
     // MARK: Streams to others
 
-    /// A write took effect here, and goes to all followers. `isAnsweredByCopy`: the only one that is awaited tells the client.
+    /// A write took effect here, and goes to all followers. `isAnsweredByCopy`: a replica may tell a client of it.
     package mutating func write(_ hash: UInt64, isAnsweredByCopy: Bool = false) {
         precondition(tenure.servingEpoch > 0, "a write where the slice is not served")
         mark.add(hash)

@@ -56,7 +56,7 @@ extension ControlPlane {
             peers.setControlLane(index, isUp: isUp, now: call.now.instant)
             if !isUp { localLog.log.noteDisconnection(of: peers[index].life.node, now: call.now.instant) }
         case .data: peers.setDataLane(index, worker: worker, isUp: isUp)
-        case .exchange, .gossip: return
+        case .exchange, .gossip, .gateway: return
         }
         let isReachable = peers.isReachable(index)
         // Before streams end: what begins anew must not count on what is broken.

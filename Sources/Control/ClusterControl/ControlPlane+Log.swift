@@ -40,6 +40,8 @@ extension ControlPlane {
         case .separate: separate(&call)
         case .leave(let departure): leave(departure, &call)
         case .recover: recover(&call)
+        case .confirmed(let requests):
+            call.send(.readRoundsConfirmed(requests.map { ReadRound(firstSlice: $0.owner, number: $0.number) }))
         case .weigh(let other, let shared):
             call.send(.ask(.written(after: shared, weighedAgainst: other), logNumber: localLog.number))
         }

@@ -21,6 +21,9 @@ extension ControlPlane {
             localLog.deferred.hasten(now: now)
             if peers.noteLate(peer, now: now) { call.effects.append(.log(.late(name: peers[peer].name))) }
         case .wantsLease: localLog.log.renewLease()
+        case .wantsReadRound(let round):
+            if localLog.isBeingReplaced { return }
+            localLog.log.confirm(ReadConfirmation(owner: round.firstSlice, number: round.number))
         case .summary(let summary): note(summary)
         case .readRequest(let request, let slot): send(request, to: slot, &call.turn)
         case .readPermit(let permit, let peer): call.turn.send(.readPermit(permit), to: peer)

@@ -223,6 +223,17 @@ package struct DataPlane: ~Copyable {
         try router.serve(body, from: peer, link: link, &sessions.responder, &turn)
     }
 
+    /// The same from a gateway, which gets `denied` for what its key does not allow.
+    mutating func receive(
+        request body: UnsafeRawBufferPointer,
+        ofGateway access: GatewayAccess,
+        from peer: PeerNumber,
+        link: UInt32,
+        _ turn: inout Turn
+    ) throws(MalformedBytes) {
+        try router.serve(body, ofGateway: access, from: peer, link: link, &sessions.responder, &turn)
+    }
+
     /// A response from another node.
     package mutating func receive(_ response: ResponseFrame, from peer: PeerNumber, _ turn: inout Turn) {
         router.receive(response, from: peer, &sessions.responder, &turn)

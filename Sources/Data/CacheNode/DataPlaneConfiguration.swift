@@ -17,6 +17,8 @@ package struct DataPlaneConfiguration: Sendable {
     package var requestsMax = 65_536
     package var buffers = BufferLimits()
     package var listings = ListingScope.cluster
+    /// Where a gateway reads. Nil on a node, whose shards have that setting.
+    package var gatewayReads: ReadPlace?
     /// Whether clients may use `flush_all`. The admin port always may.
     package var allowsFlush = true
     /// Whether clients may connect by TLS.
@@ -32,7 +34,7 @@ package struct DataPlaneConfiguration: Sendable {
     @inline(__always)
     func timeoutMilliseconds(isRead: Bool) -> UInt64 { isRead ? readMilliseconds : requestMilliseconds }
 
-    /// How often pending requests are checked for their deadlines.
+    /// How often pending requests are checked for their deadlines, and for silent nodes.
     @inline(__always)
-    var checkMilliseconds: UInt64 { min(100, readMilliseconds / 4) }
+    var checkMilliseconds: UInt64 { min(20, readMilliseconds / 4) }
 }

@@ -66,6 +66,8 @@ package final class Topology: Sendable {
     /// Whether a replica might fail to respond in the primary's place, so that a write would wait until it is repeated. A
     /// member that stops may be gone by then. While this node joins, a replica may not know its generation yet.
     package let needsPrimaryResponses: Bool
+    /// Of a gateway that reaches no node. Its requests fail at once.
+    package let isCutOff: Bool
 
     package init(
         version: UInt64,
@@ -79,7 +81,8 @@ package final class Topology: Sendable {
         clients: Clients = Clients(),
         clusterVersion: ClusterVersion = .first,
         replicas: Int = 1,
-        needsPrimaryResponses: Bool = false
+        needsPrimaryResponses: Bool = false,
+        isCutOff: Bool = false
     ) {
         self.version = version
         self.own = own
@@ -93,6 +96,7 @@ package final class Topology: Sendable {
         self.clusterVersion = clusterVersion
         self.replicas = replicas
         self.needsPrimaryResponses = needsPrimaryResponses
+        self.isCutOff = isCutOff
     }
 
     package func peer(_ number: PeerNumber) -> Peer? {

@@ -197,9 +197,10 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
         case .begin(let generation): begin(generation)
         case .releaseBrake(let reply):
             reply(tell { $0.releaseBrake(&$1) })
-        case .reload(let asker): reload(for: asker)
+        case .reload(let asker): shared.reload(for: asker, by: observer.reload)
         case .settings(let settings):
-            Node.raiseDescriptorLimit(for: settings, observer)
+            Node.raiseDescriptorLimit(for: settings, observer.log)
+            shared.gateways.linksMax.store(Node.makeRoomForGateways(beside: settings), ordering: .relaxed)
             tell { plane, _ in plane.adopt(settings.control) }
         case .inquire(let node, let target, let reply):
             if let id = tell({ $0.ask(node: node, target, &$1) }) { inquiries[id] = reply } else { reply(nil) }
@@ -217,20 +218,6 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
             if obstacle == nil { tell { $0.restart(keepsStore: keepsStore, &$1) } }
             reply(obstacle)
         case .stop: stop()
-        }
-    }
-
-    /// Reads the settings again, elsewhere: disks may be slow.
-    private func reload(for asker: UInt64?) {
-        observer.reload { [shared] settings in
-            if let settings {
-                // Before anybody is told that they were read.
-                shared.adopt(settings)
-                shared.control.post(.settings(settings))
-            }
-            if let asker {
-                shared.workers[Int(asker >> 48)].post(.refreshed(asker, isDone: settings?.certificates != nil))
-            }
         }
     }
 
@@ -403,8 +390,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
         readClocks()
         // Only a program of cluster version 1 sends frames about slices on the control lane.
         call.turn.context.leaseUntil = plane.leaseUntil
-        let isTaken = try shared.shards.receive(kind, body, from: peer, link: link, &call.turn)
-        if isTaken { return }
+        if try shared.shards?.receive(kind, body, from: peer, link: link, &call.turn) == true { return }
         guard let message = try ControlMessage(kind, body) else { throw MalformedBytes() }
         tell { $0.receive(message, from: peer, link: link, &$1) }
     }

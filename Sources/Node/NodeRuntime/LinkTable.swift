@@ -296,8 +296,8 @@ final class LinkTable {
         endpoint: Endpoint,
         seal: SealedConnection?
     ) -> Link {
-        counter &+= 1
-        if counter == 0 { counter = 1 }
+        // Higher numbers are those of `GatewayConnections`.
+        counter = counter % (GatewayLink.peerBit - 1) + 1
         let link = Link(
             number: counter,
             peer: peer,
@@ -388,6 +388,7 @@ final class LinkTable {
     /// Puts all frames of a turn on their way.
     func send(_ turn: borrowing Turn) {
         for send in turn.sends {
+            if case .link(let number) = send.target, number & GatewayLink.peerBit != 0 { continue }
             let bytes = UnsafeRawBufferPointer(rebasing: turn.bytes.bytes[send.start..<send.end])
             self.send(bytes, to: send.target, isUrgent: send.isUrgent)
         }

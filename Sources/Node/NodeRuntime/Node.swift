@@ -85,30 +85,23 @@ package final class Node: Sendable {
         }
     }
 
-    /// Something that is made on one thread and handed to another, once, before that thread starts.
-    private final class Parcel<Content: ~Copyable>: @unchecked Sendable {
-        private var content: Content?
-
-        init(_ content: consuming Content) {
-            self.content = consume content
-        }
-
-        func open() -> Content {
-            guard let content = content.take() else { preconditionFailure("a parcel was opened twice") }
-            return content
-        }
-    }
-
     /// Sets up the process for a node. To be called before the node's sockets are opened.
-    package static func prepareProcess(for settings: LiveSettings, _ observer: any NodeObserver) {
+    package static func prepareProcess(for settings: LiveSettings, _ log: (NodeEvent) -> Void) {
         SignalWatcher.ignoreBrokenPipes()
-        raiseDescriptorLimit(for: settings, observer)
+        raiseDescriptorLimit(for: settings, log)
     }
 
-    static func raiseDescriptorLimit(for settings: LiveSettings, _ observer: any NodeObserver) {
+    static func raiseDescriptorLimit(for settings: LiveSettings, _ log: (NodeEvent) -> Void) {
         let wanted = settings.connectionsMax + descriptorsReserved
         let limit = Descriptors.raiseLimit(to: wanted)
-        if limit < wanted { observer.log(.fewDescriptors(limit: limit, wanted: wanted)) }
+        if limit < wanted { log(.fewDescriptors(limit: limit, wanted: wanted)) }
+    }
+
+    /// Raises the limit on open files further, and returns how many links from gateways it leaves room for.
+    static func makeRoomForGateways(beside settings: LiveSettings) -> Int {
+        let others = settings.connectionsMax + descriptorsReserved
+        let spare = Descriptors.raiseLimit(to: others + GatewayRegister.linksMaxDefault) - others
+        return min(max(spare, descriptorsReserved / 4), GatewayRegister.linksMaxDefault)
     }
 
     /// Starts the threads; `prepareProcess` comes first. Throws where a thread or its event loop cannot be created.
@@ -139,6 +132,7 @@ package final class Node: Sendable {
             replication: ReplicationPort(waker: replicationLoop.waker),
             logins: loginLoop.flatMap { loop in configuration.dataPlane.users.map { Logins($0, waker: loop.waker) } }
         )
+        shared.gateways.linksMax.store(Self.makeRoomForGateways(beside: configuration.live), ordering: .relaxed)
         let replicationParcel = Parcel(replicationLoop)
         let shardsLocked = Promise<Void>()
         let (arena, store) = (inheritance.arena, inheritance.store)
@@ -181,23 +175,7 @@ package final class Node: Sendable {
         let topology = plane.topology
         firstTopology.fulfill(topology)
         shardsLocked.wait()
-        for (index, loop) in loops.enumerated() {
-            let parcel = Parcel(loop)
-            workers.append(
-                try ThreadHandle(name: "henge-worker-\(index)") {
-                    Worker(index: UInt16(index), loop: parcel.open(), shared: shared, topology: topology).run()
-                }
-            )
-        }
-        if let loginLoop {
-            let parcel = Parcel(loginLoop)
-            workers.append(
-                try ThreadHandle(name: "henge-logins") {
-                    let loop = parcel.open()
-                    shared.logins?.run(loop, shared)
-                }
-            )
-        }
+        workers += try shared.startWorkers(loops, loginLoop: loginLoop, topology: topology)
         let outcome = Outcome()
         let loopParcel = Parcel(controlLoop)
         let planeParcel = Parcel(plane)
@@ -410,21 +388,6 @@ package final class Node: Sendable {
         }
     }
 
-    /// Whether every loop has turned lately. The control and replication loops have timers; a worker that has
-    /// nothing to do sleeps, so it is woken and asked again.
-    package func isLively() async -> Bool {
-        let began = SystemClock.monotonic()
-        for worker in shared.workers { worker.waker.wake() }
-        while SystemClock.monotonic().milliseconds(since: began) < 2000 {
-            let control = Instant(nanoseconds: shared.controlTurnedAt.load(ordering: .relaxed))
-            let replication = Instant(nanoseconds: shared.replication.turnedAt.load(ordering: .relaxed))
-            let isControlAlive = began.milliseconds(since: min(control, replication)) < 2000
-            let areWorkersAlive = shared.workers.allSatisfy {
-                $0.turnedAt.load(ordering: .relaxed) >= began.nanoseconds
-            }
-            if isControlAlive, areWorkersAlive { return true }
-            try? await Task.sleep(nanoseconds: 5_000_000)
-        }
-        return false
-    }
+    /// See `SharedState.isLively`.
+    package func isLively() async -> Bool { await shared.isLively() }
 }

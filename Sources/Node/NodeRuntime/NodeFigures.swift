@@ -50,7 +50,7 @@ extension SharedState {
         let source = RuntimeStatistics(shared: self)
         var store = StoreStatistics()
         var longestPauseNanoseconds: UInt64 = 0
-        shards.withEach {
+        shards?.withEach {
             store.add($0.store.statistics)
             longestPauseNanoseconds = max(longestPauseNanoseconds, $0.longestPauseNanoseconds)
         }
@@ -85,7 +85,7 @@ extension SharedState {
         return tenants.sorted { $0.value < $1.value }.map { number, name in
             var commands = CommandCounters()
             for worker in workers { commands.add(worker.counters.load(tenant: number)) }
-            return (name, commands, shards.share(of: number))
+            return (name, commands, shards?.share(of: number) ?? TenantShare())
         }
     }
 
@@ -95,14 +95,14 @@ extension SharedState {
     /// What passed between this node and each of these members.
     package func figures(of peers: [PeerNumber]) -> [PeerFigures] {
         var sums = peers.map { _ in PeerFigures() }
-        shards.withEach { for (place, peer) in peers.enumerated() { sums[place].add($0.figures(of: peer)) } }
+        shards?.withEach { for (place, peer) in peers.enumerated() { sums[place].add($0.figures(of: peer)) } }
         return sums
     }
 
     /// What the shards have done since the start.
     package func shardCounters() -> ShardPlane.Counters {
         var counters = ShardPlane.Counters()
-        shards.withEach { counters.add($0.counters) }
+        shards?.withEach { counters.add($0.counters) }
         return counters
     }
 }

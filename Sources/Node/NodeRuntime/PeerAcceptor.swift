@@ -1,7 +1,9 @@
+import Accounts
 import ClusterCore
 import PeerProtocol
 import Reactor
 import Sealing
+import Synchronization
 
 /// Decides which peers are admitted, and takes the connections that stay on the control thread.
 protocol PeerAcceptorOwner: AnyObject {
@@ -93,6 +95,8 @@ final class PeerAcceptor {
             refuse(greeting)
             return
         }
+        // Before all other lanes: a gateway's key opens none of them.
+        if caller.lane == .gateway || seal?.gatewayKey != nil { return greetedByGateway(greeting, caller, rest, seal) }
         if caller.lane == .exchange { return }
         if caller.lane == .gossip {
             release(greeting)
@@ -113,8 +117,26 @@ final class PeerAcceptor {
         case .data:
             let worker = shared.workers[Int(caller.worker) % shared.workers.count]
             worker.post(.link(greeting.descriptor, peer, caller, rest, seal?.handOver()))
-        case .exchange, .gossip: break
+        case .exchange, .gossip, .gateway: break
         }
+    }
+
+    private func greetedByGateway(_ greeting: Greeting, _ caller: Hello, _ rest: [UInt8], _ seal: SealedConnection?) {
+        let key = seal?.gatewayKey.flatMap(shared.gateways.key(with:))
+        guard caller.lane == .gateway, seal == nil || key != nil else {
+            shared.gateways.refusedCount.add(1, ordering: .relaxed)
+            return refuse(greeting)
+        }
+        guard shared.gateways.reserveLink() else { return refuse(greeting) }
+        release(greeting)
+        let arriving = ArrivingGateway(
+            descriptor: greeting.descriptor,
+            hello: caller,
+            key: key,
+            bytes: rest,
+            seal: seal?.handOver()
+        )
+        shared.workers[caller.gatewayWorker(of: shared.workers.count)].post(.gateway(arriving))
     }
 }
 

@@ -116,7 +116,9 @@ final class ReplicationLoop: LinkOwner {
         from peer: PeerNumber,
         link: UInt32
     ) throws(MalformedBytes) {
-        guard try shared.shards.receive(kind, body, from: peer, link: link, &turn) else { throw MalformedBytes() }
+        guard try shared.shards?.receive(kind, body, from: peer, link: link, &turn) == true else {
+            throw MalformedBytes()
+        }
     }
 
     func linkChanged(to peer: PeerNumber, isUp: Bool) {

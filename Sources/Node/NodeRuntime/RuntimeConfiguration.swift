@@ -19,6 +19,10 @@ package struct LiveSettings: Sendable {
     package var users: Users?
     /// What clients are shown that connect by TLS; there is one where a place is `secured`.
     package var certificates: TLSContext?
+    /// Which gateways a node admits. Nil: there is no gateways file.
+    package var gatewayKeys: GatewayKeys?
+    /// A gateway's own key.
+    package var gatewayKey: ClusterKey?
 
     package init(connectionsMax: Int, idleTimeoutSeconds: Int) {
         self.connectionsMax = connectionsMax

@@ -40,6 +40,9 @@ final class SealedConnection {
     /// The cluster key that the other side has shown to have last; nil before the handshake is done.
     var keyID: ClusterKeyID? { sealer.keyID }
 
+    /// See `LinkSealer.gatewayKey`.
+    var gatewayKey: ClusterKey? { sealer.gatewayKey }
+
     /// Follows the key ring; what there is to say of it leaves with the next `send`.
     func adopt(_ ring: KeyRing) { sealer.adopt(ring, into: &output.buffer) }
 

@@ -11,7 +11,9 @@ package import TLS
 /// What the threads of a node share: mailboxes, the lease, counters. Everything here may be used from any thread.
 package final class SharedState: Sendable {
     package let configuration: RuntimeConfiguration
-    package let shards: ShardTable
+    /// Nil on a gateway.
+    package let shards: ShardTable?
+    package let gateways = GatewayRegister()
     let workers: [WorkerPort]
     let control: ControlPort
     let replication: ReplicationPort
@@ -73,7 +75,7 @@ package final class SharedState: Sendable {
 
     init(
         configuration: RuntimeConfiguration,
-        shards: ShardTable,
+        shards: ShardTable?,
         workers: [WorkerPort],
         control: ControlPort,
         replication: ReplicationPort,
@@ -91,6 +93,7 @@ package final class SharedState: Sendable {
         self.replication = replication
         self.startedAt = SystemClock.monotonic()
         sealing = Mutex(Sealing(ring: configuration.keyRing))
+        gateways.adopt(configuration.live.gatewayKeys)
     }
 
     /// The cluster time, by which items expire.
@@ -98,6 +101,24 @@ package final class SharedState: Sendable {
 
     /// How long the requests of all workers' clients have taken.
     var latencies: Latencies { workers.reduce(into: Latencies()) { $0.add($1.counters.loadLatencies()) } }
+
+    /// Whether every loop has turned lately. The control and replication loops have timers; a worker that has
+    /// nothing to do sleeps, so it is woken and asked again.
+    package func isLively() async -> Bool {
+        let began = SystemClock.monotonic()
+        for worker in workers { worker.waker.wake() }
+        while SystemClock.monotonic().milliseconds(since: began) < 2000 {
+            let control = Instant(nanoseconds: controlTurnedAt.load(ordering: .relaxed))
+            let replicas = shards == nil ? control : Instant(nanoseconds: replication.turnedAt.load(ordering: .relaxed))
+            let isControlAlive = began.milliseconds(since: min(control, replicas)) < 2000
+            let areWorkersAlive = workers.allSatisfy {
+                $0.turnedAt.load(ordering: .relaxed) >= began.nanoseconds
+            }
+            if isControlAlive, areWorkersAlive { return true }
+            try? await Task.sleep(nanoseconds: 5_000_000)
+        }
+        return false
+    }
 
     // MARK: - Clients
 
@@ -113,6 +134,23 @@ package final class SharedState: Sendable {
         idleTimeoutSeconds.store(settings.idleTimeoutSeconds, ordering: .relaxed)
         if let users = settings.users { adopt(users) }
         if let certificates = settings.certificates { adopt(certificates) }
+        guard let keys = settings.gatewayKeys else { return }
+        gateways.adopt(keys)
+        for worker in workers { worker.post(.gatewayKeysChanged) }
+    }
+
+    /// Has the settings read again, on another thread: disks may be slow.
+    ///
+    /// - Parameter asker: the client's request that waits for it.
+    func reload(for asker: UInt64?, by read: (@escaping @Sendable (LiveSettings?) -> Void) -> Void) {
+        read { [self] settings in
+            if let settings {
+                // Before anybody is told that they were read.
+                adopt(settings)
+                control.post(.settings(settings))
+            }
+            if let asker { workers[Int(asker >> 48)].post(.refreshed(asker, isDone: settings?.certificates != nil)) }
+        }
     }
 
     /// New connections are shown these certificates; open ones go on.
@@ -153,14 +191,20 @@ package final class SharedState: Sendable {
         guard let ring = sealing.withLock({ $0.ring }) else { return nil }
         var random = SystemRandomNumberGenerator()
         let secret = (0..<32).map { _ in UInt8.random(in: 0...255, using: &random) }
-        return LinkSealer(role, ring: ring, clusterName: configuration.clusterName, secret: secret)
+        return LinkSealer(
+            role,
+            ring: ring,
+            clusterName: configuration.clusterName,
+            secret: secret,
+            gatewayKeys: role == .called ? gateways.secrets : []
+        )
     }
 
     /// New connections rest on these keys, and old ones go over to them.
     func adopt(_ ring: KeyRing) {
         sealing.withLock { $0.ring = ring }
         for worker in workers { worker.post(.keys(ring)) }
-        replication.post(.keys(ring))
+        if shards != nil { replication.post(.keys(ring)) }
     }
 
     /// Counts somebody who was refused; the log says it once.
@@ -218,6 +262,8 @@ final class WorkerPort: Sendable {
         case link(Int32, PeerNumber, Hello, [UInt8], SealedConnection.Handed?)
         /// Connections go over to these keys.
         case keys(KeyRing)
+        case gateway(ArrivingGateway)
+        case gatewayKeysChanged
         case topology(Topology)
         case complete([CompletionMessage])
         case resetCounters(tenant: UInt32)

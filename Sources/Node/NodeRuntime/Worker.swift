@@ -40,6 +40,8 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     var handshakesLeft = Worker.handshakesPerTurnMax
     private var links: LinkTable { linkTable }
     private lazy var linkTable = LinkTable(owner: self)
+    /// Nil until a gateway has connected.
+    private var gateways: GatewayConnections?
     /// All open connections; each knows its place.
     private var connections: [ClientConnection] = []
     /// Connections that are closed, as long as lists may name them: some of those last into the next turn.
@@ -84,7 +86,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             clusterName: configuration.clusterName,
             node: configuration.own.id,
             generation: configuration.own.generation,
-            lane: .data,
+            lane: shared.shards == nil ? .gateway : .data,
             worker: UInt8(truncatingIfNeeded: index)
         )
         plane = .allocate(capacity: 1)
@@ -131,6 +133,8 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         }
         links.flush()
         links.closeAll()
+        gateways?.flush()
+        gateways?.closeAll()
         port.kept.fulfill(kept)
     }
 
@@ -188,9 +192,13 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         if plane.pointee.hasErrands { run(plane.pointee.takeErrands()) }
         if links.nextDeadline <= began { links.connect(began) }
         if sweepAt <= began { sweep(began) }
+        gateways?.advance()
         deliver()
         let areOutdated = areAnswersOutdated(since: began)
-        if areOutdated { links.abandonAnswers() }
+        if areOutdated {
+            links.abandonAnswers()
+            gateways?.abandonAnswers()
+        }
         uncorkAt = .distantFuture
         corked.empty { connection in
             connection.isCorked = false
@@ -212,7 +220,9 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             deliver()
         }
         let areFramesWaiting = flushLinks(began: began, isUrgent: mustConfirm || isDraining || isPaused)
-        if readBytes > 0 || writtenBytes > 0 {
+        let hasServedGateways = gateways?.hasOutput ?? false
+        if hasServedGateways { gateways?.flush() }
+        if readBytes > 0 || writtenBytes > 0 || hasServedGateways {
             shared.counters.bytesRead.add(readBytes, ordering: .relaxed)
             shared.counters.bytesWritten.add(writtenBytes, ordering: .relaxed)
             readBytes = 0
@@ -241,7 +251,11 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         port.turnedAt.store(began.nanoseconds, ordering: .relaxed)
         shared.replication.wakeIfIdle()
         guard unfinished.isEmpty, !areFramesWaiting else { return Instant(nanoseconds: 0) }
-        let planeDeadline = min(plane.pointee.nextDeadline, plane.pointee.nextStallCheck)
+        let planeDeadline = min(
+            plane.pointee.nextDeadline,
+            plane.pointee.nextStallCheck,
+            gateways?.nextDeadline ?? .distantFuture
+        )
         let wakeAt = watchesStalls ? began.advanced(byMilliseconds: AbandonmentWatch.sleepMillisecondsMax) : sweepAt
         return min(min(planeDeadline, links.nextDeadline), min(min(sweepAt, wakeAt), uncorkAt))
     }
@@ -263,7 +277,8 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     private func areAnswersOutdated(since began: Instant) -> Bool {
         let permittedUntil = exchange(&room.pointee.permittedUntil, with: .distantFuture)
         let usedLease = exchange(&room.pointee.usedLease, with: false)
-        guard !touched.isEmpty || !plane.pointee.touched.isEmpty || links.hasOutput else { return false }
+        guard !touched.isEmpty || !plane.pointee.touched.isEmpty || links.hasOutput || gateways?.hasOutput == true
+        else { return false }
         let until = Instant(nanoseconds: shared.leaseUntil.load(ordering: .acquiring))
         let now = loop.readMonotonicClock()
         plane.pointee.endTurn(nanoseconds: now.nanoseconds(since: began))
@@ -290,9 +305,14 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             deliver()
             links.accept(descriptor, peer: peer, hello: caller, bytes: bytes, seal: seal)
         case .keys(let ring): links.adopt(ring)
+        case .gateway(let arriving):
+            if gateways == nil { gateways = GatewayConnections(worker: self) }
+            gateways?.accept(arriving)
+        case .gatewayKeysChanged: gateways?.closeRevoked()
         case .topology(let topology):
             plane.pointee.adopt(topology, &turn.pointee)
             links.adopt(topology)
+            gateways?.advance(isTopologyNew: true)
         case .complete(let completions):
             for completion in completions {
                 let completion = Turn.Completion(origin: completion.origin, reply: completion.reply)
@@ -325,6 +345,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     private func deliver() {
         while !room.pointee.isEmpty {
             links.send(room.pointee)
+            gateways?.send(room.pointee)
             if !room.pointee.signals.isEmpty { shared.control.post(.signals(room.pointee.signals)) }
             if room.pointee.completions.isEmpty { return room.pointee.removeAll() }
             room.pointee.exchangeCompletions(with: &completions)
@@ -356,9 +377,18 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         case .response:
             plane.pointee.receive(try ResponseFrame(body), from: peer, &turn.pointee)
         default:
-            let isTaken = try shared.shards.receive(kind, body, from: peer, link: link, &turn.pointee)
-            if !isTaken { throw MalformedBytes() }
+            let isTaken = try shared.shards?.receive(kind, body, from: peer, link: link, &turn.pointee)
+            if isTaken != true { throw MalformedBytes() }
         }
+    }
+
+    /// Calls the data plane for a gateway, and queues the responses on its link.
+    @discardableResult
+    func serve<Result>(_ body: (inout DataPlane, inout Turn) -> Result) -> Result {
+        checkClocks()
+        let result = body(&plane.pointee, &turn.pointee)
+        deliver()
+        return result
     }
 
     func linkChanged(to peer: PeerNumber, isUp: Bool) {

@@ -1,5 +1,7 @@
 import Accounts
+import Glibc
 import HengeCommands
+import Sealing
 import Settings
 import TLS
 
@@ -9,6 +11,10 @@ struct AccessFiles: Sendable {
     let users: Users?
     /// Nil where there is no tokens file.
     let tokens: Tokens?
+    /// Nil where there is no gateways file.
+    let gatewayKeys: GatewayKeys?
+    /// A gateway's own key.
+    let gatewayKey: ClusterKey?
     /// Nil where nobody connects by TLS.
     let certificates: TLSContext?
     /// Nil where the admin port speaks no TLS.
@@ -20,6 +26,11 @@ struct AccessFiles: Sendable {
     init(_ settings: NodeSettings) throws(CommandError) {
         users = try Self.read(settings.usersFile, "users file") { text throws(UsersError) in try Users(text) }
         tokens = try Self.read(settings.tokensFile, "tokens file") { text throws(UsersError) in try Tokens(text) }
+        if let path = settings.gatewaysFile { try Self.requirePrivate(path, "gateways file") }
+        gatewayKeys = try Self.read(settings.gatewaysFile, "gateways file") { text throws(UsersError) in
+            try GatewayKeys(text)
+        }
+        gatewayKey = settings.isGateway ? try Self.gatewayKey(settings.gatewayKeyFile) : nil
         certificates = try Self.certificates(settings.tlsCertificate, settings.tlsKey) { identity in
             identity.clientAuthority = settings.tlsClientAuthority
             // With users there is another way to say who one is.
@@ -31,7 +42,24 @@ struct AccessFiles: Sendable {
             users.map { _ in "client.users-file" }, tokens.map { _ in "admin.tokens-file" },
             certificates.map { _ in "client.tls-certificate" },
             adminCertificates.map { _ in "admin.tls-certificate" },
+            gatewayKeys.map { _ in "cluster.gateways-file" }, gatewayKey.map { _ in "cluster.gateway-key-file" },
         ].compactMap { $0 }
+    }
+
+    /// Throws if every user of the host can open a file that holds keys.
+    static func requirePrivate(_ path: String, _ kind: String) throws(CommandError) {
+        var status = stat()
+        guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_mode & 0o007 != 0 else { return }
+        throw CommandError(.usage, "the \(kind) is accessible to all users: run chmod o= \(path)")
+    }
+
+    private static func gatewayKey(_ path: String?) throws(CommandError) -> ClusterKey? {
+        guard let path else { return nil }
+        try requirePrivate(path, "gateway key file")
+        if let key = ClusterKeyText.key(try CommandContext.readFile(path, bytesMax: ClusterKeyText.fileBytesMax)) {
+            return key
+        }
+        throw CommandError(.usage, "\(path) does not contain a gateway key: create one with 'henge gateway-key add'")
     }
 
     private static func certificates(

@@ -30,7 +30,8 @@ extension Administration {
 
     /// What this node's store has, whether or not it may be served.
     private func peek(_ key: NamedKey, at place: KeyPlacement) -> KeyReport.Item? {
-        let (shards, now) = (node.shared.shards, node.shared.now)
+        guard let shards = node.shared.shards else { preconditionFailure("a node without shards") }
+        let now = node.shared.now
         let item = key.stored.withUnsafeBytes { key in
             shards.withShard(shards.index(of: place.slice)) { $0.store.peek(hash: place.hash, key: key, now: now) }
         }

@@ -97,6 +97,8 @@ final class Administration: NodeAdministration {
             status.clusterVersion = Int(snapshot.upgrade.version.number)
             status.upgrade = UpgradeReport(snapshot.upgrade)
         }
+        let gateways = node.shared.gateways.figures.gateways
+        if gateways > 0 { status.gateways = gateways }
         var warnings = condition?.warnings ?? []
         if condition?.seeking != nil, let text = refusals() { warnings.append(text) }
         if !warnings.isEmpty { status.warnings = warnings }
@@ -293,12 +295,7 @@ final class Administration: NodeAdministration {
 
     private func memberNames() async -> [String] { await node.members().map(\.record.name) }
 
-    func settings() async -> SettingsReport {
-        let entries = running.entries.map {
-            SettingsReport.Entry(key: $0.key, value: $0.value, origin: $0.origin)
-        }
-        return SettingsReport(node: nodeSettings.name, settings: entries)
-    }
+    func settings() async -> SettingsReport { running.report }
 
     /// Takes samples of the node's figures until it is cancelled.
     func keepHistory() async { await recorder.run() }
@@ -368,16 +365,7 @@ final class Administration: NodeAdministration {
     }
 
     func reload() async throws(AdministrationError) -> ReloadReport {
-        let result = await withCheckedContinuation { continuation in
-            running.reload { continuation.resume(returning: $0) }
-        }
-        switch result {
-        case .success(let change):
-            node.adopt(change.live)
-            return change.report
-        case .failure(let error):
-            throw .refused(check: "settings", detail: "reload failed, settings unchanged: \(error)")
-        }
+        try await running.reload(adoptedBy: node.adopt)
     }
 
     func events(_ reach: Reach, changes: [ChangeReport]) async -> EventList {

@@ -1,5 +1,4 @@
 import ClusterCore
-import Glibc
 import HengeCommands
 import Logging
 import Sealing
@@ -15,10 +14,7 @@ enum ClusterSecurity {
     ) throws(CommandError) -> KeyRing? {
         var configured: ClusterKey?
         if let file = settings.clusterKeyFile {
-            var status = stat()
-            if stat(file, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_mode & 0o007 != 0 {
-                throw CommandError(.usage, "the cluster key file is accessible to all users: run chmod o= \(file)")
-            }
+            try AccessFiles.requirePrivate(file, "cluster key file")
             do {
                 let text = try CommandContext.readFile(file, bytesMax: ClusterKeyText.fileBytesMax)
                 configured = try ClusterKeyText.read(file, text)
@@ -51,6 +47,12 @@ enum ClusterSecurity {
         _ logger: Logger
     ) throws(CommandError) -> NodeSettings {
         guard keyRing == nil else { return settings }
+        guard settings.gatewaysFile == nil else {
+            throw CommandError(
+                .usage,
+                "without a cluster key, anyone may do what a gateway key allows: pass --cluster-key-file, or remove --gateways-file"
+            )
+        }
         let address = try Endpoint(resolving: settings.clusterListen).address
         if address.isLoopback { return settings }
         if settings.isInsecure {

@@ -1,7 +1,6 @@
 import ClusterControl
 import ClusterCore
 import Dispatch
-import Glibc
 import HengeCommands
 import Logging
 import NodeRuntime
@@ -104,41 +103,12 @@ final class HotRestart: Sendable {
         manifest.tasks = tasks(nil)
         manifest.store = memory.forManifest
         manifest.flags = plan.reply.flags.map { (image.program.arguments, $0) }
-        var buffer = ByteBuffer()
-        for connection in node.keptConnections() {
-            buffer.removeAll()
-            connection.append(to: &buffer)
-            manifest.connections.append((connection.descriptor, buffer.array()))
-        }
+        manifest.keep(node.keptConnections())
         files.finishSaving()
         manifest.isGenerationUnused = plan.generation == manifest.life.generation
         manifest.sockets = listeners.inUse
         manifest.lock = files.lock
-        do throws(SystemError) {
-            let bundle = try pack(manifest)
-            flushLog()
-            if plan.isBySystemd {
-                guard notifier.store(bundle.socket, named: Predecessor.storedName) else {
-                    return CommandError(.failed, "cannot pass the connections to systemd; the node will start empty")
-                }
-                _exit(0)
-            }
-            notifier.watchdog()
-            let error = image.execute(passing: bundle)
-            logger.error("restart failed; continuing with the running program", metadata: ["reason": "\(error)"])
-            bundle.discard()
-            manifest.tasks = tasks("\(error)")
-            manifest.flags = nil
-            flushLog()
-            throw image.execute(passing: try pack(manifest), isFallback: true)
-        } catch {
-            return CommandError(.failed, "restart failed: \(error); start henge again")
-        }
-    }
-
-    private func pack(_ manifest: RestartManifest) throws(SystemError) -> DescriptorBundle {
-        var buffer = ByteBuffer()
-        let descriptors = manifest.append(to: &buffer)
-        return try DescriptorBundle(buffer.bytes, descriptors: descriptors)
+        let successor = Successor(image: image, notifier: notifier, logger: logger)
+        return successor.start(with: manifest, isBySystemd: plan.isBySystemd, failedTasks: tasks, flushLog: flushLog)
     }
 }

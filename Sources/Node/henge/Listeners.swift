@@ -76,11 +76,13 @@ final class Listeners: ClientListenerSource {
         sockets = Mutex((inherited.filter { names.contains($0.key) }, [:]))
     }
 
-    /// All places of a node with these settings.
+    /// All places of a node or gateway with these settings.
     static func places(_ settings: NodeSettings, _ configuration: RuntimeConfiguration) -> [Place] {
         let cluster = configuration.clusterListen
         var places: [Place] = (settings.gossip == .tcp ? [] : [.udp(cluster)]) + [.tcp(cluster)]
-        places += configuration.clientPlaces.map(Place.init) + [.unix(path: settings.adminSocket)]
+        if settings.isGateway { places = [] }
+        places += configuration.clientPlaces.map(Place.init)
+        if !settings.adminSocket.isEmpty { places.append(.unix(path: settings.adminSocket)) }
         return places + [settings.adminListen, settings.metricsListen].compactMap { $0.map(Place.admin) }
     }
 

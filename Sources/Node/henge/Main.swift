@@ -16,13 +16,13 @@ enum Main {
         if arguments.first?.hasPrefix(Preflight.flag) == true {
             let request = arguments.removeFirst().dropFirst(Preflight.flag.count)
             start = { try Preflight.answer(request, $0) }
-        } else if arguments.first == "serve" {
+        } else if arguments.first == "serve" || arguments.first == "gateway" {
             let image = ProcessImage()
             let predecessor = Predecessor(image)
             flags = predecessor.flags
-            start = { try await Server.run($0, image, predecessor) }
+            start = { try await ($0.settings.isGateway ? GatewayServer.run : Server.run)($0, image, predecessor) }
         } else {
-            start = { _ in preconditionFailure("only 'serve' starts a node") }
+            start = { _ in preconditionFailure("only 'serve' and 'gateway' start a process") }
         }
         var context = CommandContext.process(version: version, start: start)
         context.checkStart = { resolved throws(CommandError) in try Preflight.check(resolved) }

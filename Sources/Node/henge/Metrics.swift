@@ -51,6 +51,7 @@ enum Metrics {
         aliases(snapshot, facts, counters, &page)
         peers(snapshot.members.filter { !$0.isOwn }, shared, &page)
         task(snapshot.ownDrain, &page)
+        gateways(shared.gateways.figures, facts.commands, &page)
         process(allowedBytes: allowedBytes, &page)
         page.family("henge_node_info", "gauge", "Always 1. The labels give the names of the cluster and of this node.")
         page.sample(
@@ -107,54 +108,13 @@ enum Metrics {
             "Expired items whose memory this node reclaimed.",
             facts.store.reclaimed
         )
-        page.gauge(
-            "memcached_current_connections",
-            "Client connections currently open on this node.",
-            process.connections
-        )
-        page.counter(
-            "memcached_connections_total",
-            "Client connections that this node accepted.",
-            process.connectionsTotal
-        )
-        page.counter(
-            "memcached_connections_rejected_total",
-            "Client connections rejected because --max-connections was reached.",
-            process.connectionsRejected
-        )
-        page.counter(
-            "henge_accept_pauses_total",
-            "Times this node paused accepting connections because it ran out of file descriptors or memory.",
-            process.acceptPauses
-        )
-        page.counter(
-            "henge_idle_timeouts_total",
-            "Client connections closed because they were idle for longer than --idle-timeout.",
-            process.idleTimeouts
-        )
-        page.counter("memcached_read_bytes_total", "Bytes received from clients.", process.bytesRead)
-        page.counter("memcached_written_bytes_total", "Bytes sent to clients.", process.bytesWritten)
-        page.family("memcached_commands_total", "counter", "Commands from clients of this node, by command and result.")
-        for (command, status, count) in counts(commands) {
-            page.sample("memcached_commands_total", [("command", command), ("status", status)], count)
-        }
-        requests(facts, &page)
+        traffic(facts, &page)
+        tenantItems(facts, &page)
         evictions(facts.store, &page)
-        clients(facts, &page)
-        page.counter(
-            "henge_forwarded_requests_total",
-            "Client requests that this node forwarded to another node.",
-            commands.forwarded
-        )
         page.counter(
             "henge_served_requests_total",
             "Client requests that other nodes forwarded to this node.",
             commands.served
-        )
-        page.counter(
-            "henge_cross_zone_sent_bytes_total",
-            "Bytes that this node sent to nodes in other zones, without gossip and the overhead of TCP and encryption.",
-            facts.crossZoneBytes
         )
         page.counter(
             "henge_outdated_requests_total",
@@ -167,36 +127,10 @@ enum Metrics {
             commands.overtaken
         )
         page.counter(
-            "henge_abandoned_writes_total",
-            "Overdue writes that were dropped, or replaced by a delete, because their client had closed the connection.",
-            commands.abandonedWrites
-        )
-        page.counter(
-            "henge_parked_requests_total",
-            "Times a client request had to wait for its slice to have an available primary.",
-            commands.parked
-        )
-        page.counter(
-            "henge_timed_out_requests_total",
-            "Client requests that timed out waiting for the primary of their slice.",
-            commands.timedOut
-        )
-        page.counter(
-            "henge_ambiguous_requests_total",
-            "Client requests with an unknown outcome: the primary may have applied them, but its reply was lost.",
-            commands.ambiguous
-        )
-        page.counter(
             "henge_stale_turns_total",
             "Event-loop iterations whose replies were dropped because the process paused past the end of its lease.",
             facts.staleTurns
         )
-        page.counter(
-            "henge_link_cork_limits_total",
-            "Times a busy worker flushed its corked frames to other nodes because they reached 0.5 ms or 64 KiB.",
-            facts.linkCorkLimits
-        )
-        page.add(facts.buffers, clientBytesMax: facts.clientBufferBytesMax)
         page.gauge(
             "henge_tombstones",
             "Tombstones (records of deleted keys) stored on this node.",
@@ -222,53 +156,25 @@ enum Metrics {
             "Bytes of items that the store moved while compacting segments.",
             facts.store.movedBytes
         )
-        page.family("process_cpu_seconds_total", "counter", "User and system CPU time used by the process, in seconds.")
-        page.sample(
-            "process_cpu_seconds_total",
-            [],
-            seconds(microseconds: process.userMicroseconds + process.systemMicroseconds)
-        )
     }
 
-    /// By command and result.
-    static func counts(_ commands: CommandCounters) -> [(String, String, UInt64)] {
-        [
-            ("get", "hit", commands.getHits), ("get", "miss", commands.getMisses),
-            ("set", "hit", commands.sets), ("delete", "hit", commands.deleteHits),
-            ("delete", "miss", commands.deleteMisses), ("incr", "hit", commands.incrementHits),
-            ("incr", "miss", commands.incrementMisses), ("decr", "hit", commands.decrementHits),
-            ("decr", "miss", commands.decrementMisses), ("cas", "hit", commands.casHits),
-            ("cas", "miss", commands.casMisses), ("cas", "badval", commands.casBadValue),
-            ("touch", "hit", commands.touchHits), ("touch", "miss", commands.touchMisses),
-            ("flush", "hit", commands.flushes),
-        ]
-    }
-
-    /// How long clients waited, by what they asked for and where the answer came from.
-    private static func requests(_ facts: NodeFigures, _ page: inout Page) {
-        let name = "henge_request_duration_seconds"
+    private static func tenantItems(_ facts: NodeFigures, _ page: inout Page) {
+        guard !facts.tenants.isEmpty else { return }
         page.family(
-            name,
-            "histogram",
-            "Seconds from reading a client request to its reply, by operation and by local or forwarded handling."
+            "henge_tenant_items",
+            "gauge",
+            "Items stored on this node, including replicas, by tenant. Present only with tenants."
         )
-        let kinds = Latencies.Kind.allCases.map { ($0, [("operation", $0.operation), ("place", $0.place)]) }
-        for (kind, labels) in kinds { page.histogram(name, labels, facts.latencies[kind]) }
-        page.family(
-            "henge_request_errors_total",
-            "counter",
-            "Client requests that the cluster could not complete. A failed read is returned as a miss."
-        )
-        for (kind, labels) in kinds {
-            page.sample("henge_request_errors_total", labels, facts.latencies.errors(of: kind))
+        for tenant in facts.tenants {
+            page.sample("henge_tenant_items", [("tenant", tenant.name)], UInt64(max(0, tenant.share.items)))
         }
         page.family(
-            "henge_request_hits_total",
-            "counter",
-            "Get requests that found an item, by local or forwarded handling."
+            "henge_tenant_bytes",
+            "gauge",
+            "Bytes used by items on this node, including replicas, by tenant. Present only with tenants."
         )
-        for kind in [Latencies.Kind.localRead, .forwardedRead] {
-            page.sample("henge_request_hits_total", [("place", kind.place)], facts.hits(of: kind))
+        for tenant in facts.tenants {
+            page.sample("henge_tenant_bytes", [("tenant", tenant.name)], UInt64(max(0, tenant.share.bytes)))
         }
     }
 
@@ -393,7 +299,7 @@ enum Metrics {
         page.sample("henge_task_progress_ratio", [], task.map { Double($0.done) / Double(max(1, $0.total)) } ?? 0)
     }
 
-    private static func process(allowedBytes: Int, _ page: inout Page) {
+    static func process(allowedBytes: Int, _ page: inout Page) {
         page.family("henge_clock_seconds", "gauge", "Wall-clock time of this node, in seconds since the Unix epoch.")
         page.sample("henge_clock_seconds", [], seconds(microseconds: SystemClock.read().unixMilliseconds * 1000))
         page.gauge(
@@ -414,65 +320,11 @@ enum Metrics {
     }
 
     /// `0.00025`, `1`.
-    private static func seconds(microseconds: UInt64) -> String {
+    static func seconds(microseconds: UInt64) -> String {
         let digits = String(microseconds % 1_000_000)
         var fraction = String(repeating: "0", count: 6 - digits.count) + digits
         while fraction.last == "0" { fraction.removeLast() }
         return "\(microseconds / 1_000_000)" + (fraction.isEmpty ? "" : "." + fraction)
-    }
-
-    /// Who clients are, and how they come.
-    private static func clients(_ facts: NodeFigures, _ page: inout Page) {
-        page.counter("henge_logins_total", "Client authentication attempts.", facts.commands.logins)
-        page.counter(
-            "henge_logins_refused_total",
-            "Client authentication attempts rejected for invalid credentials or too many attempts.",
-            facts.commands.refusedLogins
-        )
-        page.counter("henge_tls_handshakes_total", "Successful TLS handshakes with clients.", facts.handshakes)
-        page.counter(
-            "henge_tls_handshakes_failed_total",
-            "Client TLS handshakes that failed, for example because of plaintext input or a rejected certificate.",
-            facts.handshakesFailed
-        )
-        if let expiresAt = facts.certificateExpiresAt {
-            page.gauge(
-                "henge_tls_certificate_expiry_seconds",
-                "Expiry of the client port's TLS certificate, in seconds since the Unix epoch. Present only with TLS.",
-                UInt64(max(0, expiresAt))
-            )
-        }
-        guard !facts.tenants.isEmpty else { return }
-        page.family(
-            "henge_tenant_commands_total",
-            "counter",
-            "Commands from clients of this node, by tenant, command and result. Present only with tenants."
-        )
-        for tenant in facts.tenants {
-            for (command, status, count) in counts(tenant.commands) {
-                page.sample(
-                    "henge_tenant_commands_total",
-                    [("tenant", tenant.name), ("command", command), ("status", status)],
-                    count
-                )
-            }
-        }
-        page.family(
-            "henge_tenant_items",
-            "gauge",
-            "Items stored on this node, including replicas, by tenant. Present only with tenants."
-        )
-        for tenant in facts.tenants {
-            page.sample("henge_tenant_items", [("tenant", tenant.name)], UInt64(max(0, tenant.share.items)))
-        }
-        page.family(
-            "henge_tenant_bytes",
-            "gauge",
-            "Bytes used by items on this node, including replicas, by tenant. Present only with tenants."
-        )
-        for tenant in facts.tenants {
-            page.sample("henge_tenant_bytes", [("tenant", tenant.name)], UInt64(max(0, tenant.share.bytes)))
-        }
     }
 
     private static func cluster(

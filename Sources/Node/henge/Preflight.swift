@@ -37,7 +37,8 @@ enum Preflight {
 
     /// With these, the next process would be another node, or could not reach the cluster at once.
     static func fixed(_ settings: NodeSettings, _ configuration: RuntimeConfiguration) -> [String: String] {
-        [
+        if settings.isGateway { return ["cluster.name": settings.clusterName] }
+        return [
             "name": settings.name, "data-dir": settings.dataDirectory, "witness": "\(settings.isWitness)",
             "cluster.name": settings.clusterName, "cluster.listen or cluster.advertise": "\(configuration.own.cluster)",
             "cluster.key-file": configuration.keyRing == nil ? "none" : "a key",
@@ -97,9 +98,12 @@ enum Preflight {
             )
         }
         try requireUnchanged("data-dir", given.dataDirectory)
-        let identity = try IdentityFile.read(in: given.dataDirectory) ?? NodeIdentity()
-        _ = try LogFile.read(in: given.dataDirectory)
-        let stored = try KeyRingFile.load(from: given.dataDirectory)
+        var (identity, stored): (NodeIdentity, KeyRing?) = (NodeIdentity(), nil)
+        if !given.isGateway {
+            identity = try IdentityFile.read(in: given.dataDirectory) ?? identity
+            _ = try LogFile.read(in: given.dataDirectory)
+            stored = try KeyRingFile.load(from: given.dataDirectory)
+        }
         let (settings, configuration) = try load(resolved, identity, stored)
         for (name, value) in fixed(settings, configuration).sorted(by: { $0.key < $1.key }) {
             try requireUnchanged(name, value)
@@ -111,7 +115,8 @@ enum Preflight {
             try place.probe(mayBeInUse: freed.contains(place.name.split(separator: ":").last))
         }
         let reply = Reply(
-            keepsStore: StoreMemory.canUse(format: request.storeFormat, shardCount: request.shardCount, settings),
+            keepsStore: !given.isGateway
+                && StoreMemory.canUse(format: request.storeFormat, shardCount: request.shardCount, settings),
             flags: (try? JSONEncoder().encode(resolved.flags)).map { String(decoding: $0, as: UTF8.self) }
         )
         guard let encoded = try? JSONEncoder().encode(reply) else { preconditionFailure("cannot encode \(reply)") }
@@ -122,7 +127,7 @@ enum Preflight {
     static func check(_ resolved: ResolvedSettings) throws(CommandError) {
         let directory = resolved.settings.dataDirectory
         var stored: KeyRing?
-        if access(directory, R_OK | X_OK) == 0 {
+        if !resolved.settings.isGateway, access(directory, R_OK | X_OK) == 0 {
             _ = try IdentityFile.read(in: directory)
             stored = try KeyRingFile.load(from: directory)
         }
@@ -136,6 +141,10 @@ enum Preflight {
         _ stored: KeyRing?
     ) throws(CommandError) -> (NodeSettings, RuntimeConfiguration) {
         let (given, logger) = (resolved.settings, Logger(label: "henge") { _ in SwiftLogNoOpLogHandler() })
+        if given.isGateway {
+            let live = RunningSettings.live(given, resolved, try AccessFiles(given))
+            return (given, try RuntimeConfiguration.make(gateway: given, live))
+        }
         let keyRing = try ClusterSecurity.keyRing(stored: stored, given, logger)
         let settings = try ClusterSecurity.settings(given.isWitness ? given.reducedToWitness : given, keyRing, logger)
         let live = RunningSettings.live(settings, resolved, try AccessFiles(settings))

@@ -14,7 +14,7 @@ struct RestartManifest {
 
     private enum Tag: UInt8 {
         case node = 1
-        case socket, lock, store, routes, connection, tasks, flags
+        case socket, lock, store, routes, connection, tasks, flags, nodes
     }
 
     /// The store's memory and its checkpoint.
@@ -28,7 +28,7 @@ struct RestartManifest {
     }
 
     /// The node, with the generation that its data directory holds.
-    var life: Life
+    private(set) var life: Life
     /// Whether no process has used that generation yet.
     var isGenerationUnused = false
     /// By the monotonic clock.
@@ -42,6 +42,8 @@ struct RestartManifest {
     var connections: [(descriptor: Int32, state: [UInt8])] = []
     /// The restart tasks, as JSON.
     var tasks: [UInt8] = []
+    /// The cluster addresses that a gateway knew.
+    var nodes: [Endpoint] = []
     /// A command line, and its `Preflight.Reply.flags`.
     var flags: (arguments: [String], parsed: String)?
 
@@ -84,6 +86,7 @@ struct RestartManifest {
         if let routes { field(.routes) { routes.append(to: &$0) } }
         for (descriptor, state) in connections { field(.connection, descriptor) { $0.append(state) } }
         field(.tasks) { $0.appendBlock { $0.append(tasks) } }
+        for node in nodes { field(.nodes) { $0.appendShortText(node.description) } }
         if let flags {
             field(.flags) {
                 $0.appendBlock { $0.append(flags.parsed) }
@@ -134,6 +137,7 @@ struct RestartManifest {
                 )
             case .routes: routes = try KeptRoutes(&field)
             case .connection: connections.append((try descriptor(), Array(try field.bytes(field.remaining))))
+            case .nodes: if let node = Endpoint(try field.shortText()) { nodes.append(node) }
             case .tasks: tasks = Array(try field.block())
             case .flags:
                 flags = ([], try field.text())

@@ -61,7 +61,7 @@ final class RestartTasks: Sendable {
             } catch {
                 throw .refused(check: "restart", detail: error.description)
             }
-            var task = newTask(name, total: 1, by: request.caller)
+            var task = TaskReport.restart(of: name, total: 1, by: request.caller)
             task.state = .done
             return task
         }
@@ -120,7 +120,7 @@ final class RestartTasks: Sendable {
     }
 
     private func beginOwn(_ request: RestartRequest, isBySystemd: Bool = false) -> TaskReport {
-        var task = newTask(name, total: 1, by: request.caller)
+        var task = TaskReport.restart(of: name, total: 1, by: request.caller)
         task.step = Self.checking
         guard add(task) else {
             (task.state, task.step, task.blocked) = (.failed, nil, "\(name) is already restarting")
@@ -191,7 +191,7 @@ final class RestartTasks: Sendable {
             throw .refused(check: "restart", detail: "\(trouble); wait until the cluster is healthy, or pass --force")
         }
         let others = await node.members().filter { !$0.isOwn && $0.record.isLiving }.map(\.record.name)
-        let task = newTask("all", total: others.count + 1, by: request.caller)
+        let task = TaskReport.restart(of: "all", total: others.count + 1, by: request.caller)
         guard add(task, isExclusive: true) else {
             throw .refused(check: "restart", detail: "a restart is already running")
         }
@@ -239,20 +239,6 @@ final class RestartTasks: Sendable {
 
     // MARK: - The list
 
-    private func newTask(_ target: String, total: Int, by caller: String) -> TaskReport {
-        var task = TaskReport(
-            id: "r" + hexadecimal(UInt64.random(in: 0...UInt64.max)).suffix(7),
-            kind: TaskReport.restartKind,
-            node: target,
-            state: .running,
-            done: 0,
-            total: total,
-            bytes: 0
-        )
-        (task.by, task.startedUnixMilliseconds) = (caller, SystemClock.wallMilliseconds())
-        return task
-    }
-
     /// False if a task for the same target is running; with `isExclusive`, if any is.
     private func add(_ task: TaskReport, isExclusive: Bool = false) -> Bool {
         tasks.withLock { tasks in
@@ -274,10 +260,29 @@ final class RestartTasks: Sendable {
     }
 
     private func end(_ id: String, failure: String?) {
-        update(id) { task in
-            (task.state, task.step, task.blocked) = (failure == nil ? .done : .failed, nil, failure)
-            task.endedUnixMilliseconds = SystemClock.wallMilliseconds()
-            if failure == nil { task.done = task.total }
-        }
+        update(id) { $0.endRestart(failure: failure) }
+    }
+}
+
+extension TaskReport {
+    /// A restart that begins now.
+    static func restart(of target: String, total: Int, by caller: String) -> TaskReport {
+        var task = TaskReport(
+            id: "r" + hexadecimal(UInt64.random(in: 0...UInt64.max)).suffix(7),
+            kind: TaskReport.restartKind,
+            node: target,
+            state: .running,
+            done: 0,
+            total: total,
+            bytes: 0
+        )
+        (task.by, task.startedUnixMilliseconds) = (caller, SystemClock.wallMilliseconds())
+        return task
+    }
+
+    mutating func endRestart(failure: String?) {
+        (state, step, blocked) = (failure == nil ? .done : .failed, nil, failure)
+        endedUnixMilliseconds = SystemClock.wallMilliseconds()
+        if failure == nil { done = total }
     }
 }

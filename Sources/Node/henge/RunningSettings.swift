@@ -6,6 +6,7 @@ import Dispatch
 import HengeCommands
 import Logging
 import NodeRuntime
+import Sealing
 import Settings
 import Synchronization
 import SystemdSupport
@@ -52,8 +53,12 @@ final class RunningSettings: Sendable {
     }
 
     /// Each setting with its value and its origin, as they are now.
-    var entries: [(key: String, value: String, origin: String)] {
-        state.withLock { $0.resolved.values(in: $0.settings) }
+    var report: SettingsReport {
+        let (name, values) = state.withLock { ($0.settings.name, $0.resolved.values(in: $0.settings)) }
+        return SettingsReport(
+            node: name,
+            settings: values.map { .init(key: $0.key, value: $0.value, origin: $0.origin) }
+        )
     }
 
     var savesOnStop: Bool { state.withLock { $0.settings.savesOnStop } }
@@ -75,6 +80,17 @@ final class RunningSettings: Sendable {
             case .failure(let error): logger.error("reload failed, settings unchanged: \(error)")
             }
             notifier.reloaded()
+        }
+    }
+
+    /// The same for the admin port.
+    func reload(adoptedBy adopt: (LiveSettings) -> Void) async throws(AdministrationError) -> ReloadReport {
+        switch await withCheckedContinuation({ continuation in reload { continuation.resume(returning: $0) } }) {
+        case .success(let change):
+            adopt(change.live)
+            return change.report
+        case .failure(let error):
+            throw .refused(check: "settings", detail: "reload failed, settings unchanged: \(error)")
         }
     }
 
@@ -112,6 +128,7 @@ final class RunningSettings: Sendable {
         )
         live.users = access.users
         live.certificates = access.certificates
+        (live.gatewayKeys, live.gatewayKey) = (access.gatewayKeys, access.gatewayKey)
         live.control.fillDelayMilliseconds = UInt64(settings.fillDelaySeconds) * 1000
         live.control.finalizeDelayMilliseconds = UInt64(settings.finalizeDelaySeconds) * 1000
         live.control.rebalanceBytesPerSecond = settings.rebalanceBytesPerSecond
@@ -135,6 +152,13 @@ final class RunningSettings: Sendable {
         if settings.casBits == .short { compared.append("cas-bits=32") }
         if let users = access.users { compared.append("users-file=\(String(users.digest, radix: 16))") }
         if let tokens = access.tokens { compared.append("tokens-file=\(String(tokens.fileDigest, radix: 16))") }
+        if let keys = access.gatewayKeys?.keys {
+            // By the keys' ids, which tell nothing about them.
+            let lines = keys.map {
+                "\(ClusterKey(material: $0.material)?.description ?? "") \($0.tenantsText) \($0.rights)"
+            }
+            compared.append("gateways-file=\(hexadecimal(KeyHash.hash(Array(lines.sorted().joined().utf8))))")
+        }
         live.control.compared = compared.joined(separator: " ")
         live.control.all = resolved.values(in: settings).map { "\($0.key) = \($0.value)" }.joined(separator: "\n")
         return live

@@ -98,6 +98,29 @@ extension RuntimeConfiguration {
         return configuration
     }
 
+    /// For a gateway, which has a new id at each start.
+    static func make(gateway settings: NodeSettings, _ live: LiveSettings) throws(CommandError) -> RuntimeConfiguration
+    {
+        // It has no cluster address, and needs no route to its seeds yet.
+        var local = settings
+        (local.seeds, local.clusterListen) = ([], HostAndPort(host: "127.0.0.1", port: 0))
+        var configuration = try make(local, NodeIdentity(), live.gatewayKey.map { KeyRing($0) }, live)
+        var random = SystemRandomNumberGenerator()
+        configuration.own = MemberRecord(
+            id: NodeID(using: &random),
+            generation: 1,
+            name: settings.name,
+            zone: settings.zone,
+            client: configuration.own.client,
+            securedClient: configuration.own.securedClient,
+            cluster: configuration.own.cluster,
+            admin: configuration.own.admin
+        )
+        (configuration.seeds, configuration.memoryBytes) = (settings.seeds, 0)
+        configuration.dataPlane.gatewayReads = .nearest
+        return configuration
+    }
+
     /// Where others reach a socket that listens on every address.
     private static func shown(_ endpoint: Endpoint, _ advertised: IPAddress) -> Endpoint {
         endpoint.address.isUnspecified ? Endpoint(advertised, port: endpoint.port) : endpoint

@@ -18,10 +18,10 @@ enum Server {
 
     /// Runs a node until it is stopped or drained. Throws what ends the process with a code other than 0.
     static func run(_ resolved: ResolvedSettings, _ image: ProcessImage, _ predecessor: Predecessor) async throws {
-        try await run(resolved.settings, resolved, image, predecessor)
+        try await runNode(resolved.settings, resolved, image, predecessor)
     }
 
-    private static func run(
+    private static func runNode(
         _ settings: NodeSettings,
         _ resolved: ResolvedSettings,
         _ image: ProcessImage,
@@ -97,7 +97,7 @@ enum Server {
             logger: logger
         )
         let observer = Observer(events: events, service: service, running: running, memory: memory, restart: restart)
-        Node.prepareProcess(for: configuration.live, observer)
+        Node.prepareProcess(for: configuration.live, observer.log)
         let node = try starting { () throws(SystemError) in
             try Node(
                 configuration,
@@ -164,7 +164,7 @@ enum Server {
         }
     }
 
-    private static func starting<Result>(_ body: () throws(SystemError) -> Result) throws(CommandError) -> Result {
+    static func starting<Result>(_ body: () throws(SystemError) -> Result) throws(CommandError) -> Result {
         do throws(SystemError) {
             return try body()
         } catch {
@@ -172,10 +172,10 @@ enum Server {
         }
     }
 
-    private static func openAdminPorts(
+    static func openAdminPorts(
         _ settings: NodeSettings,
         _ listeners: Listeners,
-        _ administration: Administration,
+        _ administration: any ProcessAdministration,
         _ gate: AdminGate,
         _ logger: Logger
     ) async throws -> [AdminServer] {
@@ -183,6 +183,7 @@ enum Server {
         var places: [(AdminPlace, AdminRouter.Scope)] = [
             (.socket(path: settings.adminSocket), .everything), (open, .everything),
         ]
+        if settings.adminSocket.isEmpty { places.removeFirst() }
         if let metrics = settings.metricsListen { places.append((.address(metrics), .probes)) }
         var servers: [AdminServer] = []
         for (place, scope) in places {

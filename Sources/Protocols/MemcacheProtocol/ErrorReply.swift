@@ -105,6 +105,8 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
     case flushDelayNotAllowed
     /// refresh_certs found files that cannot be used.
     case certificatesKept
+    /// The nodes do not allow this request with the gateway's key.
+    case gatewayDenied
 
     /// The line, line end included.
     public var line: StaticString {
@@ -159,6 +161,7 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
         case .noHolder: "SERVER_ERROR no node holds this key now; try again\r\n"
         case .nodeLost: "SERVER_ERROR a node was lost; the command may have taken effect\r\n"
         case .abandoned: "SERVER_ERROR write was overdue when the client closed; the key may have been deleted\r\n"
+        case .gatewayDenied: "SERVER_ERROR the gateway's key does not allow this; check the nodes' gateways file\r\n"
         case .busy: "SERVER_ERROR busy; try again\r\n"
         case .flushFailed: "SERVER_ERROR some slices could not be flushed; try again\r\n"
         case .listingFailed: "SERVER_ERROR some slices could not be listed; try again\r\n"
@@ -171,7 +174,8 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
         case .unknownCommand: .unknownCommand
         case .objectTooLarge: .tooLarge
         case .nonNumericValue: .nonNumericValue
-        case .flushNotAllowed, .unauthenticated, .authenticationFailure, .loginTooLong: .authenticationFailed
+        case .flushNotAllowed, .unauthenticated, .authenticationFailure, .loginTooLong, .gatewayDenied:
+            .authenticationFailed
         case .outOfMemoryStoring, .outOfMemoryIncrementing, .crawlerBusy, .crawlerLocked, .tooManyConnections,
             .noHolder, .nodeLost, .abandoned, .busy, .flushFailed, .listingFailed, .certificatesKept:
             .outOfMemory

@@ -396,7 +396,7 @@ extension ControlMessage {
             let status = try fields.integer(UInt16.self)
             self = .answer(id: id, PeerAnswer(status: status, body: Array(try reader.rest())))
         case .hello, .request, .response, .entry, .acknowledgement, .offer, .learn, .refusal, .end, .exchange,
-            .exchangeReply, .accesses, .pull, .evictions, .gossip:
+            .exchangeReply, .accesses, .pull, .evictions, .gossip, .topologyRequest, .topology:
             return nil
         }
         guard reader.remaining == 0 else { throw MalformedBytes() }

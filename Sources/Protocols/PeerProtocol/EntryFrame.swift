@@ -194,7 +194,12 @@ package struct EntryFrame {
     /// Whom the copy answers as soon as it has the write.
     package var asker: Asker?
     package var kind: Kind
+    /// The primary is adding a replica, which may lack this entry when the log adds it. From cluster version 2 on.
+    package var isTentative: Bool
     package var payload: UnsafeRawBufferPointer
+
+    /// Beside the kind.
+    private static var tentativeBit: UInt8 { 0x80 }
 
     /// Starts an entry; the caller appends the payload and calls `Frame.end`.
     package static func begin(
@@ -205,6 +210,7 @@ package struct EntryFrame {
         request: CarriedOut? = nil,
         asker: Asker? = nil,
         kind: Kind,
+        isTentative: Bool = false,
         in buffer: inout ByteBuffer
     ) -> Int {
         let start = Frame.begin(.entry, in: &buffer)
@@ -215,7 +221,7 @@ package struct EntryFrame {
         if let request { request.append(to: &buffer) } else { buffer.appendInteger(UInt64(0)) }
         if let asker { asker.append(to: &buffer) } else { buffer.append(0) }
         // Last, where `replaceKind` looks for it.
-        buffer.append(kind.rawValue)
+        buffer.append(isTentative ? kind.rawValue | tentativeBit : kind.rawValue)
         Frame.endFields(start, in: &buffer)
         return start
     }
@@ -225,7 +231,7 @@ package struct EntryFrame {
 
     /// Changes the kind of an entry whose payload starts at `payload`.
     package static func replaceKind(_ kind: Kind, before payload: Int, in buffer: inout ByteBuffer) {
-        buffer.replaceInteger(at: payload - 1, with: kind.rawValue)
+        buffer.replaceInteger(at: payload - 1, with: kind.rawValue | buffer.bytes[payload - 1] & tentativeBit)
     }
 
     package init(_ body: UnsafeRawBufferPointer) throws(MalformedBytes) {
@@ -237,8 +243,10 @@ package struct EntryFrame {
         mark = try fields.mark()
         request = try CarriedOut(&fields)
         asker = try Asker(&fields)
-        guard let kind = Kind(rawValue: try fields.integer()) else { throw MalformedBytes() }
+        let code = try fields.integer(UInt8.self)
+        guard let kind = Kind(rawValue: code & ~Self.tentativeBit) else { throw MalformedBytes() }
         self.kind = kind
+        isTentative = code & Self.tentativeBit != 0
         payload = try reader.rest()
     }
 }

@@ -57,6 +57,8 @@ public enum Frame {
         /// This and the following kinds exist from cluster version 2 on.
         case pull = 35
         case evictions = 36
+        case topologyRequest = 37
+        case topology = 38
     }
 
     /// Looks for a whole frame at the front of `bytes`. Nil: more bytes are wanted.
@@ -122,6 +124,8 @@ package struct Hello: Hashable, Sendable {
         case exchange = 2
         /// Gossip where UDP does not pass: datagrams, each behind the sender's cluster endpoint.
         case gossip = 3
+        /// A gateway's: requests and the topology, nothing else. From protocol version 15 on.
+        case gateway = 4
     }
 
     /// The offer, or the consent, to use the connection for what either side has to say.
@@ -158,6 +162,9 @@ package struct Hello: Hashable, Sendable {
 
     /// The newest cluster version that the sender supports.
     package var supportedVersion: ClusterVersion { ClusterVersion(peerProtocol: versions.upperBound) }
+
+    /// Which of a node's workers takes a gateway's link. It is the same for each link of one caller.
+    package func gatewayWorker(of count: Int) -> Int { Int((node.low &+ UInt64(worker)) % UInt64(count)) }
 
     /// Who says it.
     package var life: Life { Life(node: node, generation: generation) }

@@ -242,6 +242,10 @@ public enum ReplyStatus: UInt8, Sendable {
     case deferred = 18
     /// The slice was written after the request's `abandonableAt`. Nothing took effect.
     case overtaken = 19
+    /// A replica cannot answer a read yet. The value is a `ReplicaCheck`, then the node to ask next unless it is the same.
+    case unverified = 20
+    /// The gateway's key lacks the tenant or a right. Nothing took effect.
+    case denied = 21
 }
 
 /// What a holder answers, but for the value: the same between nodes, while copies are waited for, and for the client.

@@ -16,6 +16,8 @@ internal import Membership
 // When another cluster key comes into use, a connection goes over to it without a pause: a record with the highest bit
 // of its length set names the key, and what follows in that direction is sealed under a key that derives from the one
 // before and that cluster key. So by the time an old key is removed no connection rests on it any more.
+//
+// A gateway uses the same handshake with a key from outside the ring. Such a connection never goes over to another key.
 
 /// One side of a sealed connection: takes what came, gives what is to be sent.
 package struct LinkSealer: Sendable {
@@ -41,6 +43,9 @@ package struct LinkSealer: Sendable {
     private let hasAES: Bool
     private var preface: [UInt8] = []
     private var keys: Keys?
+    private var gatewayKeys: [ClusterKey]
+    /// The key of the handshake, if it was one of `gatewayKeys`. The other side is then no member.
+    package private(set) var gatewayKey: ClusterKey?
 
     private struct Keys: Sendable {
         var sending: Direction
@@ -83,7 +88,16 @@ package struct LinkSealer: Sendable {
     /// - Parameters:
     ///   - secret: 32 random bytes, drawn for this connection alone.
     ///   - hasAES: whether this processor has instructions for AES; nil: as it is.
-    package init(_ role: Role, ring: KeyRing, clusterName: String, secret: [UInt8], hasAES: Bool? = nil) {
+    ///   - gatewayKeys: what a caller may use instead of the ring.
+    package init(
+        _ role: Role,
+        ring: KeyRing,
+        clusterName: String,
+        secret: [UInt8],
+        hasAES: Bool? = nil,
+        gatewayKeys: [ClusterKey] = []
+    ) {
+        self.gatewayKeys = gatewayKeys
         self.role = role
         self.ring = ring
         self.clusterName = Array(clusterName.utf8)
@@ -109,6 +123,7 @@ package struct LinkSealer: Sendable {
 
     /// Follows the key ring: with another key in use, says so in `output` and goes over to it.
     package mutating func adopt(_ ring: KeyRing, into output: inout ByteBuffer) {
+        guard gatewayKey == nil else { return }
         self.ring = ring
         guard let keys, keys.sending.id != ring.primary else { return }
         withUnsafeBytes(of: ring.primary.value.littleEndian) { appendRecord($0, mark: Self.changeMark, to: &output) }
@@ -170,6 +185,10 @@ package struct LinkSealer: Sendable {
             let offset = Self.prefaceBytes + 4 * index
             return ClusterKeyID(bytes.loadUnaligned(fromByteOffset: offset, as: UInt32.self).littleEndian)
         }
+        if offered.allSatisfy({ ring[$0] == nil }), let key = gatewayKeys.first(where: { offered.contains($0.id) }) {
+            (gatewayKey, ring) = (key, KeyRing(key))
+        }
+        gatewayKeys = []
         guard let id = offered.first(where: { ring[$0] != nil }), let key = ring[id] else {
             throw LinkSealingError(.unknownKey)
         }

@@ -279,6 +279,7 @@ package final class LogWorld {
                 node.log?.beginNextLife(generation: node.generation, now: now)
             case .separate: separate(node)
             case .leave(let departure): leave(node, departure)
+            case .confirmed: preconditionFailure("nobody has asked for a confirmation")
             case .weigh(let other, let index):
                 let written = node.slices.count { $0.writtenAt > index }
                 act(node) { $0.weigh(against: other, after: index, written: written, now: $1, effects: &$2) }

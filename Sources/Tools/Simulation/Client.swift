@@ -181,7 +181,10 @@ extension World {
 
     private func connect(_ client: Client) {
         client.life += 1
-        let open = runningMembers.filter { $0.isOpen && $0.node.takesClients }
+        var open = runningMembers.filter { $0.isOpen && $0.node.takesClients }
+        if options.gateways > 0, client.index % 2 == 1 {
+            open = gatewayMachines.filter { nodes[$0.index].takesClients }.compactMap(\.process)
+        }
         guard let process = open.randomElement(using: &client.random) else { return }
         client.process = process
         client.thread = Int.random(in: 1...process.workers.count, using: &client.random)
@@ -208,7 +211,7 @@ extension World {
     private func nextCommand(_ client: Client) -> (Command, String) {
         if client.isRacer { return nextRace(client) }
         func command(_ kind: Command.Kind) -> Command { Command(kind: kind, invoked: time) }
-        if let missing = client.missing.popLast() {
+        if !areWritesStopped, let missing = client.missing.popLast() {
             if missing.isCounter {
                 let base = history.newLife() * 1_000_000
                 history.beginCounter(missing.key, base: base, at: time)
@@ -224,6 +227,10 @@ extension World {
             return (
                 command(.makeList(missing.key, life: life)), "add l\(missing.key) 0 0 \(text.utf8.count)\r\n\(text)\r\n"
             )
+        }
+        if client.index < options.load.readers || areWritesStopped {
+            let key = Int.random(in: 0..<options.load.registerKeys, using: &client.random)
+            return (command(.get([key])), "get r\(key)\r\n")
         }
         if options.load.isVaried, Int.random(in: 0..<4, using: &client.random) == 0 { return nextVariety(client) }
         let key = Int.random(in: 0..<options.load.registerKeys, using: &client.random)
@@ -373,6 +380,9 @@ extension World {
                 (time - command.invoked) / 1_000_000
             )
         }
+        if case .get = command.kind, !hurt.contains(client.process?.node.index ?? -1) {
+            monitor.longestReadMilliseconds = max(monitor.longestReadMilliseconds, (time - command.invoked) / 1_000_000)
+        }
         if let key = command.prolonged { history.prolong(key, at: time) }
         if case .error(let text) = answer {
             monitor.errors += 1
@@ -383,6 +393,8 @@ extension World {
             if case .race(let race) = command.kind { judge(race: race, answer, command) }
             return
         }
+        monitor.isAnswerExcused =
+            client.process?.gateway.map { $0.follower.topology.isCutOff || $0.cutOffUntil >= command.invoked } ?? false
         switch command.kind {
         case .get(let keys):
             guard case .values(let values) = answer else { return }
@@ -471,7 +483,7 @@ extension World {
     /// A read that found nobody to ask until its deadline is answered as a miss: an error in disguise. Behind another that was
     /// given up the deadline is half a second. What is lost is missed by quicker reads too.
     private func missed(isExcused: Bool, _ command: Command, _ key: String) {
-        if time - command.invoked >= 450_000_000 {
+        if time - command.invoked >= 450_000_000 || monitor.isAnswerExcused {
             monitor.errors += 1
             return
         }

@@ -6,6 +6,8 @@ package struct Load: Hashable, Sendable {
     package var registerKeys = 160
     /// Expiry, touch, gat, add, replace, prepend, decr and `noreply` among the requests.
     package var isVaried = false
+    /// So many of the clients only read, and so are not held up by their writes.
+    package var readers = 0
     /// The longest value that is usual, beyond its key and number, in bytes.
     package var valueBytesMax = 40
     /// One value in so many has up to 1 MB; 0: none.

@@ -13,6 +13,8 @@ struct Monitor {
     var errorReplies: UInt64 = 0
     var misses: UInt64 = 0
     var unanswered: UInt64 = 0
+    /// The answer that is being judged comes from a gateway that has reached no node, so a miss is an error.
+    var isAnswerExcused = false
     var refusals: [String] = []
     /// Nodes that were hurt since all was well last.
     var impaired: Set<Int> = []
@@ -54,6 +56,8 @@ struct Monitor {
     var longestBareMilliseconds: UInt64 = 0
     /// The longest that a client of a node without faults waited for the answer to a write, in milliseconds, since then.
     var longestWriteMilliseconds: UInt64 = 0
+    /// The same for a read.
+    var longestReadMilliseconds: UInt64 = 0
     /// For each ring that a node had, by its hash: a hash of all its owners, and who had it.
     var rings: [UInt64: (owners: UInt64, node: String)] = [:]
     /// The version of each process's topology at the last look, by the process's number.
@@ -152,7 +156,7 @@ extension World {
     /// From here on, waiting and slices without a holder are timed anew.
     func beginTimes() {
         monitor.longestBareMilliseconds = 0
-        monitor.longestWriteMilliseconds = 0
+        (monitor.longestWriteMilliseconds, monitor.longestReadMilliseconds) = (0, 0)
         for slice in 0..<Slice.count where monitor.bareSince[slice] != 0 { monitor.bareSince[slice] = time }
     }
 
@@ -164,6 +168,13 @@ extension World {
         if monitor.longestWriteMilliseconds > limit {
             fail("P6: a write took \(monitor.longestWriteMilliseconds) ms, more than \(limit)")
         }
+    }
+
+    /// Fails if a read took longer than `limit` milliseconds.
+    func checkReadTimes(_ limit: UInt64) {
+        log("the slowest read took \(monitor.longestReadMilliseconds) ms")
+        guard monitor.longestReadMilliseconds > limit else { return }
+        fail("SLOW READ: a read took \(monitor.longestReadMilliseconds) ms, more than \(limit)")
     }
 
     /// Two nodes whose rings have one hash and other owners.

@@ -76,6 +76,9 @@ final class SimulatedThread {
     var call = ControlCall(now: Now(instant: Instant(nanoseconds: 0), unixMilliseconds: 0))
     var rules: LinkRules
     var links: [UInt32: Connection] = [:]
+    /// Of those, the ones that gateways have opened.
+    var gatewayLinks: [UInt32: GatewayLink] = [:]
+    var feed = TopologyFeed()
     /// Connections that have output of this turn, in order.
     var dirty: [Connection] = []
     /// Connections with frames that wait for others, and until when.
@@ -130,6 +133,8 @@ final class Process {
     /// What the control plane last passed to the workers. Its first iteration sets it.
     var clockSetting = ClockSetting(origin: 0)
     var workers: [WorkerBox] = []
+    /// Nil for a node.
+    var gateway: SimulatedGateway?
     var threads: [SimulatedThread] = []
     /// The present turn of the workers, which have theirs together, in virtual time, where turns take some.
     var workersTurn: Range<UInt64> = 0..<0

@@ -31,6 +31,8 @@ package enum Invariant: String, Sendable {
     case supportedVersion = "VERSION"
     /// A node is not fenced for a pause that it shared with a quorum of voters.
     case noNeedlessFencing = "FENCED"
+    /// Reads do not wait for a failover.
+    case promptReads = "SLOW READ"
 
     /// Whether that failure is of this invariant.
     package func isBroken(by failure: String) -> Bool { failure.contains(rawValue) }
@@ -173,6 +175,24 @@ package struct ReplicationControl: Sendable {
             NodeRules(.without(\.replicasReadSettled)),
             breaks: .nothingStale,
             in: "nodes=3 replicas=2 reads=nearest clients=40; cut n1 n2; run 100; crash n1; run 1500"
+        ),
+        ReplicationControl(
+            "readsFailOver",
+            NodeRules(.without(\.readsFailOver)),
+            breaks: .promptReads,
+            in: "nodes=3 replicas=1; stopWrites; run 100; beginTimes; pause n1; run 1500; endReadTimes 100"
+        ),
+        ReplicationControl(
+            "failoverReadsNeedQuorum",
+            NodeRules(.without(\.failoverReadsNeedQuorum)),
+            breaks: .nothingStale,
+            in: "nodes=3 witness=true replicas=1 clients=24 readers=8 keys=8; partition n2 | n1 n3; run 700"
+        ),
+        ReplicationControl(
+            "failoverReadsCompareReplicas",
+            NodeRules(.without(\.failoverReadsCompareReplicas)),
+            breaks: .nothingStale,
+            in: "nodes=4 replicas=2 clients=100 readers=20 keys=24; cut n1 n2; run 60; crash n1; run 1500"
         ),
         ReplicationControl(
             "writesAwaitReads",

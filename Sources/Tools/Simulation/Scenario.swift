@@ -50,6 +50,14 @@ package struct Scenario: Sendable {
         case beginTimes
         /// Since then no write took longer, and no slice had no holder for longer, than so many milliseconds.
         case endTimes(UInt64)
+        /// Since `beginTimes` no read took longer than so many milliseconds.
+        case endReadTimes(UInt64)
+        /// From here on, clients only read.
+        case stopWrites
+        /// Kills all gateways and starts them again.
+        case restartGateways
+        /// For so many milliseconds, which pass.
+        case pauseGateways(UInt64)
 
         /// A hot restart begins.
         case restart(Int)
@@ -131,6 +139,7 @@ package struct Scenario: Sendable {
     package var partition = PartitionPolicy.safe
     package var reads = ReadPlace.primary
     package var zones = 0
+    package var gateways = 0
     package var clients = 8
     /// Whether an old value is a failure once a split is over in which both sides served, though one side's write covers it.
     package var judgesMerges = false
@@ -197,6 +206,7 @@ extension Scenario {
         options.partition = partition
         options.reads = reads
         options.zones = zones
+        options.gateways = gateways
         options.clients = clients
         options.racers = racers
         options.rules = rules
@@ -208,6 +218,7 @@ extension Scenario {
         world.onLine = onLine
         for index in 0..<nodes { world.start(index) }
         world.settle(within: 30_000)
+        world.startGateways()
         world.startWorkload()
         world.run(milliseconds: 2000)
         var strictErrors: UInt64?
@@ -303,6 +314,10 @@ extension Scenario {
             strictErrors = nil
         case .beginTimes: world.beginTimes()
         case .endTimes(let limit): world.checkTimes(limit)
+        case .endReadTimes(let limit): world.checkReadTimes(limit)
+        case .stopWrites: world.areWritesStopped = true
+        case .restartGateways: world.restartGateways()
+        case .pauseGateways(let milliseconds): world.pauseGateways(milliseconds: milliseconds)
         case .restart(let index): world.restart(index)
         case .awaitSuccessor(let index, let limit): world.awaitSuccessor(index, within: limit)
         case .saveOnStop: world.saveOnStop()
@@ -355,6 +370,23 @@ extension Scenario {
     private static func impatient(_ scenario: Scenario) -> Scenario {
         var scenario = scenario
         (scenario.load.timeoutMilliseconds, scenario.load.registerKeys, scenario.load.isVaried) = (100, 24, true)
+        return scenario
+    }
+
+    /// Each node fails in turn, so the log's leader does too.
+    private static func failoverReads(_ name: String, nodes: Int, replicas: Int) -> Scenario {
+        var steps: [Step] = [.stopWrites, .run(100)]
+        for node in 0..<nodes {
+            for (fault, remedy) in [(Step.pause(node), Step.resume(node)), (.crash(node), .start(node))] {
+                steps += [.beginTimes, fault, .run(1500), .endReadTimes(100), remedy, .settle(60_000), .run(200)]
+            }
+        }
+        return withGateways(Scenario(name, nodes: nodes, replicas: replicas, steps))
+    }
+
+    private static func withGateways(_ scenario: Scenario) -> Scenario {
+        var scenario = scenario
+        scenario.gateways = 2
         return scenario
     }
 
@@ -431,6 +463,19 @@ extension Scenario {
                     .pause(2), .run(300), .resume(2), .run(1000), .pause(1), .run(2500), .resume(1), .settle(60_000),
                     .crash(3), .run(2000), .start(3), .settle(60_000), .cut(from: 4, to: 0), .run(400), .heal,
                     .settle(60_000), .partition([0], [1, 2, 3, 4]), .run(2000), .heal, .settle(60_000),
+                ]
+            )
+        ),
+        failoverReads("reads during a failover", nodes: 3, replicas: 1),
+        failoverReads("reads during a failover with two replicas", nodes: 4, replicas: 2),
+        withGateways(
+            Scenario(
+                "gateways through planned changes",
+                nodes: 4,
+                [
+                    .beginStrict, .stop(0), .awaitEnd(0, 20_000), .start(0), .settle(60_000), .restart(1),
+                    .awaitSuccessor(1, 5000), .settle(60_000), .addNode, .settle(60_000), .drain(2),
+                    .awaitEnd(2, 60_000), .run(500), .endStrict,
                 ]
             )
         ),
@@ -624,6 +669,27 @@ extension Scenario {
                 scenario.steps.insert(.flushOther, at: place)
             }
         }
+        if !isPlain { scenario.drawClientHabits(seed: seed) }
         return scenario
+    }
+
+    /// Half of the seeds have gateways, and a quarter have clients that give up and retry elsewhere.
+    private mutating func drawClientHabits(seed: UInt64) {
+        var random = Xoshiro256(seed: seed ^ 0x6761_7465)
+        if Bool.random(using: &random) { load.readers = 2 }
+        // The old program does not recognize abandoned writes.
+        if Int.random(in: 0..<4, using: &random) == 0, program == .newest {
+            load.timeoutMilliseconds = [100, 200, 500, 1000].randomElement(using: &random)
+        }
+        guard Bool.random(using: &random) else { return }
+        gateways = 2
+        let fault: Step =
+            Bool.random(using: &random) ? .restartGateways : .pauseGateways(.random(in: 50...3000, using: &random))
+        // Not while requests are timed.
+        let places = steps.indices.filter { index in
+            let marks = steps[..<index].map(\.text)
+            return marks.count { $0 == "beginTimes" } == marks.count { $0.hasPrefix("endTimes") }
+        }
+        steps.insert(fault, at: places.randomElement(using: &random) ?? 0)
     }
 }

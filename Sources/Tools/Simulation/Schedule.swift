@@ -43,10 +43,12 @@ package struct Schedule: Sendable {
         if scenario.partition != .safe { options.append("partition=\(scenario.partition)") }
         if scenario.reads != .primary { options.append("reads=\(scenario.reads)") }
         if scenario.zones != 0 { options.append("zones=\(scenario.zones)") }
+        if scenario.gateways != 0 { options.append("gateways=\(scenario.gateways)") }
         if scenario.clients != 8 { options.append("clients=\(scenario.clients)") }
         let (load, usual) = (scenario.load, Load())
         if load.registerKeys != usual.registerKeys { options.append("keys=\(load.registerKeys)") }
         if load.isVaried { options.append("varied=true") }
+        if load.readers != 0 { options.append("readers=\(load.readers)") }
         if load.valueBytesMax != usual.valueBytesMax { options.append("values=\(load.valueBytesMax)") }
         if load.largeOneIn != usual.largeOneIn { options.append("largeOneIn=\(load.largeOneIn)") }
         if load.memoryBytes != usual.memoryBytes { options.append("memory=\(load.memoryBytes)") }
@@ -100,9 +102,11 @@ package struct Schedule: Sendable {
         case "program": scenario.program = ClusterVersion(UInt16(try count(1...Int(ClusterVersion.newest.number))))
         case "finalizeDelay": scenario.finalizeDelayMilliseconds = UInt64(try count(0...1_000_000))
         case "zones": scenario.zones = try count(0...64)
+        case "gateways": scenario.gateways = try count(0...64)
         case "clients": scenario.clients = try count(0...1000)
         case "keys": scenario.load.registerKeys = try count(1...1_000_000)
         case "varied": scenario.load.isVaried = try flag()
+        case "readers": scenario.load.readers = try count(0...1000)
         case "values": scenario.load.valueBytesMax = try count(0...1_000_000)
         case "largeOneIn": scenario.load.largeOneIn = try count(0...1_000_000)
         case "memory": scenario.load.memoryBytes = try count(1_000_000...1_000_000_000)

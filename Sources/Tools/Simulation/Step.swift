@@ -38,6 +38,10 @@ extension Scenario.Step {
         case .flushLater(let seconds): "flushLater \(seconds)"
         case .beginTimes: "beginTimes"
         case .endTimes(let limit): "endTimes \(limit)"
+        case .endReadTimes(let limit): "endReadTimes \(limit)"
+        case .stopWrites: "stopWrites"
+        case .restartGateways: "restartGateways"
+        case .pauseGateways(let milliseconds): "pauseGateways \(milliseconds)"
         case .restart(let node): "restart \(name(node))"
         case .awaitSuccessor(let node, let limit): "awaitSuccessor \(name(node)) \(limit)"
         case .saveOnStop: "saveOnStop"
@@ -110,6 +114,10 @@ extension Scenario.Step {
         case "flushLater": self = .flushLater(try words.number("a number of seconds"))
         case "beginTimes": self = .beginTimes
         case "endTimes": self = .endTimes(try words.number("a time"))
+        case "endReadTimes": self = .endReadTimes(try words.number("a time"))
+        case "stopWrites": self = .stopWrites
+        case "restartGateways": self = .restartGateways
+        case "pauseGateways": self = .pauseGateways(try words.number("a time"))
         case "restart": self = .restart(try words.node())
         case "awaitSuccessor": self = .awaitSuccessor(try words.node(), try words.number("a time"))
         case "saveOnStop": self = .saveOnStop
@@ -177,7 +185,8 @@ extension Scenario.Step {
         case .run, .settle, .addNode, .heal, .flushAll, .flushOther, .flushLater, .loss, .lossOfAll, .slow, .late,
             .beginStrict,
             .endStrict, .beginTimes, .endTimes, .startAll, .removeClones, .allowSecondCluster, .awaitService,
-            .keepLeases, .awaitVersion, .awaitReplicas, .bearLoad, .watchResync, .compareReplicas, .saveOnStop:
+            .keepLeases, .awaitVersion, .awaitReplicas, .bearLoad, .watchResync, .compareReplicas, .saveOnStop,
+            .endReadTimes, .stopWrites, .restartGateways, .pauseGateways:
             []
         }
     }

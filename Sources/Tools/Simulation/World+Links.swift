@@ -18,6 +18,10 @@ extension World {
             worker: thread.worker
         )
         hello.versions = Frame.oldestVersion...process.program.peerProtocol
+        if process.gateway != nil {
+            hello.versions = Frame.version...Frame.version
+            (hello.lane, hello.worker) = (.gateway, thread.index == 0 ? GatewayLink.topologyWorker : thread.worker)
+        }
         return hello
     }
 
@@ -126,7 +130,7 @@ extension World {
         for connection in list {
             let isOpener = isOpener(connection, process, thread)
             let bytes = isOpener ? connection.atOpener.takeOutput() : connection.atAcceptor.takeOutput()
-            if areOutdated, thread.rules.carriesAnswers(connection.id) {
+            if areOutdated, thread.rules.carriesAnswers(connection.id) || thread.gatewayLinks[connection.id] != nil {
                 close(connection, by: process, thread)
             } else if !bytes.isEmpty, thread.links[connection.id] != nil {
                 transmit(bytes, connection, toOpener: !isOpener)
@@ -240,7 +244,7 @@ extension World {
         var thread = process.threads[toOpener ? connection.openerThread : connection.acceptorThread]
         var isAdmitting = false
         bytes.withUnsafeBytes { raw in
-            if thread.role == .worker {
+            if thread.role == .worker, thread.gatewayLinks[connection.id] == nil {
                 let (worker, now) = (process.workers[thread.index - 1], process.node.instant(at: time))
                 worker.plane.noteProgress(of: toOpener ? connection.peer : connection.acceptorPeer, now: now)
                 worker.plane.expect(raw)
@@ -255,7 +259,12 @@ extension World {
                     if frames[Int(kind.rawValue)] <= options.samplesPerKind {
                         samples.append(Array(raw[(offset - count)..<offset]))
                     }
-                    if kind == .hello {
+                    if thread.index == 0, let gateway = process.gateway {
+                        try follow(kind, body, gateway, process)
+                    } else if thread.gatewayLinks[connection.id] != nil {
+                        let frame = UnsafeRawBufferPointer(rebasing: raw[(offset - count)..<offset])
+                        try serveGateway(frame, connection, process, thread)
+                    } else if kind == .hello {
                         let hello = try Hello(body)
                         if toOpener {
                             greet(connection, hello, process, thread)
@@ -293,10 +302,11 @@ extension World {
     }
 
     private func accept(_ connection: Connection, _ hello: Hello, _ process: Process) {
+        if hello.lane == .gateway, process.program > .first { return acceptGateway(connection, hello, process) }
         let peer = tell(process) { $0.admit(hello, &$1) }
         let thread: SimulatedThread
         switch hello.lane {
-        case .control, .exchange, .gossip: thread = process.threads[0]
+        case .control, .exchange, .gossip, .gateway: thread = process.threads[0]
         case .data where hello.worker == Hello.replicationWorker: thread = process.replicationThread
         case .data: thread = process.threads[1 + Int(hello.worker) % process.workers.count]
         }
@@ -355,6 +365,7 @@ extension World {
         if thread.role == .worker {
             work(process, thread) { isUp ? $0.connected(to: peer, &$1) : $0.disconnected(from: peer, &$1) }
         }
+        if process.gateway != nil { return }
         schedule(.post(process, thread: 0, .connection(peer: peer, worker: thread.worker, isUp: isUp)), after: 20_000)
     }
 
@@ -386,6 +397,7 @@ extension World {
     }
 
     private func noteEnd(of connection: Connection, _ process: Process, _ thread: SimulatedThread) {
+        noteGatewayEnd(of: connection, process, thread)
         follow(thread.rules.ended(connection.id, now: now(process).instant), process, thread)
     }
 

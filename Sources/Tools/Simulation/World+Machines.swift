@@ -214,13 +214,16 @@ extension World {
 
     /// SIGCONT.
     package func resume(_ index: Int) {
-        guard let process = nodes[index].process, process.isPaused else { return }
-        log("\(nodes[index].name) goes on")
-        nodes[index].clock.setFrozen(false, at: time)
+        if let process = nodes[index].process, process.isPaused { resume(process) }
+    }
+
+    func resume(_ process: Process) {
+        log("\(process.node.name) goes on")
+        process.node.clock.setFrozen(false, at: time)
         process.isPaused = false
         process.resumedAt = time
         if time - process.pausedAt >= AbandonmentWatch.stallMilliseconds * 1_000_000 {
-            for worker in process.workers { worker.plane.noteStall(now: nodes[index].instant(at: time)) }
+            for worker in process.workers { worker.plane.noteStall(now: process.node.instant(at: time)) }
         }
         let backlog = process.backlog
         process.backlog = []

@@ -37,6 +37,8 @@ package struct WorldOptions: Sendable {
     package var reads = ReadPlace.primary
     /// The machines are dealt out to so many zones; 0: they have none.
     package var zones = 0
+    /// If there are any, every other client uses one.
+    package var gateways = 0
     package var load = Load()
     package var clients = 8
     /// Clients that ask for keys which nobody has made yet.
@@ -65,6 +67,8 @@ package final class World {
     var races: [Int: Race] = [:]
     var network = Network()
     var nodes: [SimulatedNode] = []
+    /// Each has the index of the member's machine that it runs on.
+    var gatewayMachines: [SimulatedNode] = []
     /// The machines that members name as seeds at their next start.
     var seeds: [Int]
     var processes: [Process] = []
@@ -85,6 +89,7 @@ package final class World {
     /// Whole frames as they were received.
     var samples: [[UInt8]] = []
     var isWorkloadRunning = false
+    var areWritesStopped = false
     var monitor = Monitor()
 
     package init(_ options: WorldOptions) {
@@ -106,9 +111,9 @@ package final class World {
 
     /// Processes, their connections and their clients know each other, and would keep each other.
     deinit {
-        for node in nodes { (node.process, node.handOver) = (nil, nil) }
+        for node in nodes + gatewayMachines { (node.process, node.handOver) = (nil, nil) }
         for process in processes {
-            process.threads = []
+            (process.threads, process.gateway) = ([], nil)
             process.clients = []
         }
     }
@@ -311,8 +316,12 @@ package final class World {
     private func wake(_ process: Process, _ thread: SimulatedThread) {
         thread.wakeAt = nil
         switch thread.role {
-        case .control: refreshClients(process)
-        case .worker: work(process, thread) { $0.advance(&$1) }
+        case .control: if process.gateway == nil { refreshClients(process) }
+        case .worker:
+            work(process, thread) { plane, turn in
+                plane.advance(&turn)
+                thread.feed.advance(plane.topology, &turn)
+            }
         case .replication: break
         }
         connect(process, thread)
@@ -322,7 +331,12 @@ package final class World {
     private func take(_ message: ThreadMessage, _ process: Process, _ thread: SimulatedThread) {
         switch message {
         case .topology(let topology):
-            if thread.role == .worker { work(process, thread) { $0.adopt(topology, &$1) } }
+            if thread.role == .worker {
+                work(process, thread) { plane, turn in
+                    plane.adopt(topology, &turn)
+                    thread.feed.advance(topology, &turn)
+                }
+            }
             adopt(topology, process, thread)
         case .complete(let completions):
             for completion in completions { work(process, thread) { $0.complete(completion, &$1) } }
@@ -345,7 +359,7 @@ package final class World {
         finishTurn(process, thread)
     }
 
-    private func post(_ message: ThreadMessage, to thread: Int, of process: Process) {
+    func post(_ message: ThreadMessage, to thread: Int, of process: Process) {
         var delay =
             UInt64.random(in: 0..<100, using: &random) == 0
             ? UInt64.random(in: 100_000...3_000_000, using: &random) : UInt64.random(in: 2000...60_000, using: &random)
@@ -363,7 +377,9 @@ package final class World {
 
     /// Carries out what a turn wants done, and sets the next wake.
     func finishTurn(_ process: Process, _ thread: SimulatedThread) {
-        if thread.index == 0 {
+        if let gateway = process.gateway {
+            if thread.index == 0 { advance(gateway, process) } else { deliverWorker(process, thread) }
+        } else if thread.index == 0 {
             tell(process) { _, _ in }
             if process.control.mayAdvance(to: now(process).instant) {
                 tell(process) { $0.advance(&$1) }
@@ -390,13 +406,17 @@ package final class World {
 
     func schedule(_ process: Process, _ thread: SimulatedThread) {
         var next: UInt64
-        if thread.index == 0 {
+        if thread.index == 0, let gateway = process.gateway {
+            next = process.node.time(of: gateway.follower.nextDeadline)
+        } else if thread.index == 0 {
             next = process.node.time(of: process.control.nextDeadline)
             if !process.isOpen || process.control.lifecycle.needsPolling { next = min(next, time + 20_000_000) }
         } else if thread.role == .replication {
             next = process.node.time(of: process.replication.nextDeadline)
         } else {
-            next = process.node.time(of: process.workers[thread.index - 1].plane.nextDeadline)
+            next = process.node.time(
+                of: min(process.workers[thread.index - 1].plane.nextDeadline, thread.feed.nextDeadline)
+            )
         }
         next = min(next, process.node.time(of: thread.rules.nextDeadline), thread.patientUntil, thread.corkedUntil)
         guard next != .max else { return }

@@ -167,6 +167,8 @@ private struct FrameFuzzer {
             default: break
             }
         case .offer, .learn, .pull, .refusal, .end: _ = try SliceMessage(kind, body)
+        case .topologyRequest: _ = try TopologyRequest(body)
+        case .topology: _ = try TopologyUpdate(body)
         case .exchange, .exchangeReply: break
         default:
             guard case .log(let message, let stamp) = try ControlMessage(kind, body) else { return }

@@ -86,6 +86,9 @@ struct Cluster: ParsableCommand {
     @Option(help: "Number of zones that the nodes are spread over.")
     var zones: Int?
 
+    @Option(help: "Number of gateways, which half of the clients use.")
+    var gateways: Int?
+
     @Option(help: "Milliseconds after which a client closes its connection and carries on at any node.")
     var clientTimeout: UInt64?
 
@@ -97,6 +100,7 @@ struct Cluster: ParsableCommand {
             throw ValidationError("unknown scenario '\(scenario)'; --help lists the scenarios")
         }
         if let zones, zones < 0 { throw ValidationError("--zones must not be negative") }
+        if let gateways, gateways < 0 { throw ValidationError("--gateways must not be negative") }
         if let clientTimeout, !Load.timeoutMillisecondsRange.contains(clientTimeout) {
             throw ValidationError("--client-timeout must be in \(Load.timeoutMillisecondsRange)")
         }
@@ -127,6 +131,7 @@ struct Cluster: ParsableCommand {
             }
             if let reads { for index in chosen.indices { chosen[index].reads = reads } }
             if let zones { for index in chosen.indices { chosen[index].zones = zones } }
+            if let gateways { for index in chosen.indices { chosen[index].gateways = gateways } }
             if let clientTimeout {
                 for index in chosen.indices { chosen[index].load.timeoutMilliseconds = clientTimeout }
             }

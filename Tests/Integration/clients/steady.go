@@ -20,12 +20,18 @@ func main() {
 			fmt.Println("FAILED", found)
 		}
 	}
+	wrote := func(problem error) bool {
+		if problem != nil {
+			fmt.Println("FAILED write:", problem)
+		}
+		return problem == nil
+	}
 	ended := make(chan bool)
 	go func() {
 		io.Copy(io.Discard, os.Stdin)
 		close(ended)
 	}()
-	expect(cache.Set(item(0)), nil)
+	isStored := wrote(cache.Set(item(0)))
 	for cycle := 0; ; cycle++ {
 		select {
 		case <-ended:
@@ -33,12 +39,17 @@ func main() {
 			return
 		case <-time.After(50 * time.Millisecond):
 		}
-		_, err := cache.Get(item(cycle).Key)
-		expect(err, nil)
-		expect(cache.Set(item(cycle+1)), nil)
-		expect(cache.Delete(item(cycle).Key), nil)
-		_, err = cache.Get(item(cycle).Key)
-		expect(err, memcache.ErrCacheMiss)
+		// After a write that failed, a key may be there or not.
+		if isStored {
+			_, err := cache.Get(item(cycle).Key)
+			expect(err, nil)
+		}
+		wasStored := isStored
+		isStored = wrote(cache.Set(item(cycle + 1)))
+		if wasStored && wrote(cache.Delete(item(cycle).Key)) {
+			_, err := cache.Get(item(cycle).Key)
+			expect(err, memcache.ErrCacheMiss)
+		}
 		if cycle == 0 {
 			fmt.Println("ready")
 		}

@@ -27,6 +27,9 @@ key:
 users:
   # A secret with the entry users, written by 'henge user add'. If empty, clients need no password.
   existingSecret: ""
+gateways:
+  # A secret with the entry gateways, written by 'henge gateway-key add'. If empty, no gateway can connect.
+  existingSecret: ""
 tls:
   # A secret of the type kubernetes.io/tls. It opens port 11214.
   existingSecret: ""

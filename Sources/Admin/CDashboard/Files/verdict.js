@@ -48,8 +48,9 @@ function connection() {
     withCommands("Remote access requires a token, even for reading; see 'henge token --help'"));
 }
 
-const about = ({members, replicas, node}) => listed(
+const about = ({members, replicas, node, gateways}) => listed(
   counted(members.filter(member => member.lifecycle !== 'left').length, 'node'),
+  gateways ? counted(gateways, 'gateway') : undefined,
   `${counted(replicas, 'replica')} per item configured`,
   `reported by ${printable(node, 30)}${isOld() ? ` ${age()} ago` : ', live'}`);
 

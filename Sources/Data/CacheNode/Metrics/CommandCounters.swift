@@ -36,6 +36,10 @@ package struct CommandCounters: Counts, Hashable {
     package var overtaken: UInt64 = 0
     /// Overdue writes of clients that had closed their connections.
     package var abandonedWrites: UInt64 = 0
+    /// Reads that were answered by a second attempt, because the first node was silent or did not serve the slice.
+    package var failoverReads: UInt64 = 0
+    /// Gateways' requests that their keys did not allow.
+    package var denied: UInt64 = 0
     package var logins: UInt64 = 0
     package var refusedLogins: UInt64 = 0
 
@@ -49,6 +53,8 @@ package struct CommandCounters: Counts, Hashable {
         served += routing.served
         outdated += routing.outdated
         overtaken += routing.overtaken
+        failoverReads += routing.failoverReads
+        denied += routing.denied
     }
 }
 
@@ -61,4 +67,6 @@ struct RoutingCounters {
     var served: UInt64 = 0
     var outdated: UInt64 = 0
     var overtaken: UInt64 = 0
+    var failoverReads: UInt64 = 0
+    var denied: UInt64 = 0
 }

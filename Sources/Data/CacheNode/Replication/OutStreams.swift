@@ -48,6 +48,8 @@ struct OutStreams {
     }
 
     private(set) var all: [OutStream] = []
+    /// See `EntryFrame.isTentative`.
+    var areEntriesTentative = false
     /// No offers before this moment: somebody refused.
     private var retryAt = Instant(nanoseconds: 0)
 
@@ -159,6 +161,7 @@ struct OutStreams {
                     request: request,
                     asker: all[index].copy + 1 == answerer ? asker : nil,
                     kind: kind,
+                    isTentative: areEntriesTentative,
                     in: &buffer
                 )
                 if let payload {
@@ -192,6 +195,7 @@ struct OutStreams {
                 sequence: stream.next,
                 mark: mark,
                 kind: kind,
+                isTentative: areEntriesTentative,
                 in: &$0
             )
             write(&$0)

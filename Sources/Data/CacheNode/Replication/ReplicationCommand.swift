@@ -57,12 +57,26 @@ package enum ReplicationCommand: Sendable {
     case discardItems(expiringFrom: UInt32)
     case readRequest(ReadRequest, from: PeerNumber, slot: NodeSlot)
     case readPermit(ReadPermit, from: NodeSlot)
+    /// The tables so far have all entries that were committed when these rounds began.
+    case readRoundsConfirmed([ReadRound])
     /// The limit on received resync data; 0 is none.
     case rebalanceRate(bytesPerSecond: Int)
     /// Reply with `answer`.
     case ask(SliceQuestion, logNumber: Int)
     /// Reply with `confirmed`.
     case confirm(UInt64)
+}
+
+/// One of a shard's `ConfirmationRounds`.
+package struct ReadRound: Hashable, Sendable {
+    /// Names the shard.
+    package var firstSlice: Int
+    package var number: UInt64
+
+    package init(firstSlice: Int, number: UInt64) {
+        self.firstSlice = firstSlice
+        self.number = number
+    }
 }
 
 /// A request for a list of slices.
@@ -96,6 +110,7 @@ package enum ReplicationSignal: Sendable {
     /// To be sent on the control lane.
     case readRequest(ReadRequest, to: NodeSlot)
     case readPermit(ReadPermit, to: PeerNumber)
+    case wantsReadRound(ReadRound)
     case answer(SliceQuestion, [Range<Int>], logNumber: Int)
     case confirmed(UInt64)
     case checkpoint(StoreCheckpoint)

@@ -115,6 +115,11 @@ package struct ReplicationPlane: ~Copyable {
             }
         case .readRequest(let request, let peer, let slot): return receive(request, from: peer, in: slot, &turn)
         case .readPermit(let permit, let primary): return shards.withEach { $0.take(permit, from: primary) }
+        case .readRoundsConfirmed(let rounds):
+            for round in rounds {
+                shards.withShard(shards.index(of: round.firstSlice)) { $0.confirmRound(round.number) }
+            }
+            return
         case .rebalanceRate(let bytesPerSecond): pacer.bytesPerSecond = bytesPerSecond
         case .ask(let question, let logNumber):
             turn.signals.append(.answer(question, answer(question, now: now), logNumber: logNumber))

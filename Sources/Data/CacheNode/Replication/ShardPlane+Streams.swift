@@ -34,7 +34,8 @@ extension ShardPlane {
         recordChange(hash, at: mark, state)
         state.pointee.keeper.write(
             EntryFrame.digest(hash: hash, version: version),
-            isAnsweredByCopy: asker != nil && configuration.rules.countsReplicaReplies
+            // A replica acknowledges it to the `asker`, or shows it during a failover, before this node hears of that.
+            isAnsweredByCopy: (asker != nil || pullsResyncs) && configuration.rules.countsReplicaReplies
         )
         return state.pointee.awaitsReaders
             || state.pointee.acknowledgedPosition < state.pointee.keeper.mark.position
@@ -248,7 +249,9 @@ extension ShardPlane {
             written = (0, due)
         case .snapshot: try applySnapshot(&reader, slice, now: turn.now)
         case .part: try applyPart(&reader, slice, now: turn.now)
-        case .snapshotEnd: try finishResync(&reader, slice, at: entry.mark, now: turn.now)
+        case .snapshotEnd:
+            try finishResync(&reader, slice, at: entry.mark, now: turn.now)
+            state.pointee.noteApplied(from: 0, isTentative: entry.isTentative)
         case .handOver:
             let epoch = try reader.epoch()
             let marks = try SliceMarks(&reader)
@@ -268,6 +271,7 @@ extension ShardPlane {
             if let asker = entry.asker { answer(asker, request, &turn) }
         }
         if let written {
+            state.pointee.noteApplied(from: written.version, isTentative: entry.isTentative)
             _ = state.pointee.keeper.take(EntryFrame.digest(hash: written.hash, version: written.version))
             // A key that the stream names is as the holder has it, whatever the base says.
             if written.hash != 0 { state.pointee.source?.resync?.confirm(written.hash) }

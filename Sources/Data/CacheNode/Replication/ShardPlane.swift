@@ -42,6 +42,7 @@ package struct ShardPlane: ~Copyable {
     /// Reads at copies: this node's own, and those of what it serves.
     var reading: CopyReading
     var readers: ReaderWatch
+    private(set) var rounds = ConfirmationRounds()
     private(set) var stamps = VersionStamps()
     /// This node's present life.
     private(set) var life = Life(node: NodeID(high: 0, low: 0), generation: 0)
@@ -173,6 +174,12 @@ package struct ShardPlane: ~Copyable {
     /// Replicas that resync from this node are told so, and slow down.
     mutating func setClientsSlow(_ areSlow: Bool) { areClientsSlow = areSlow }
 
+    /// See `ConfirmationRounds.begin`.
+    mutating func beginRound(now: Instant) -> UInt64? { rounds.begin(now: now) }
+
+    /// The node has applied all that a quorum of voters had stored after the round began.
+    package mutating func confirmRound(_ number: UInt64) { rounds.confirm(number) }
+
     /// Begins to give away what it has, and takes nothing more.
     package mutating func stop() {
         placement.stop()
@@ -218,6 +225,9 @@ package struct ShardPlane: ~Copyable {
             lastFlushes.reset(local)
         }
         roles.refresh(local, state)
+        state.pointee.streams.areEntriesTentative =
+            pullsResyncs && services.epoch(local) > 0
+            && !state.pointee.keeper.awaitedCopies(state.pointee.view).isSubset(of: state.pointee.view.row.copies)
         if resyncs.update(local, count: state.pointee.streams.resyncCount) { invalidateCensus() }
         let holder = refreshCopy(local)
         let listener = services.epoch(local) > 0 ? AccessReports.listener(of: state.pointee.streams) : holder

@@ -40,6 +40,14 @@ struct SliceState {
     var servingSince = Instant(nanoseconds: 0)
     /// Whether answers wait until a copy that is none any more answers no reads.
     var awaitsReaders = false
+    /// Versions from here on came in tentative entries; `max` if the last write did not.
+    private(set) var tentativeVersion = UInt64.max
+
+    /// An entry has brought versions from `version` on.
+    @inline(__always)
+    mutating func noteApplied(from version: UInt64, isTentative: Bool) {
+        tentativeVersion = isTentative ? min(tentativeVersion, version) : .max
+    }
 
     // What each replicated write asks. Mutating, though they change nothing: else the keeper is copied for the call.
 

@@ -18,8 +18,9 @@ enum AbandonedWrite {
     /// A write that has waited this long is overdue. The shortest default timeout of a library is 100 ms, and the cluster
     /// times of two nodes may differ by 25 ms.
     static let overdueMilliseconds: UInt64 = 75
-    /// How often a primary may return one write. Without a limit, a slice that is written all the time would starve it.
-    static let refusalsMax = 2
+    /// How long a write that a primary has returned so often may still take to arrive. Without this, a slice that is written
+    /// all the time would starve it.
+    static func graceMilliseconds(refusals: UInt8) -> UInt64 { refusals < 2 ? 0 : 1 << UInt64(min(refusals, 16)) }
 
     @inline(__always)
     init(_ verb: RequestFrame.Verb) {

@@ -48,7 +48,7 @@ private struct Flush<Tag> {
     let tenant: UInt32?
     /// As the client gave it, made absolute, or the slices would be flushed at different moments.
     let exptime: Int64
-    let deadline: Instant
+    var deadline: Instant
     var slices: [Progress]
     /// How many slices are `missing`, and how many under way.
     var missingCount: Int
@@ -232,6 +232,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
         var index = 0
         while index < flushes.count {
             var isLeft = false
+            if routes.isCutOff { flushes[index].deadline = turn.now.instant }
             if turn.now.instant < flushes[index].deadline {
                 isLeft = flushes[index].run(shards, routes, worker: worker, &turn)
                 ask(index, routes, &turn)
@@ -309,6 +310,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
                 flushes[index].change(slice, to: .flushed)
             }
         }
+        if response.head.status == .denied { flushes[index].deadline = turn.now.instant }
         flushes[index].end(inquiry)
         settle(index, &turn, finish)
     }

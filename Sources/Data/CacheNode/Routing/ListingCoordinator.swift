@@ -80,7 +80,7 @@ struct ListingCoordinator<Tag>: ~Copyable {
     mutating func advance(_ routes: borrowing RouteTable, _ turn: inout Turn, finish: Finish) {
         let now = turn.now.instant
         for index in fetches.indices.reversed() where fetches[index].retryAt <= now {
-            if fetches[index].deadline <= now {
+            if fetches[index].deadline <= now || routes.isCutOff {
                 finish(fetches.remove(at: index).tag, nil)
             } else {
                 attempt(index, routes, &turn, finish)
@@ -142,6 +142,7 @@ struct ListingCoordinator<Tag>: ~Copyable {
         _ now: Instant,
         _ finish: Finish
     ) {
+        if head.status == .denied { return finish(fetches.remove(at: index).tag, nil) }
         guard head.status == .done else {
             fetches[index].retryAt = now.advanced(byMilliseconds: Self.retryMilliseconds)
             return

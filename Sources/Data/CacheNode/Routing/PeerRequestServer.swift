@@ -52,6 +52,9 @@ struct PeerRequestServer {
             }
             return
         }
+        if !frame.value.isEmpty, frame.isPlainRead, !shard.pointee.serves(slice) {
+            return readInFailover(frame, hash: hash, shard, link, routes, &turn)
+        }
         let later = frame.isRead ? 0 : shard.pointee.laterEpoch(than: frame.epoch, slice: slice)
         if later > 0 {
             counters.outdated += 1
@@ -80,6 +83,39 @@ struct PeerRequestServer {
         case .pending: break
         case .elsewhere(let hint): redirect(frame.id, slice: slice, hint: hint, link, routes, &turn)
         }
+    }
+
+    /// Serves a read that comes because the primary is silent.
+    @inline(never)
+    private func readInFailover(
+        _ frame: RequestFrame,
+        hash: UInt64,
+        _ shard: UnsafeMutablePointer<ShardPlane>,
+        _ link: UInt32,
+        _ routes: borrowing RouteTable,
+        _ turn: inout Turn
+    ) {
+        var reader = ByteReader(frame.value)
+        var answer = FailoverAnswer.unavailable
+        if let check = try? ReplicaCheck(&reader) {
+            answer = shard.pointee.readInFailover(frame, hash: hash, check, &turn)
+        }
+        var head = ReplyHead(.notHolder)
+        var value = ByteBuffer()
+        switch answer {
+        case .done(let outcome):
+            return turn.send(to: .link(link)) {
+                Self.appendResponse(frame.id, outcome.head, outcome.value(for: frame), to: &$0)
+            }
+        case .ask(let next, let check):
+            let life = next.flatMap { routes.topology.peer($0)?.life }
+            guard next == nil || life != nil else { break }
+            head = ReplyHead(.unverified)
+            check.append(to: &value)
+            if let life { value.append(life) }
+        case .unavailable: break
+        }
+        turn.send(to: .link(link)) { ResponseFrame(id: frame.id, head, value: value.bytes).append(to: &$0) }
     }
 
     /// Copies a value that may be stored in several parts directly into the frame.

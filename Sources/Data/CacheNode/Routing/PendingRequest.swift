@@ -43,10 +43,12 @@ struct PendingRequest<Tag> {
     /// The epoch in which a holder said that it serves the slice, where this node's topology does not know it yet.
     private var epoch: UInt32 = 0
     private(set) var state: RequestState
+    /// The serial of its attempt in `FailoverReads`; 0 if it has none.
+    var failoverSerial: UInt32 = 0
     private var bytes = UnsafeMutableRawBufferPointer(start: nil, count: 0)
     let since: Instant
     private(set) var deadline: Instant
-    private var sentAt = Instant(nanoseconds: 0)
+    private(set) var sentAt = Instant(nanoseconds: 0)
     /// How often a node said that it does not hold the slice, since the request was parked last.
     private var attempts = 0
 
@@ -70,6 +72,13 @@ struct PendingRequest<Tag> {
     /// The request as a frame, in the table's memory: good until another request is inserted after this one has left.
     @inline(__always)
     var frame: UnsafeRawBufferPointer { UnsafeRawBufferPointer(bytes) }
+
+    var decodedFrame: RequestFrame {
+        guard let decoded = try? RequestFrame(UnsafeRawBufferPointer(rebasing: frame[Frame.headerBytes...])) else {
+            preconditionFailure("an own request cannot be read back")
+        }
+        return decoded
+    }
 
     /// Where the copy of `Suspension.attachment` starts; it is valid as long as `frame`.
     @inline(__always)
@@ -137,7 +146,7 @@ struct PendingRequest<Tag> {
         let waited = min(now.instant.milliseconds(since: since), AbandonedWrite.overdueMilliseconds)
         let time = now.unixMilliseconds &+ AbandonedWrite.overdueMilliseconds &- waited
         bytes.storeBytes(
-            of: (refusalCount < AbandonedWrite.refusalsMax ? time : 0).littleEndian,
+            of: (time &+ AbandonedWrite.graceMilliseconds(refusals: refusalCount)).littleEndian,
             toByteOffset: RequestFrame.abandonableOffset(inFrame: frame),
             as: UInt64.self
         )
@@ -170,6 +179,7 @@ struct PendingRequest<Tag> {
     /// Makes a read wait, and entitles its next attempt to a value of this length.
     mutating func deferValue(of valueBytes: Int) {
         state = .deferred
+        failoverSerial = 0
         window = nil
         deadline = .distantFuture
         transferBytes = valueBytes

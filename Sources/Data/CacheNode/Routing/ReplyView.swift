@@ -10,7 +10,7 @@ struct ReplyView {
     var status: ReplyStatus { head.status }
 
     /// Whether it is an error that is not the client's fault.
-    var isFailure: Bool { status == .unknown || status == .busy || status == .outOfMemory }
+    var isFailure: Bool { status == .unknown || status == .busy || status == .outOfMemory || status == .denied }
 
     init(_ head: ReplyHead, value: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0)) {
         self.head = head

@@ -120,6 +120,11 @@ struct RequestTable<Tag>: ~Copyable {
     /// The request with that number, where it stays until it is removed.
     subscript(id: UInt64) -> UnsafeMutablePointer<PendingRequest<Tag>>? { row(of: id).map { rows[$0].request } }
 
+    /// The present number of the request in a row.
+    func identifier(ofRow row: Int) -> UInt64? {
+        row < rowCount && rows[row].isUsed ? identifier(row, rows[row].use) : nil
+    }
+
     private func row(of id: UInt64) -> Int? {
         let row = Int(id & 0xffff_ffff)
         guard row < rowCount, rows[row].use == UInt32(id >> 32), rows[row].isUsed else { return nil }

@@ -23,7 +23,9 @@ struct RouteTable: ~Copyable {
     private let inPlace = InPlace()
     private(set) var topology: Topology
     private(set) var own: PeerNumber
-    /// Where reads are served. Nil on a node without a store, which has no role in any slice.
+    /// The topology's.
+    private(set) var isCutOff = false
+    /// Where reads are served. Nil on a node without a store, which has no role in any slice. A gateway owns none.
     private let reads: ReadPlace?
     private let roles: UnsafeMutablePointer<SliceRole>
     /// Where a request that is sent on goes, for each slice.
@@ -35,6 +37,9 @@ struct RouteTable: ~Copyable {
 
     /// Whether a replica may respond to a write in the primary's place.
     var mayReplicasRespond: Bool { areAllConnected && !topology.needsPrimaryResponses }
+
+    /// Whether there are replicas that can answer for a silent primary.
+    var hasFailoverReads: Bool { topology.clusterVersion > .first && topology.copies > 1 }
 
     init(_ topology: Topology, reads: ReadPlace?) {
         self.topology = topology
@@ -75,7 +80,7 @@ struct RouteTable: ~Copyable {
 
     mutating func adopt(_ topology: Topology) {
         self.topology = topology
-        own = topology.own
+        (own, isCutOff) = (topology.own, topology.isCutOff)
         refreshRoles()
         refreshConnected()
     }

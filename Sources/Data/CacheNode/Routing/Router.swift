@@ -10,7 +10,7 @@ import PeerProtocol
 //
 // A request that leaves the call stack lives in one table until it is answered. Being wrong about who holds a slice
 // costs a hop: the asked node says who does. While nobody serves a slice (a cut over, a crash that is not yet certain)
-// requests wait here.
+// requests wait here. Plain reads also try the replicas then (`FailoverReads`).
 //
 // Large values first wait for the window to their primary (`TransferWindows`). A read whose value fits neither the link nor
 // its caller is deferred: only the value's size is kept, and the read is repeated when the caller has reserved room for it.
@@ -39,6 +39,8 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     private var flushes: Flushes
     private var listings: Listings
     private var parked: [UInt64] = []
+    private var silent = SilentPeers()
+    private var failover = FailoverReads()
     private var windows: TransferWindows
     private var deferredCount = 0
     private var progress = ProgressReporter()
@@ -70,10 +72,11 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         prefetcher = BatchPrefetcher(shards)
         server = PeerRequestServer(worker: worker, shards: shards, configuration: configuration)
         windows = TransferWindows(bytesMax: configuration.buffers.windowBytes)
-        routes = RouteTable(topology, reads: table?.reads)
+        routes = RouteTable(topology, reads: table?.reads ?? configuration.gatewayReads)
         requests = RequestTable(firstUse: firstUse)
         flushes = Flushes(worker: worker, shards: shards, timeoutMilliseconds: configuration.requestMilliseconds)
         listings = Listings(shards: shards, timeoutMilliseconds: configuration.requestMilliseconds)
+        restartTickets(topology)
     }
 
     deinit {
@@ -106,11 +109,16 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     // MARK: - Topology and connections
 
+    /// Tickets must differ between the workers of all nodes and gateways, and between their generations.
+    private mutating func restartTickets(_ topology: Topology) {
+        guard let life = topology.ownLife else { return }
+        // Far enough below `GatewayAccess.ticketBit` never to reach it.
+        lastTicket = KeyHash.mix(life.node.low ^ KeyHash.mix(life.generation ^ KeyHash.mix(UInt64(worker) + 1))) >> 2
+    }
+
     /// A new topology: whoever waits for a node that holds the slice no longer is sent on.
     mutating func adopt(_ topology: Topology, _ delegate: inout Delegate, _ turn: inout Turn) {
-        if routes.topology.ownLife != topology.ownLife, let life = topology.ownLife {
-            lastTicket = KeyHash.mix(life.node.low ^ KeyHash.mix(life.generation ^ KeyHash.mix(UInt64(worker) + 1)))
-        }
+        if routes.topology.ownLife != topology.ownLife { restartTickets(topology) }
         routes.adopt(topology)
         retry(&delegate, &turn)
         for id in requests.identifiers {
@@ -133,6 +141,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     /// The connection to a member broke: what was on it has an unknown fate.
     mutating func disconnected(from peer: PeerNumber, _ turn: inout Turn) {
         routes.disconnect(peer)
+        silent.forget(peer)
         for id in requests.identifiers {
             guard let request = requests[id], case .forwarded(let asked) = request.pointee.state else { continue }
             // It may have been the copy that was to answer.
@@ -474,9 +483,13 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     /// Sends a request to the node that is said to hold its slice, or parks it.
     private mutating func forward(_ id: UInt64, to peer: PeerNumber, _ turn: inout Turn) {
         guard let request = requests[id] else { return }
-        guard peer != .none, peer != routes.own, routes.isConnected(to: peer) else {
+        guard peer != .none, peer != routes.own, routes.isConnected(to: peer), !routes.isCutOff else {
             park(id, turn.now.instant)
             return
+        }
+        // What is sent to a silent node piles up on its link, while the replicas let the clients go on.
+        if silent.contains(peer), failOver(id, request, turn.now.instant), turn.backlog.bytes(for: peer) > 0 {
+            return park(id, turn.now.instant)
         }
         let isAnswerable =
             routes.mayReplicasRespond && request.pointee.isCarriedOutOnce && !request.pointee.mayBeDone
@@ -520,9 +533,12 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         retryAt = .distantFuture
         for id in waiting {
             guard let request = requests[id], case .parked = request.pointee.state else { continue }
-            if request.pointee.deadline <= turn.now.instant {
+            if request.pointee.deadline <= turn.now.instant || routes.isCutOff {
                 giveUp(id, request, &delegate, turn.now.instant)
                 continue
+            }
+            if turn.now.instant.milliseconds(since: request.pointee.since) >= FailoverReads.parkedMilliseconds {
+                failOver(id, request, turn.now.instant)
             }
             if request.pointee.isBackingOff(turn.now.instant) {
                 parked.append(id)
@@ -574,10 +590,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         if request.pointee.mayBeDone, request.pointee.isRemembered {
             request.pointee.sign(after: &lastTicket, turn.now.instant)
         }
-        let body = UnsafeRawBufferPointer(rebasing: request.pointee.frame[Frame.headerBytes...])
-        guard let frame = try? RequestFrame(body) else {
-            preconditionFailure("an own request cannot be read back")
-        }
+        let frame = request.pointee.decodedFrame
         let hash = KeyHash.hash(frame.key)
         let index = shards.index(of: request.pointee.slice)
         let shard = shards.lock(index)
@@ -597,6 +610,81 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             shards.unlock(index)
             forward(id, to: hint, &turn)
         }
+    }
+
+    // MARK: - Reads at replicas
+
+    /// Has the replicas asked too, if it is a plain read. Returns whether they are.
+    @discardableResult
+    private mutating func failOver(_ id: UInt64, _ request: Pending, _ now: Instant) -> Bool {
+        guard request.pointee.isPlainRead, routes.hasFailoverReads, configuration.rules.readsFailOver else {
+            return false
+        }
+        if request.pointee.failoverSerial == 0 {
+            request.pointee.failoverSerial = failover.begin(for: id, slice: request.pointee.slice, now: now)
+        }
+        return true
+    }
+
+    /// The read that an attempt belongs to. If that has ended, so does the attempt.
+    private mutating func read(of attempt: UInt64) -> (id: UInt64, request: Pending)? {
+        let (row, serial) = FailoverReads.origin(of: attempt)
+        guard let id = requests.identifier(ofRow: row), let request = requests[id],
+            request.pointee.failoverSerial == serial
+        else {
+            failover.end(attempt)
+            return nil
+        }
+        return (id, request)
+    }
+
+    @inline(never)
+    private mutating func askReplicas(_ delegate: inout Delegate, _ turn: inout Turn) {
+        let now = turn.now.instant
+        for attempt in failover.takeDue(now: now) {
+            guard let (id, request) = read(of: attempt),
+                let (peer, check) = failover.nextStep(attempt, routes, silent, now: now)
+            else { continue }
+            let frame = request.pointee.decodedFrame
+            guard peer == routes.own, let shards else {
+                if shards?.withShard(of: request.pointee.slice, { $0.serves(request.pointee.slice) }) == true {
+                    // The client's earlier write may be pending here.
+                    failover.restart(attempt, now: now)
+                } else {
+                    FailoverReads.send(frame, as: attempt, check, to: peer, &turn)
+                }
+                continue
+            }
+            let index = shards.index(of: request.pointee.slice)
+            switch shards.lock(index).pointee.readInFailover(frame, hash: KeyHash.hash(frame.key), check, &turn) {
+            case .done(let outcome):
+                counters.failoverReads += 1
+                failover.end(attempt)
+                finish(id, ReplyView(outcome), .answered, &delegate, now)
+            case .ask(let next, let check): failover.proceed(attempt, to: next, check, now: now)
+            case .unavailable: failover.restart(attempt, now: now)
+            }
+            shards.unlock(index)
+        }
+    }
+
+    @inline(never)
+    private mutating func receive(
+        ofReplica response: ResponseFrame,
+        from peer: PeerNumber,
+        _ delegate: inout Delegate,
+        _ now: Instant
+    ) {
+        guard let (id, request) = read(of: response.id) else { return }
+        switch response.head.status {
+        case .hit, .miss:
+            counters.failoverReads += 1
+            finish(id, ReplyView(response.head, value: response.value), .answered, &delegate, now)
+        case .deferred where response.isValueSize && request.pointee.returnsValue:
+            deferValue(id, request, valueBytes: Int(response.head.number), &delegate, now)
+        default: return failover.receive(response, from: peer, routes.topology, now: now)
+        }
+        failover.end(response.id)
     }
 
     // MARK: - Answers
@@ -641,6 +729,9 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             }
             return
         }
+        if FailoverReads.isAttempt(response.id) {
+            return receive(ofReplica: response, from: peer, &delegate, turn.now.instant)
+        }
         guard let request = requests[response.id], case .forwarded(let asked) = request.pointee.state,
             asked == peer || request.pointee.isAnswerable
         else { return }
@@ -661,8 +752,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             dispatch(response.id, request, to: asked, &delegate, &turn)
         case .unknown:
             lost(response.id, &turn)
-        case .deferred
-        where request.pointee.returnsValue && (1...UInt64(Frame.bodyBytesMax)).contains(response.head.number):
+        case .deferred where request.pointee.returnsValue && response.isValueSize:
             deferValue(response.id, request, valueBytes: Int(response.head.number), &delegate, turn.now.instant)
         case .forgotten:
             counters.ambiguous += 1
@@ -741,6 +831,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     /// Bytes have come from a member's worker.
     mutating func noteProgress(of peer: PeerNumber, now: Instant) {
+        silent.hear(peer, now: now)
         if let table { progress.note(peer, to: table, now: now) }
     }
 
@@ -818,6 +909,24 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         }
     }
 
+    /// The same for a gateway's request.
+    mutating func serve(
+        _ body: UnsafeRawBufferPointer,
+        ofGateway access: GatewayAccess,
+        from peer: PeerNumber,
+        link: UInt32,
+        _ delegate: inout Delegate,
+        _ turn: inout Turn
+    ) throws(MalformedBytes) {
+        let entry = expected.take(body)
+        var frame = if let entry { entry.pointee.frame } else { try RequestFrame(body) }
+        guard access.admit(&frame) else {
+            counters.denied += 1
+            return turn.send(to: .link(link)) { ResponseFrame(id: frame.id, ReplyHead(.denied)).append(to: &$0) }
+        }
+        serve(frame, hash: entry?.pointee.hash ?? KeyHash.hash(frame.key), from: peer, link: link, &delegate, &turn)
+    }
+
     private mutating func serve(
         _ frame: RequestFrame,
         hash: UInt64,
@@ -871,7 +980,8 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     /// When `advance` has something to do.
     var nextDeadline: Instant {
         if windows.isDue { return Instant(nanoseconds: 0) }
-        return min(min(retryAt, timeoutCheckAt), min(flushes.nextDeadline, listings.nextDeadline))
+        let others = min(min(flushes.nextDeadline, listings.nextDeadline), failover.nextDeadline)
+        return min(min(retryAt, timeoutCheckAt), others)
     }
 
     mutating func advance(_ delegate: inout Delegate, _ turn: inout Turn) {
@@ -880,11 +990,22 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         if retryAt <= now { retry(&delegate, &turn) }
         if flushes.nextDeadline <= now { withFlushes(&delegate) { $0.advance($1, &turn, finish: $2) } }
         if listings.nextDeadline <= now { withListings(&delegate) { $0.advance($1, &turn, finish: $2) } }
-        guard timeoutCheckAt <= now else { return }
+        if timeoutCheckAt <= now { checkPending(&delegate, &turn) }
+        if failover.nextDeadline <= now { askReplicas(&delegate, &turn) }
+    }
+
+    /// Looks for requests that have waited too long.
+    private mutating func checkPending(_ delegate: inout Delegate, _ turn: inout Turn) {
+        let now = turn.now.instant
         for id in requests.identifiers {
             guard let request = requests[id] else { continue }
             if case .queued = request.pointee.state { extendQueued(request) }
-            if request.pointee.deadline <= now {
+            if request.pointee.isPlainRead, case .forwarded(let peer) = request.pointee.state,
+                silent.check(peer, sentAt: request.pointee.sentAt, now: now)
+            {
+                failOver(id, request, now)
+            }
+            if request.pointee.deadline <= now || (routes.isCutOff && !request.pointee.isUnsent) {
                 // What was executed here, or asked elsewhere, may have taken effect: a late answer finds nothing.
                 giveUp(id, request, &delegate, now)
             } else if case .forwarded(let peer) = request.pointee.state, request.pointee.isOverdue(now),
@@ -902,4 +1023,9 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         timeoutCheckAt =
             requests.isEmpty ? .distantFuture : now.advanced(byMilliseconds: configuration.checkMilliseconds)
     }
+}
+
+extension ResponseFrame {
+    /// Whether the number of a `deferred` response can be the length of a value.
+    fileprivate var isValueSize: Bool { (1...UInt64(Frame.bodyBytesMax)).contains(head.number) }
 }

@@ -168,7 +168,7 @@ enum MetaReplies {
         case .exists: .exists
         case .notFound: .notFound
         case .hit, .miss, .touched, .number, .done, .nonNumeric, .tooLarge, .outOfMemory, .notHolder, .unknown, .busy,
-            .deferred, .overtaken,
+            .deferred, .overtaken, .unverified, .denied,
             .forgotten:
             preconditionFailure("\(status) has no code")
         }

@@ -63,7 +63,7 @@ enum TextReplies {
         case .touched: .touched
         case .done: .ok
         case .hit, .miss, .number, .nonNumeric, .tooLarge, .outOfMemory, .notHolder, .unknown, .busy, .forgotten,
-            .deferred, .overtaken:
+            .deferred, .overtaken, .unverified, .denied:
             preconditionFailure("\(status) is no line")
         }
     }

@@ -30,6 +30,9 @@ spec:
         {{- range include "henge.clientPorts" . | fromJson }}
         - port: {{ . }}
         {{- end }}
+        {{- if .Values.gateways.existingSecret }}
+        - port: 11212
+        {{- end }}
     - from: {{ toJson .Values.networkPolicy.monitoring }}
       ports: [{port: 11215}]
 {{- end }}

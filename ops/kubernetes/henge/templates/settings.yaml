@@ -10,6 +10,9 @@
 {{- $_ := set $settings "client.users-file" "/etc/henge/users/users" }}
 {{- $_ := set $settings "admin.hide-keys" true }}
 {{- end }}
+{{- if .Values.gateways.existingSecret }}
+{{- $_ := set $settings "cluster.gateways-file" "/etc/henge/gateways/gateways" }}
+{{- end }}
 {{- if .Values.tls.existingSecret }}
 {{- $_ := set $settings "client.listen-tls" "0.0.0.0:11214" }}
 {{- $_ := set $settings "client.tls-certificate" "/etc/henge/tls/tls.crt" }}

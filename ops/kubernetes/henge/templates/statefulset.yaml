@@ -1,5 +1,6 @@
 {{- $secrets := dict "key" (.Values.key.existingSecret | default (printf "%s-key" .Release.Name)) }}
 {{- with .Values.users.existingSecret }}{{ $_ := set $secrets "users" . }}{{ end }}
+{{- with .Values.gateways.existingSecret }}{{ $_ := set $secrets "gateways" . }}{{ end }}
 {{- with .Values.tls.existingSecret }}{{ $_ := set $secrets "tls" . }}{{ end -}}
 apiVersion: apps/v1
 kind: StatefulSet

@@ -1,0 +1,112 @@
+package import ClusterCore
+package import PeerProtocol
+
+// A gateway is a data plane without a store, on an application's host. It is no member: it has a link to every node, on
+// which it may send requests and ask for the topology.
+//
+//   gateway                                     node
+//   workers ──── requests ────────────────────▶ GatewayLink ─▶ GatewayAccess ─▶ router
+//   TopologyFollower ── topology requests ────▶ GatewayLink ─▶ TopologyFeed
+
+/// A node's end of one connection from a gateway.
+package struct GatewayLink: Sendable {
+    /// The `worker` of the hello with which a gateway asks for the topology.
+    package static let topologyWorker = UInt8.max
+    /// Set in the peer numbers that stand for gateways' links in a `LinkBacklog`.
+    package static let peerBit: UInt32 = 1 << 31
+    /// Enough for the fields and the key of any request.
+    private static let headBytes = 1024
+
+    package let number: UInt32
+    /// Who calls. A new link of the same caller replaces the old one, whose unread requests the gateway sends again.
+    package let caller: (gateway: NodeID, worker: UInt8)
+    private let access: GatewayAccess
+    private let frameBytesMax: Int
+    /// The rest of a frame that is too long.
+    private var skippedBytes = 0
+
+    package init(number: UInt32, _ hello: Hello, access: GatewayAccess, itemBytesMax: Int) {
+        self.number = number
+        caller = (hello.node, hello.worker)
+        self.access = access
+        // A flush lists each slice in six bytes.
+        frameBytesMax = max(itemBytesMax, 6 * Slice.count) + Self.headBytes
+    }
+
+    package var peer: PeerNumber { PeerNumber(number | Self.peerBit) }
+
+    /// How many more bytes of responses a link may get. A gateway that does not read is not read from.
+    ///
+    /// - Parameters:
+    ///   - unsentBytes: of this link.
+    ///   - totalBytes: of all the worker's links from gateways.
+    package static func roomBytes(unsentBytes: Int, totalBytes: Int, _ limits: BufferLimits) -> Int {
+        // Twice the backlog from which values are deferred, so that their sizes still get through.
+        let isShort = totalBytes >= 4 * limits.responseBacklogBytes
+        return (isShort ? limits.smallBytes : 2 * limits.responseBacklogBytes) - unsentBytes
+    }
+
+    /// Takes whole frames until their responses have filled `roomBytes`, and returns how many bytes it has consumed.
+    ///
+    /// - Throws: for a frame that a gateway may not send. The link must then be closed.
+    package mutating func receive(
+        _ bytes: UnsafeRawBufferPointer,
+        roomBytes: Int,
+        _ plane: inout DataPlane,
+        _ feed: inout TopologyFeed,
+        _ turn: inout Turn
+    ) throws(MalformedBytes) -> Int {
+        let limit = turn.bytes.count + roomBytes
+        var (consumed, expected) = (0, 0)
+        while consumed < bytes.count, turn.bytes.count < limit {
+            let rest = UnsafeRawBufferPointer(rebasing: bytes[consumed...])
+            if skippedBytes > 0 {
+                consumed += min(skippedBytes, rest.count)
+                skippedBytes -= min(skippedBytes, rest.count)
+                continue
+            }
+            guard rest.count >= Frame.headerBytes else { break }
+            let kind = Frame.Kind(rawValue: rest[Frame.headerBytes - 1])
+            guard kind == .request || kind == .topologyRequest else { throw MalformedBytes() }
+            let frameBytes = 4 + Int(UInt32(littleEndian: rest.loadUnaligned(as: UInt32.self)))
+            if frameBytes > frameBytesMax {
+                guard kind == .request else { throw MalformedBytes() }
+                guard rest.count >= Self.headBytes else { break }
+                try refuseTooLarge(
+                    UnsafeRawBufferPointer(rebasing: rest[Frame.headerBytes..<Self.headBytes]),
+                    &plane,
+                    &turn
+                )
+                skippedBytes = frameBytes
+                continue
+            }
+            guard let (_, body, count) = try Frame.next(in: rest) else { break }
+            if consumed >= expected { expected = consumed + plane.expect(rest) }
+            consumed += count
+            if kind == .request {
+                try plane.receive(request: body, ofGateway: access, from: peer, link: number, &turn)
+            } else {
+                feed.serve(try TopologyRequest(body), link: number, plane.topology, &turn)
+            }
+        }
+        return consumed
+    }
+
+    /// The gateway allows larger items than this node. As in memcached, a `set` that fails removes the old value.
+    private func refuseTooLarge(
+        _ head: UnsafeRawBufferPointer,
+        _ plane: inout DataPlane,
+        _ turn: inout Turn
+    ) throws(MalformedBytes) {
+        let frame = try RequestFrame(head)
+        if frame.verb == .set {
+            // No request has the id 0, so the gateway ignores this response.
+            var removal = ByteBuffer()
+            RequestFrame(id: 0, epoch: frame.epoch, verb: .discard, key: frame.key).append(to: &removal)
+            let body = UnsafeRawBufferPointer(rebasing: removal.bytes[Frame.headerBytes...])
+            try plane.receive(request: body, ofGateway: access, from: peer, link: number, &turn)
+            withExtendedLifetime(removal) {}
+        }
+        turn.send(to: .link(number)) { ResponseFrame(id: frame.id, ReplyHead(.tooLarge)).append(to: &$0) }
+    }
+}

@@ -1,0 +1,85 @@
+import ClusterCore
+import PeerProtocol
+
+/// A gateway's copy of a node's topology, from which it makes the topologies of its own workers.
+struct GatewayRoutes {
+    private static let ownNumber = PeerNumber(1)
+
+    private let own: Topology.Peer
+    private let clients: Topology.Clients
+    private var version: UInt64 = 0
+    /// The gateway's numbers for the nodes that it sends requests to. A number is never used again.
+    private var numbers: [Life: PeerNumber] = [:]
+    private var lastNumber = Self.ownNumber
+
+    // By the peer numbers of the node that is followed.
+    private(set) var nodes: [TopologyUpdate.Node] = []
+    private var holders = [PeerNumber](repeating: .none, count: Slice.count)
+    private var epochs = [UInt32](repeating: 0, count: Slice.count)
+    private var wanted = [PeerNumber](repeating: .none, count: Slice.count)
+    private var copies = 1
+    private var clusterVersion = ClusterVersion.first
+
+    init(life: Life, name: String, zone: String, clients: Topology.Clients) {
+        own = Topology.Peer(
+            number: Self.ownNumber,
+            life: life,
+            name: name,
+            cluster: Endpoint(.v4(0), port: 0),
+            zone: zone
+        )
+        self.clients = clients
+    }
+
+    mutating func apply(_ update: TopologyUpdate) {
+        (nodes, clusterVersion) = (update.nodes, update.clusterVersion)
+        if copies != update.copies {
+            copies = update.copies
+            wanted = Array(repeating: .none, count: Slice.count * copies)
+        }
+        for (index, route) in update.routes.enumerated() {
+            (holders[route.slice], epochs[route.slice]) = (route.primary, route.epoch)
+            for place in 0..<copies { wanted[route.slice * copies + place] = update.owners[index * copies + place] }
+        }
+    }
+
+    /// The next topology. It leaves out the nodes without slices, such as witnesses.
+    mutating func publish(isCutOff: Bool) -> Topology {
+        var peers = [own]
+        var translation: [(theirs: PeerNumber, ours: PeerNumber)] = []
+        for node in nodes where holders.contains(node.number) || wanted.contains(node.number) {
+            let number = numbers[node.life] ?? PeerNumber(lastNumber.value + 1)
+            lastNumber = max(lastNumber, number)
+            translation.append((node.number, number))
+            peers.append(
+                Topology.Peer(
+                    number: number,
+                    life: node.life,
+                    name: node.name,
+                    cluster: node.cluster,
+                    zone: node.zone,
+                    readsReplicas: node.readsReplicas
+                )
+            )
+        }
+        numbers = Dictionary(peers.dropFirst().map { ($0.life, $0.number) }) { first, _ in first }
+        func translate(_ number: PeerNumber) -> PeerNumber { translation.first { $0.theirs == number }?.ours ?? .none }
+        version += 1
+        return Topology(
+            version: version,
+            own: own.number,
+            ringHash: 0,
+            peers: peers.sorted { $0.number < $1.number },
+            holders: holders.map(translate),
+            epochs: epochs,
+            copies: copies,
+            wanted: wanted.map(translate),
+            clients: clients,
+            clusterVersion: clusterVersion,
+            replicas: copies - 1,
+            // A replica has no link on which it could respond to a gateway unasked.
+            needsPrimaryResponses: true,
+            isCutOff: isCutOff
+        )
+    }
+}

@@ -1,0 +1,104 @@
+import CacheStore
+import ClusterCore
+import PeerProtocol
+import SliceTable
+
+// Reads at a replica whose primary is silent.
+//
+// A replica that the log names has every acknowledged write. It may have been removed without knowing, so it first has a
+// quorum of voters confirm that it has applied all that they have stored (Raft's read index, without a leader).
+//
+// It may also have a write that was never acknowledged. Showing that is safe only if whoever takes over has it too. So with
+// several replicas the read visits each, and the one with the oldest version answers.
+
+/// What a replica does with such a read.
+enum FailoverAnswer {
+    /// A view in the outcome is valid until the shard changes.
+    case done(Outcome)
+    /// Ask that node next, or this one again if it is nil.
+    case ask(PeerNumber?, ReplicaCheck)
+    case unavailable
+}
+
+extension ShardPlane {
+    /// The cluster times of two nodes differ by less than this.
+    private static var clockMarginMilliseconds: UInt64 { 100 }
+
+    /// For a plain read. A slice that is served here is unavailable: the client's own write may be pending in it.
+    mutating func readInFailover(
+        _ frame: RequestFrame,
+        hash: UInt64,
+        _ received: ReplicaCheck,
+        _ turn: inout Turn
+    ) -> FailoverAnswer {
+        let slice = Slice.index(of: hash)
+        let state = states + (slice - slices.lowerBound)
+        let (view, now) = (state.pointee.view, turn.now)
+        guard !serves(slice), view.row.previous == nil, let own = view.own else { return .unavailable }
+        guard view.row.copies.contains(own) else {
+            let replica = view.row.copies.first { $0 != view.row.holder }
+            return replica.map { ask($0, ReplicaCheck()) } ?? .unavailable
+        }
+        guard turn.mayServe, let source = state.pointee.source, source.resync == nil, !isFlushNear(slice, now) else {
+            return .unavailable
+        }
+
+        var check = received
+        let found = store.peek(hash: hash, key: frame.key, now: now)
+        if let item = found, !item.isTombstone {
+            let isTentative =
+                item.version >= state.pointee.tentativeVersion && configuration.rules.failoverReadsSkipTentative
+            // Only the primary can name the client that recomputes a value.
+            guard !isTentative, frame.verb == .get || item.marks.isDisjoint(with: [.stale, .won]) else {
+                return .unavailable
+            }
+            if let next = compare(item.version, of: own, from: source.peer, in: view, &check) {
+                check.round = 0
+                return ask(next, check)
+            }
+        }
+
+        if check.round == 0 { check.round = rounds.next }
+        guard rounds.isConfirmed(check.round) || !configuration.rules.failoverReadsNeedQuorum else {
+            if let round = beginRound(now: now.instant) {
+                turn.signals.append(.wantsReadRound(ReadRound(firstSlice: slices.lowerBound, number: round)))
+            }
+            return .ask(nil, check)
+        }
+        guard let outcome = read(frame, hash: hash, now) else { return .unavailable }
+        turn.usedLease = true
+        return .done(outcome)
+    }
+
+    /// Adds this replica's version, and returns the replica that is still to be asked or has an older one.
+    private func compare(
+        _ version: UInt64,
+        of own: NodeSlot,
+        from source: PeerNumber,
+        in view: SliceView,
+        _ check: inout ReplicaCheck
+    ) -> NodeSlot? {
+        guard configuration.rules.failoverReadsCompareReplicas else { return nil }
+        if check.revision != view.row.revision { (check.revision, check.versions) = (view.row.revision, []) }
+        check.versions.removeAll { $0.slot == own || !view.row.copies.contains($0.slot) }
+        check.versions = check.versions.prefix(CopySet.countMax - 1) + [.init(slot: own, version: version)]
+        let unasked = view.row.copies.first { slot in
+            // The primary has what it has sent.
+            let isSource = slot == view.row.holder && peers[slot: slot].number == source
+            return !isSource && !check.versions.contains { $0.slot == slot }
+        }
+        return unasked ?? check.versions.first { $0.version < version }?.slot
+    }
+
+    private func ask(_ slot: NodeSlot, _ check: ReplicaCheck) -> FailoverAnswer {
+        let peer = peers[slot: slot].number
+        return peer == .none ? .unavailable : .ask(peer, check)
+    }
+
+    /// Whether a delayed flush may be due by the primary's clock, and is not yet by this node's.
+    private func isFlushNear(_ slice: Int, _ now: Now) -> Bool {
+        let row = store.row(slice).pointee
+        return row.flushAt != 0 && now.unixMilliseconds < row.flushDeadline
+            && now.unixMilliseconds + Self.clockMarginMilliseconds >= row.flushDeadline
+    }
+}

@@ -1,0 +1,50 @@
+package import Accounts
+import ClusterCore
+import PeerProtocol
+
+/// What a gateway's key allows. Nodes apply it to every request, because they do not trust the gateway's host.
+package struct GatewayAccess: Hashable, Sendable {
+    /// Set in the tickets of gateways and in no node's. A node's tickets follow from its id, so a gateway could otherwise ask
+    /// for the result of another tenant's write.
+    static let ticketBit: UInt64 = 1 << 63
+    /// `StoredKey.prefix(of: 0)`.
+    private static let prefixWithoutTenant: StaticString = "\n\0\0\0\0"
+
+    /// By number; nil for all.
+    private let tenants: [UInt32]?
+    private let rights: Rights
+
+    /// - Parameter key: nil in a cluster without a key, where whoever reaches a node may do everything.
+    package init(_ key: GatewayKey?) {
+        tenants = key?.tenants?.map { $0.map(StoredKey.number(ofTenant:)) ?? 0 }
+        rights = key?.rights ?? .all
+    }
+
+    /// Returns whether the request is allowed, and removes from it what only a node may ask for.
+    func admit(_ frame: inout RequestFrame) -> Bool {
+        frame.answerableTo = 0
+        if frame.ticket != 0 { frame.ticket |= Self.ticketBit }
+        guard rights.isSuperset(of: Self.rights(for: frame)) else { return false }
+        guard let tenants else { return true }
+        if frame.verb == .list {
+            return (try? ListingRequest(frame.value)).map { tenants.contains($0.tenant) } ?? false
+        }
+        if frame.verb == .flush, frame.key.isEmpty {
+            // A gateway without tenants asks for everything, and gets what its clients can see. That cannot be delayed.
+            guard frame.exptime == 0 else { return false }
+            frame.key = UnsafeRawBufferPointer(start: Self.prefixWithoutTenant.utf8Start, count: StoredKey.prefixBytes)
+        }
+        return tenants.contains(StoredKey.tenant(of: frame.key))
+    }
+
+    /// As for a user of the same rights.
+    private static func rights(for frame: RequestFrame) -> Rights {
+        switch frame.verb {
+        case .get, .inspect, .metaGet, .getAndTouch: frame.isRead ? .read : [.read, .write]
+        case .increment, .decrement: [.read, .write]
+        case .set, .add, .replace, .append, .prepend, .compareAndSet, .touch, .delete, .discard: .write
+        case .flush: .flush
+        case .list: .list
+        }
+    }
+}

@@ -1,0 +1,33 @@
+import ClusterCore
+
+/// Members that owe this worker the response to a read, and have sent nothing for a while.
+struct SilentPeers {
+    /// Longer than a busy worker's iteration. A false alarm costs a second read.
+    static let silenceMilliseconds: UInt64 = 25
+
+    /// By peer number.
+    private var heardAt: [Instant] = []
+    private var silent: [PeerNumber] = []
+
+    @inline(__always)
+    func contains(_ peer: PeerNumber) -> Bool { !silent.isEmpty && silent.contains(peer) }
+
+    /// Bytes have come from a member.
+    mutating func hear(_ peer: PeerNumber, now: Instant) {
+        while heardAt.count <= Int(peer.value) { heardAt.append(Instant(nanoseconds: 0)) }
+        heardAt[Int(peer.value)] = now
+        if !silent.isEmpty { forget(peer) }
+    }
+
+    /// Its connection has ended, and with it what it owed.
+    mutating func forget(_ peer: PeerNumber) { silent.removeAll { $0 == peer } }
+
+    /// Returns whether a member that has owed a response since `sentAt` is silent, and remembers that.
+    mutating func check(_ peer: PeerNumber, sentAt: Instant, now: Instant) -> Bool {
+        if contains(peer) { return true }
+        let heard = Int(peer.value) < heardAt.count ? heardAt[Int(peer.value)] : sentAt
+        guard now.milliseconds(since: max(heard, sentAt)) >= Self.silenceMilliseconds else { return false }
+        silent.append(peer)
+        return true
+    }
+}

@@ -1,0 +1,217 @@
+import Accounts
+import CacheNode
+import ClusterCore
+import PeerProtocol
+import Reactor
+import Synchronization
+
+/// A gateway's connection on its way from the control thread to a worker.
+struct ArrivingGateway: Sendable {
+    var descriptor: Int32
+    var hello: Hello
+    /// Nil in a cluster without a key.
+    var key: GatewayKey?
+    /// What came behind the hello.
+    var bytes: [UInt8]
+    var seal: SealedConnection.Handed?
+}
+
+/// The socket of a `GatewayLink`.
+private final class GatewayConnection: EventHandler {
+    static let readBytesMax = 64 * 1024
+
+    let descriptor: Int32
+    let key: GatewayKey?
+    var link: GatewayLink
+    var registration: Registration?
+    var input = ByteBuffer()
+    var output = TransmitBuffer()
+    /// The unsent bytes that the worker knows of.
+    var backlogBytes = 0
+    var isDirty = false
+    /// Requests may wait in `input` until there is room for their responses.
+    var isThrottled = false
+    private let seal: SealedConnection?
+    /// Outlives its connections.
+    private unowned(unsafe) let table: GatewayConnections
+
+    init(_ arriving: ArrivingGateway, link: GatewayLink, table: GatewayConnections) {
+        (descriptor, key) = (arriving.descriptor, arriving.key)
+        self.link = link
+        self.table = table
+        seal = arriving.seal.map { SealedConnection($0) }
+        input.append(arriving.bytes)
+    }
+
+    var unsentBytes: Int { output.unsentBytes + (seal?.unsentBytes ?? 0) }
+
+    override func ready(_ events: Ready) {
+        guard registration != nil else { return }
+        if events.contains(.hangup) || events.contains(.error) { return table.close(self) }
+        if events.contains(.writable) { table.touch(self) }
+        guard events.contains(.readable), !isThrottled else { return }
+        let received =
+            if let seal {
+                try? seal.receive(descriptor, into: &input, max: Self.readBytesMax)
+            } else {
+                Socket.receive(descriptor, into: &input, max: Self.readBytesMax)
+            }
+        switch received {
+        case .bytes: table.take(self)
+        case .wouldBlock: break
+        case .closed, .failed, nil: table.close(self)
+        }
+    }
+
+    func send() -> Sent {
+        if let seal { return seal.send(descriptor, from: &output) }
+        let sent = Socket.send(descriptor, from: &output)
+        if sent == .all { output.removeAll() }
+        return sent
+    }
+}
+
+/// The connections from gateways that one of a node's workers serves.
+final class GatewayConnections {
+    /// Has the table, and so outlives it.
+    private unowned(unsafe) let worker: Worker
+    private var connections: [UInt32: GatewayConnection] = [:]
+    private var dirty: [GatewayConnection] = []
+    /// Throttled connections that have room again.
+    private var resumed: [GatewayConnection] = []
+    private var feed = TopologyFeed()
+    private var backlogBytes = 0
+    private var lastNumber: UInt32 = 0
+
+    init(worker: Worker) { self.worker = worker }
+
+    var hasOutput: Bool { !dirty.isEmpty }
+
+    /// When `advance` has something to do.
+    var nextDeadline: Instant { resumed.isEmpty ? feed.nextDeadline : Instant(nanoseconds: 0) }
+
+    func accept(_ arriving: ArrivingGateway) {
+        // Apart from the numbers of `LinkTable`, and never one that is in use.
+        repeat { lastNumber = (lastNumber &+ 1) | GatewayLink.peerBit } while connections[lastNumber] != nil
+        let link = GatewayLink(
+            number: lastNumber,
+            arriving.hello,
+            access: GatewayAccess(arriving.key),
+            itemBytesMax: worker.shared.configuration.itemBytesMax
+        )
+        for earlier in connections.values where earlier.link.caller == link.caller && earlier.key == arriving.key {
+            close(earlier)
+        }
+        let connection = GatewayConnection(arriving, link: link, table: self)
+        connections[link.number] = connection
+        if link.caller.worker == 0 { worker.shared.gateways.gatewayCount.add(1, ordering: .relaxed) }
+        connection.registration = try? worker.loop.add(arriving.descriptor, interest: .readable, handler: connection)
+        guard connection.registration != nil, worker.shared.gateways.admits(arriving.key) else {
+            return close(connection)
+        }
+        worker.hello.append(to: &connection.output.buffer)
+        touch(connection)
+        take(connection)
+    }
+
+    /// Closes the connections whose keys the gateways file no longer has, or has with other tenants or rights.
+    func closeRevoked() {
+        for connection in connections.values where !worker.shared.gateways.admits(connection.key) { close(connection) }
+    }
+
+    func closeAll() {
+        for connection in connections.values { close(connection) }
+    }
+
+    /// Closes the connections on which responses are about to leave, unsent: they may be outdated.
+    func abandonAnswers() {
+        for connection in dirty { close(connection) }
+    }
+
+    fileprivate func close(_ connection: GatewayConnection) {
+        guard connections.removeValue(forKey: connection.link.number) != nil else { return }
+        if let registration = connection.registration.take() { worker.loop.remove(registration) }
+        Socket.close(connection.descriptor)
+        feed.end(connection.link.number)
+        noteBacklog(0, of: connection)
+        worker.shared.gateways.linkCount.subtract(1, ordering: .relaxed)
+        if connection.link.caller.worker == 0 { worker.shared.gateways.gatewayCount.subtract(1, ordering: .relaxed) }
+    }
+
+    private func roomBytes(of connection: GatewayConnection) -> Int {
+        let limits = worker.shared.configuration.dataPlane.buffers
+        return GatewayLink.roomBytes(unsentBytes: connection.unsentBytes, totalBytes: backlogBytes, limits)
+    }
+
+    fileprivate func take(_ connection: GatewayConnection) {
+        let (bytes, room) = (connection.input.bytes, roomBytes(of: connection))
+        let consumed = worker.serve { plane, turn in
+            try? connection.link.receive(bytes, roomBytes: room, &plane, &feed, &turn)
+        }
+        guard let consumed else {
+            worker.shared.gateways.refusedCount.add(1, ordering: .relaxed)
+            return close(connection)
+        }
+        if consumed == bytes.count {
+            connection.input.removeAll(shrinkingTo: 2 * GatewayConnection.readBytesMax)
+        } else {
+            connection.input.removeFirst(consumed)
+        }
+        guard connection.unsentBytes > 0 else { return }
+        noteBacklog(connection.unsentBytes, of: connection)
+        connection.isThrottled = roomBytes(of: connection) <= 0 || connection.unsentBytes >= room
+        if connection.isThrottled { touch(connection) }
+    }
+
+    private func noteBacklog(_ bytes: Int, of connection: GatewayConnection) {
+        let change = bytes - exchange(&connection.backlogBytes, with: bytes)
+        backlogBytes += change
+        worker.backlogChanged(by: change, for: connection.link.peer)
+    }
+
+    /// Call it in each iteration, and with each new topology.
+    func advance(isTopologyNew: Bool = false) {
+        for connection in exchange(&resumed, with: []) where connection.registration != nil { take(connection) }
+        guard isTopologyNew || feed.nextDeadline <= worker.loop.now.instant else { return }
+        worker.serve { plane, turn in feed.advance(plane.topology, &turn) }
+    }
+
+    /// Queues the frames of a turn that are for gateways.
+    func send(_ turn: borrowing Turn) {
+        var last: GatewayConnection?
+        for send in turn.sends {
+            guard case .link(let number) = send.target, number & GatewayLink.peerBit != 0 else { continue }
+            if last?.link.number != number {
+                last = connections[number]
+                if let last { touch(last) }
+            }
+            last?.output.buffer.append(UnsafeRawBufferPointer(rebasing: turn.bytes.bytes[send.start..<send.end]))
+        }
+    }
+
+    fileprivate func touch(_ connection: GatewayConnection) {
+        if !exchange(&connection.isDirty, with: true) { dirty.append(connection) }
+    }
+
+    /// One send for each connection that has something.
+    func flush() {
+        for connection in dirty {
+            connection.isDirty = false
+            guard let registration = connection.registration else { continue }
+            let sent = connection.send()
+            if case .failed = sent {
+                close(connection)
+                continue
+            }
+            noteBacklog(connection.unsentBytes, of: connection)
+            if connection.isThrottled, roomBytes(of: connection) > 0 {
+                connection.isThrottled = false
+                resumed.append(connection)
+            }
+            var interest: Interest = connection.isThrottled ? [] : .readable
+            if sent == .wouldBlock { interest.insert(.writable) }
+            worker.loop.change(registration, interest: interest)
+        }
+        dirty.removeAll(keepingCapacity: true)
+    }
+}

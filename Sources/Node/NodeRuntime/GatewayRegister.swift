@@ -1,0 +1,57 @@
+import Accounts
+import Sealing
+import Synchronization
+
+/// Which gateways a node admits, and how many it serves. Any thread may use it.
+package final class GatewayRegister: Sendable {
+    /// Links from gateways at a time, unless the limit on open files allows fewer.
+    static let linksMaxDefault = 16_384
+
+    package struct Figures: Sendable {
+        package var gateways: Int
+        package var links: Int
+        package var linksMax: Int
+        package var refusedLinks: UInt64
+    }
+
+    /// Each gateway's first worker has a link to every node that has slices.
+    let gatewayCount = Atomic<Int>(0)
+    let linkCount = Atomic<Int>(0)
+    let linksMax = Atomic<Int>(GatewayRegister.linksMaxDefault)
+    /// Links that were closed because of the limit, or because of a frame that a gateway may not send.
+    let refusedCount = Atomic<UInt64>(0)
+    private let keys = Mutex<[ClusterKey: GatewayKey]>([:])
+
+    func adopt(_ file: GatewayKeys?) {
+        var all: [ClusterKey: GatewayKey] = [:]
+        for key in file?.keys ?? [] { if let secret = ClusterKey(material: key.material) { all[secret] = key } }
+        keys.withLock { $0 = all }
+    }
+
+    /// For the handshake.
+    var secrets: [ClusterKey] { keys.withLock { Array($0.keys) } }
+
+    func key(with secret: ClusterKey) -> GatewayKey? { keys.withLock { $0[secret] } }
+
+    /// Whether the gateways file still has this line. Nil, of a cluster without a key, needs none.
+    func admits(_ key: GatewayKey?) -> Bool {
+        key.map { ClusterKey(material: $0.material).flatMap(self.key(with:)) == $0 } ?? true
+    }
+
+    /// Counts a new link; false if there are too many.
+    func reserveLink() -> Bool {
+        if linkCount.add(1, ordering: .relaxed).newValue <= linksMax.load(ordering: .relaxed) { return true }
+        linkCount.subtract(1, ordering: .relaxed)
+        refusedCount.add(1, ordering: .relaxed)
+        return false
+    }
+
+    package var figures: Figures {
+        Figures(
+            gateways: gatewayCount.load(ordering: .relaxed),
+            links: linkCount.load(ordering: .relaxed),
+            linksMax: linksMax.load(ordering: .relaxed),
+            refusedLinks: refusedCount.load(ordering: .relaxed)
+        )
+    }
+}

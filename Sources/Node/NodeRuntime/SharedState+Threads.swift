@@ -1,0 +1,26 @@
+import CacheNode
+import Reactor
+
+extension SharedState {
+    /// Starts a worker on each loop, and the thread that checks passwords if there is a loop for it.
+    func startWorkers(
+        _ loops: [EventLoop],
+        loginLoop: EventLoop?,
+        topology: Topology
+    ) throws(SystemError) -> [ThreadHandle] {
+        var threads: [ThreadHandle] = []
+        for (index, loop) in loops.enumerated() {
+            let parcel = Parcel(loop)
+            threads.append(
+                try ThreadHandle(name: "henge-worker-\(index)") {
+                    Worker(index: UInt16(index), loop: parcel.open(), shared: self, topology: topology).run()
+                }
+            )
+        }
+        if let loginLoop {
+            let parcel = Parcel(loginLoop)
+            threads.append(try ThreadHandle(name: "henge-logins") { self.logins?.run(parcel.open(), self) })
+        }
+        return threads
+    }
+}

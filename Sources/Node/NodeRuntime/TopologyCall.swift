@@ -1,0 +1,116 @@
+import CacheNode
+import ClusterCore
+import Membership
+import PeerProtocol
+import Reactor
+import Sealing
+
+/// A gateway's connection to the node whose topology it follows.
+final class TopologyCall: EventHandler {
+    enum Event {
+        case connected
+        case update(TopologyUpdate)
+        /// With the cause, for the log.
+        case failed(String)
+    }
+
+    private static let readBytesMax = 64 * 1024
+
+    private let descriptor: Int32
+    private let endpoint: Endpoint
+    private let loop: EventLoop
+    private let report: (Event) -> Void
+    private let seal: SealedConnection?
+    private var registration: Registration?
+    private var isConnecting = true
+    private var isGreeted = false
+    private var input = ByteBuffer()
+    private var output = TransmitBuffer()
+
+    /// - Parameter report: is not called after `close`.
+    init(
+        to endpoint: Endpoint,
+        on loop: EventLoop,
+        shared: SharedState,
+        report: @escaping (Event) -> Void
+    ) throws(SystemError) {
+        (self.endpoint, self.loop, self.report) = (endpoint, loop, report)
+        descriptor = try MemberSocket.connect(to: endpoint)
+        seal = shared.sealer(.caller).map { SealedConnection($0) }
+        super.init()
+        let own = shared.configuration.own
+        Hello(
+            clusterName: shared.configuration.clusterName,
+            node: own.id,
+            generation: own.generation,
+            lane: .gateway,
+            worker: GatewayLink.topologyWorker
+        ).append(to: &output.buffer)
+        do throws(SystemError) {
+            registration = try loop.add(descriptor, interest: [.readable, .writable], handler: self)
+        } catch {
+            Socket.close(descriptor)
+            throw error
+        }
+    }
+
+    func send(_ request: TopologyRequest) {
+        request.append(to: &output.buffer)
+        flush()
+    }
+
+    func close() {
+        guard let registration = registration.take() else { return }
+        loop.remove(registration)
+        Socket.close(descriptor)
+    }
+
+    override func ready(_ events: Ready) {
+        guard registration != nil else { return }
+        do {
+            if exchange(&isConnecting, with: false) {
+                try Socket.connectResult(descriptor, to: endpoint)
+                try MemberSocket.prepare(descriptor)
+            }
+            if events != .writable { try read() }
+            flush()
+        } catch {
+            fail(error is SystemError ? "\(error)" : "\(endpoint) is no cluster port of this cluster")
+        }
+    }
+
+    private func read() throws {
+        let received =
+            try seal?.receive(descriptor, into: &input, max: Self.readBytesMax)
+            ?? Socket.receive(descriptor, into: &input, max: Self.readBytesMax)
+        switch received {
+        case .wouldBlock: return
+        case .bytes: break
+        case .closed, .failed:
+            let advice = "check --gateway-key-file, --cluster-name, and the node's gateways file and release"
+            return fail("\(endpoint) closed the connection" + (isGreeted ? "" : ": \(advice)"))
+        }
+        while registration != nil, let (kind, body, count) = try Frame.next(in: input.bytes) {
+            guard kind == (isGreeted ? .topology : .hello) else { throw MalformedBytes() }
+            let event: Event = isGreeted ? .update(try TopologyUpdate(body)) : .connected
+            isGreeted = true
+            input.removeFirst(count)
+            report(event)
+        }
+    }
+
+    private func flush() {
+        guard let registration else { return }
+        switch seal?.send(descriptor, from: &output) ?? Socket.send(descriptor, from: &output) {
+        case .all: loop.change(registration, interest: .readable)
+        case .wouldBlock: loop.change(registration, interest: [.readable, .writable])
+        case .failed: fail("the connection to \(endpoint) failed")
+        }
+    }
+
+    private func fail(_ cause: String) {
+        guard registration != nil else { return }
+        close()
+        report(.failed(cause))
+    }
+}

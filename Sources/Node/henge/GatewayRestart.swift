@@ -1,0 +1,125 @@
+import AdminServer
+import ClusterCore
+import Dispatch
+import FoundationEssentials
+import HengeCommands
+import Logging
+import NodeRuntime
+import Reactor
+import Synchronization
+
+/// A gateway's hot restart, and the task that reports it.
+final class GatewayRestart: Sendable {
+    private struct State {
+        var gateway: Gateway?
+        /// The last restart.
+        var task: TaskReport?
+        /// Whether this process has begun it.
+        var isOwn = false
+        var isBySystemd = false
+        var flags: String?
+    }
+
+    /// Whoever asked must get the response from this process.
+    private static let responseDelay = Duration.milliseconds(100)
+
+    private let name: String
+    private let successor: Successor
+    private let listeners: Listeners
+    private let fixed: [String: String]
+    private let state: Mutex<State>
+
+    /// - Parameter inherited: the tasks of the previous process's manifest.
+    init(name: String, successor: Successor, listeners: Listeners, fixed: [String: String], inherited: [UInt8]) {
+        (self.name, self.successor, self.listeners, self.fixed) = (name, successor, listeners, fixed)
+        state = Mutex(State(task: (try? JSONDecoder().decode([TaskReport].self, from: Data(inherited)))?.last))
+    }
+
+    func attach(_ gateway: Gateway) { state.withLock { $0.gateway = gateway } }
+
+    var tasks: [TaskReport] { state.withLock { $0.task.map { [$0] } ?? [] } }
+
+    /// The new process knows whether it reaches the nodes, so the restart is over.
+    func finishInherited() { if !state.withLock({ $0.isOwn }) { end(failure: nil) } }
+
+    /// Returns when the preflight has passed.
+    func start(_ request: RestartRequest, isBySystemd: Bool = false) async throws(AdministrationError) -> TaskReport {
+        guard !request.isAll, request.node ?? name == name else {
+            throw .refused(check: "restart", detail: "a gateway can only restart itself; ask a node to restart nodes")
+        }
+        let reply = try await check()
+        var task = TaskReport.restart(of: name, total: 1, by: request.caller)
+        if request.isDryRun {
+            task.state = .done
+            return task
+        }
+        let gateway = state.withLock { state -> Gateway? in
+            guard let gateway = state.gateway, !state.isOwn || state.task?.state != .running else { return nil }
+            state = State(gateway: gateway, task: task, isOwn: true, isBySystemd: isBySystemd, flags: reply.flags)
+            return gateway
+        }
+        guard let gateway else { throw .refused(check: "restart", detail: "\(name) is already restarting") }
+        successor.logger.notice("restarting", metadata: ["program": "\(successor.image.program.path)"])
+        Task {
+            if !isBySystemd { try? await Task.sleep(for: Self.responseDelay) }
+            gateway.restart { self.end(failure: $0) }
+        }
+        return task
+    }
+
+    /// SIGUSR2. systemd waits for the process to end, so there a refusal means a plain stop.
+    func startBySignal(isBySystemd: Bool) {
+        Task {
+            do throws(AdministrationError) {
+                let request = RestartRequest(node: nil, isForced: false, caller: isBySystemd ? "systemd" : "SIGUSR2")
+                _ = try await start(request, isBySystemd: isBySystemd)
+            } catch {
+                if case .refused(_, let reason) = error {
+                    successor.logger.error("restart refused", metadata: ["reason": "\(reason)"])
+                }
+                if isBySystemd { state.withLock { $0.gateway }?.stop() }
+            }
+        }
+    }
+
+    /// Passes the listeners and connections to the next process. Returns only with an error.
+    func finish(_ gateway: Gateway, nodes: [Endpoint], flushLog: () -> Void) -> CommandError {
+        let (isBySystemd, flags) = state.withLock { ($0.isBySystemd, $0.flags) }
+        let life = Life(node: NodeID(high: 0, low: 0), generation: 1)
+        var manifest = RestartManifest(life: life, madeAt: SystemClock.monotonic())
+        (manifest.nodes, manifest.sockets, manifest.tasks) = (nodes, listeners.inUse, encodedTasks)
+        manifest.flags = flags.map { (successor.image.program.arguments, $0) }
+        manifest.keep(gateway.keptConnections())
+        func failedTasks(_ failure: String) -> [UInt8] {
+            end(failure: failure)
+            return encodedTasks
+        }
+        return successor.start(with: manifest, isBySystemd: isBySystemd, failedTasks: failedTasks, flushLog: flushLog)
+    }
+
+    private var encodedTasks: [UInt8] { (try? JSONEncoder().encode(tasks)).map(Array.init) ?? [] }
+
+    private func end(failure: String?) {
+        state.withLock { if $0.task?.state == .running { $0.task?.endRestart(failure: failure) } }
+    }
+
+    private func check() async throws(AdministrationError) -> Preflight.Reply {
+        let request = Preflight.Request(
+            manifestVersion: RestartManifest.versions.upperBound,
+            storeFormat: 0,
+            shardCount: 0,
+            sockets: Array(listeners.inUse.keys),
+            fixed: fixed
+        )
+        let program = successor.image.program
+        // The preflight blocks.
+        let result = await withCheckedContinuation { continuation in
+            DispatchQueue.global().async {
+                continuation.resume(
+                    returning: Result { () throws(CommandError) in try Preflight.ask(program, request) }
+                )
+            }
+        }
+        return try result.mapError { AdministrationError.refused(check: "restart", detail: $0.description) }.get()
+    }
+}

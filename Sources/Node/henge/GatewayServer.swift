@@ -1,0 +1,97 @@
+import AdminServer
+import ClusterControl
+import ClusterCore
+import FoundationEssentials
+import Glibc
+import HengeCommands
+import Logging
+import Membership
+import NodeRuntime
+import Reactor
+import Settings
+import SystemdSupport
+
+/// `henge gateway`: from settings to a running gateway, and to its end.
+enum GatewayServer {
+    /// Runs a gateway until it is stopped. Throws what ends the process with a code other than 0.
+    static func run(_ resolved: ResolvedSettings, _ image: ProcessImage, _ predecessor: Predecessor) async throws {
+        let (settings, manifest, notifier) = (resolved.settings, predecessor.manifest, ServiceNotifier())
+        // A request to restart must not kill a gateway that is starting.
+        signal(SIGUSR2, SIG_IGN)
+        let writer = LogOutput.bootstrap(
+            level: settings.logLevel.level,
+            environment: ProcessInfo.processInfo.environment
+        )
+        defer { writer.flush() }
+        var logger = Logger(label: "henge")
+        logger[metadataKey: "gateway"] = "\(settings.name)"
+
+        let access = try AccessFiles(settings)
+        let live = RunningSettings.live(settings, resolved, access)
+        var configuration = try RuntimeConfiguration.make(gateway: settings, live)
+        configuration.remembered = manifest?.nodes ?? []
+        let gate = AdminGate(
+            access.tokens,
+            certificates: access.adminCertificates,
+            isOpenToReaders: settings.isAdminInsecure
+        )
+        let running = RunningSettings(
+            resolved,
+            as: settings,
+            compared: live.control.compared,
+            gate: gate,
+            writer: writer,
+            notifier: notifier,
+            logger: logger
+        )
+        let listeners = Listeners(
+            inherited: manifest?.sockets ?? [:],
+            wanted: Listeners.places(settings, configuration),
+            clientBacklog: settings.backlog
+        )
+        predecessor.consume(notifier: notifier, logger: logger)
+        try listeners.probeAdminPorts(settings)
+        try Server.starting { () throws(SystemError) in
+            try listeners.openClientPorts(configuration.clientPlaces, staysOpen: true)
+        }
+        let restart = GatewayRestart(
+            name: settings.name,
+            successor: Successor(image: image, notifier: notifier, logger: logger),
+            listeners: listeners,
+            fixed: Preflight.fixed(settings, configuration),
+            inherited: manifest?.tasks ?? []
+        )
+        let status = GatewayStatus(running: running, restart: restart, notifier: notifier, logger: logger)
+        Node.prepareProcess(for: live, status.log)
+        let kept = predecessor.connections(itemBytesMax: settings.itemBytesMax, logger: logger)
+        let gateway = try Server.starting { () throws(SystemError) in
+            try Gateway(configuration, clients: listeners, kept: kept, observer: status)
+        }
+        restart.attach(gateway)
+        let administration = GatewayAdministration(
+            gateway: gateway,
+            status: status,
+            running: running,
+            restart: restart,
+            writer: writer
+        )
+        let admins = try await Server.openAdminPorts(settings, listeners, administration, gate, logger)
+        logger.notice(
+            "started",
+            metadata: [
+                "cluster-name": "\(settings.clusterName)", "client": "\(configuration.own.clientText)",
+                "admin": "\(settings.adminListen)",
+            ]
+        )
+        let watchdog = Task { await status.report(on: gateway) }
+
+        let end = await gateway.ended()
+        if case .restarting(let nodes) = end {
+            throw restart.finish(gateway, nodes: nodes, flushLog: { writer.flush() })
+        }
+        watchdog.cancel()
+        for admin in admins { await admin.stop() }
+        if case .failed(let failure) = end { throw CommandError(.failed, failure) }
+        logger.notice("stopped")
+    }
+}

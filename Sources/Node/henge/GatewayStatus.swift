@@ -1,0 +1,78 @@
+import AdminServer
+import CacheNode
+import Glibc
+import Logging
+import NodeRuntime
+import Synchronization
+import SystemdSupport
+
+/// Keeps a gateway's condition, and reports it to the log and the service manager.
+final class GatewayStatus: GatewayObserver {
+    private let running: RunningSettings
+    private let restart: GatewayRestart
+    private let notifier: ServiceNotifier
+    private let logger: Logger
+    private let events: EventLog
+    private let state = Mutex((condition: TopologyFollower.Condition.starting, text: "connecting", isStopping: false))
+
+    init(running: RunningSettings, restart: GatewayRestart, notifier: ServiceNotifier, logger: Logger) {
+        (self.running, self.restart, self.notifier, self.logger) = (running, restart, notifier, logger)
+        events = EventLog(logger: logger, dataDirectory: "")
+    }
+
+    var condition: TopologyFollower.Condition { state.withLock { $0.condition } }
+
+    var readiness: Readiness {
+        let (condition, text, isStopping) = state.withLock { $0 }
+        if isStopping { return Readiness(ready: false, reasons: ["stopping"]) }
+        return Readiness(ready: condition == .following, reasons: condition == .following ? [] : [text])
+    }
+
+    func log(_ event: NodeEvent) { events.log(event) }
+
+    func changed(to condition: TopologyFollower.Condition, lastFailure: String) {
+        let text: String
+        switch condition {
+        case .starting: return
+        case .following:
+            text = "serving"
+            events.serving()
+        case .withoutQuorum:
+            text = "no reachable node has a quorum"
+            logger.warning("no reachable node has a quorum; requests wait")
+        case .cutOff:
+            text = "no node is reachable: \(lastFailure)"
+            logger.error("no node is reachable; reads miss and writes fail", metadata: ["reason": "\(lastFailure)"])
+        }
+        state.withLock { ($0.condition, $0.text) = (condition, text) }
+        notifier.status(text)
+        restart.finishInherited()
+    }
+
+    func reload(_ done: @escaping @Sendable (LiveSettings?) -> Void) {
+        running.reload { result in done(try? result.get().live) }
+    }
+
+    func stopping() {
+        state.withLock { $0.isStopping = true }
+        events.stopping()
+        notifier.stopping(status: "stopping")
+    }
+
+    func restartRequested() { restart.startBySignal(isBySystemd: notifier.isActive) }
+
+    func endsAtOnce() {
+        events.exitingAtOnce()
+        _exit(1)
+    }
+
+    /// Tells the service manager that the gateway has started, and then that its loops run.
+    func report(on gateway: Gateway) async {
+        notifier.ready(status: state.withLock { $0.text })
+        guard let microseconds = notifier.watchdogMicroseconds else { return }
+        while !Task.isCancelled {
+            if await gateway.shared.isLively() { notifier.watchdog() }
+            try? await Task.sleep(for: .microseconds(microseconds / 2))
+        }
+    }
+}

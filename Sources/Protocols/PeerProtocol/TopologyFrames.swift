@@ -1,0 +1,143 @@
+package import ClusterCore
+
+/// A gateway asks a node for the topology. The node responds when it has another version, or after a while without one.
+package struct TopologyRequest: Hashable, Sendable {
+    /// The version of the last update on this connection; 0 if there was none.
+    package var knownVersion: UInt64
+
+    package init(knownVersion: UInt64) { self.knownVersion = knownVersion }
+
+    package func append(to buffer: inout ByteBuffer) {
+        let start = Frame.begin(.topologyRequest, in: &buffer)
+        buffer.appendInteger(knownVersion)
+        Frame.endFields(start, in: &buffer)
+        Frame.end(start, in: &buffer)
+    }
+
+    package init(_ body: UnsafeRawBufferPointer) throws(MalformedBytes) {
+        var reader = ByteReader(body)
+        var fields = try reader.fields()
+        knownVersion = try fields.integer()
+        guard reader.remaining == 0 else { throw MalformedBytes() }
+    }
+}
+
+/// What has changed since a `TopologyRequest`'s version. Nodes are named by the sender's peer numbers.
+package struct TopologyUpdate: Hashable, Sendable {
+    package struct Node: Hashable, Sendable {
+        package var number: PeerNumber
+        package var life: Life
+        package var name: String
+        package var cluster: Endpoint
+        package var zone: String
+        package var readsReplicas: Bool
+
+        package init(number: PeerNumber, life: Life, name: String, cluster: Endpoint, zone: String, readsReplicas: Bool)
+        {
+            (self.number, self.life, self.name) = (number, life, name)
+            (self.cluster, self.zone, self.readsReplicas) = (cluster, zone, readsReplicas)
+        }
+    }
+
+    package struct Route: Hashable, Sendable {
+        package var slice: Int
+        package var primary: PeerNumber
+        package var epoch: UInt32
+
+        package init(slice: Int, primary: PeerNumber, epoch: UInt32) {
+            (self.slice, self.primary, self.epoch) = (slice, primary, epoch)
+        }
+    }
+
+    private static let copiesMax = 8
+
+    /// 0 if the sender has no lease, so that its topology may be outdated. The update is empty then.
+    package var version: UInt64 = 0
+    /// The sender's cluster time, in milliseconds since 1970.
+    package var clusterMilliseconds: UInt64 = 0
+    package var clusterVersion = ClusterVersion.first
+    /// How many owners each slice should have.
+    package var copies = 1
+    /// All of them; none if the version is the known one.
+    package var nodes: [Node] = []
+    /// The slices that have changed, in order.
+    package var routes: [Route] = []
+    /// The desired owners of those slices, `copies` for each.
+    package var owners: [PeerNumber] = []
+
+    package init() {}
+
+    package func append(to buffer: inout ByteBuffer) {
+        let start = Frame.begin(.topology, in: &buffer)
+        buffer.appendInteger(version)
+        buffer.appendInteger(clusterMilliseconds)
+        buffer.appendInteger(clusterVersion.number)
+        buffer.append(UInt8(copies))
+        buffer.appendInteger(UInt16(nodes.count))
+        Frame.endFields(start, in: &buffer)
+        for node in nodes {
+            buffer.appendVarint(node.number.value)
+            buffer.append(node.life)
+            for text in [node.name, node.cluster.description, node.zone] { buffer.appendShortText(text) }
+            buffer.append(node.readsReplicas ? 1 : 0)
+        }
+        var next = 0
+        for (index, route) in routes.enumerated() {
+            buffer.appendVarint(UInt32(route.slice - next))
+            next = route.slice + 1
+            buffer.appendVarint(route.primary.value)
+            buffer.appendVarint(route.epoch)
+            for place in index * copies..<(index + 1) * copies { buffer.appendVarint(owners[place].value) }
+        }
+        Frame.end(start, in: &buffer)
+    }
+
+    package init(_ body: UnsafeRawBufferPointer) throws(MalformedBytes) {
+        var reader = ByteReader(body)
+        var fields = try reader.fields()
+        version = try fields.integer()
+        clusterMilliseconds = try fields.version()
+        clusterVersion = ClusterVersion(try fields.integer())
+        copies = Int(try fields.integer(UInt8.self))
+        guard (1...Self.copiesMax).contains(copies) else { throw MalformedBytes() }
+        for _ in 0..<(try fields.integer(UInt16.self)) {
+            let (number, life, name) = (PeerNumber(try reader.varint()), try reader.life(), try reader.shortText())
+            guard let cluster = Endpoint(try reader.shortText()) else { throw MalformedBytes() }
+            let (zone, reads) = (try reader.shortText(), try reader.integer(UInt8.self) != 0)
+            nodes.append(
+                Node(number: number, life: life, name: name, cluster: cluster, zone: zone, readsReplicas: reads)
+            )
+        }
+        while reader.remaining > 0 {
+            let slice = (routes.last.map { $0.slice + 1 } ?? 0) + Int(try reader.varint())
+            guard slice < Slice.count else { throw MalformedBytes() }
+            routes.append(Route(slice: slice, primary: PeerNumber(try reader.varint()), epoch: try reader.varint()))
+            for _ in 0..<copies { owners.append(PeerNumber(try reader.varint())) }
+        }
+    }
+}
+
+// Unsigned LEB128. Nearly all numbers of a topology take one byte.
+
+extension ByteBuffer {
+    fileprivate mutating func appendVarint(_ number: UInt32) {
+        var rest = number
+        while rest >= 0x80 {
+            append(UInt8(truncatingIfNeeded: rest) | 0x80)
+            rest >>= 7
+        }
+        append(UInt8(truncatingIfNeeded: rest))
+    }
+}
+
+extension ByteReader {
+    fileprivate mutating func varint() throws(MalformedBytes) -> UInt32 {
+        var number: UInt32 = 0
+        for shift in stride(from: 0 as UInt32, to: 32, by: 7) {
+            let byte = try integer(UInt8.self)
+            number |= UInt32(byte & 0x7f) << shift
+            if byte < 0x80 { return number }
+        }
+        throw MalformedBytes()
+    }
+}

@@ -1,0 +1,191 @@
+import CacheNode
+import CacheStore
+import ClusterControl
+import ClusterCore
+import Membership
+import PeerProtocol
+
+// Gateways. Each runs on the machine of a member and shares its network faults, but has a process and a clock of its own.
+
+/// What a gateway's process has in place of the control plane.
+final class SimulatedGateway {
+    var follower: TopologyFollower
+    var effects: [TopologyFollower.Effect] = []
+    /// To the node that it follows.
+    var connection: Connection?
+    /// Until when its requests have failed at once.
+    var cutOffUntil: UInt64 = 0
+
+    init(_ follower: TopologyFollower) { self.follower = follower }
+}
+
+extension World {
+    /// Starts every gateway that is not running.
+    func startGateways() {
+        while gatewayMachines.count < options.gateways {
+            let machine = SimulatedNode(index: gatewayMachines.count % options.nodes, options: options, random: &random)
+            machine.name = "g\(gatewayMachines.count + 1)"
+            gatewayMachines.append(machine)
+        }
+        for machine in gatewayMachines where machine.process == nil { startGateway(on: machine) }
+    }
+
+    private func startGateway(on machine: SimulatedNode) {
+        machine.directory.id = NodeID(using: &random)
+        let (now, zone) = (machine.instant(at: time), options.zones == 0 ? "" : "z\(machine.index % options.zones)")
+        let follower = TopologyFollower(
+            life: Life(node: machine.id, generation: 1),
+            name: machine.name,
+            zone: zone,
+            seeds: seeds.map { HostAndPort(host: nodes[$0].host, port: 11_311) },
+            now: now,
+            randomSeed: random.next()
+        )
+        // A `Process` has a control plane and shards. These are never run.
+        let (address, arena) = (machine.endpoint, SimulatedArena(contents: []))
+        let record = MemberRecord(
+            id: machine.id,
+            generation: 1,
+            name: "g",
+            client: address,
+            cluster: address,
+            admin: address
+        )
+        let process = Process(
+            node: machine,
+            number: processes.count,
+            generation: 1,
+            arena: arena,
+            shards: ShardTable(
+                count: 1,
+                store: StoreConfiguration(memoryBytes: 1 << 20),
+                configuration: ReplicationConfiguration(),
+                locks: nil
+            ),
+            control: ControlPlane(
+                configuration: ControlConfiguration(),
+                membership: MembershipConfiguration(),
+                own: record,
+                seeds: [],
+                remembered: [],
+                now: now,
+                randomSeed: 1
+            )
+        )
+        var configuration = DataPlaneConfiguration()
+        if options.load.hasTenants { configuration.users = Self.users }
+        if let bytes = options.load.bufferBytes { configuration.buffers = BufferLimits(workerBytes: bytes) }
+        (configuration.rules, configuration.gatewayReads) = (options.rules.replication, .nearest)
+        let plane = DataPlane(worker: 0, shards: nil, configuration: configuration, topology: follower.topology)
+        process.workers = [WorkerBox(plane: plane)]
+        process.workers[0].plane.closureProbe = closedConnections
+        process.threads = [
+            SimulatedThread(index: 0, role: .control, rules: options.rules),
+            SimulatedThread(index: 1, role: .worker, rules: options.rules),
+        ]
+        process.gateway = SimulatedGateway(follower)
+        process.clockSetting = ClockSetting(origin: machine.now(at: time).origin)
+        process.isOpen = true
+        processes.append(process)
+        machine.process = process
+        log("\(machine.name) starts")
+        finishTurn(process, process.threads[0])
+    }
+
+    /// Kills all gateways, and starts them again.
+    func restartGateways() {
+        for process in gatewayMachines.compactMap(\.process) { end(process, isOrderly: true) }
+        startGateways()
+    }
+
+    func pauseGateways(milliseconds: UInt64) {
+        let paused = gatewayMachines.compactMap(\.process)
+        log("the gateways are paused")
+        for process in paused { (process.isPaused, process.pausedAt) = (true, time) }
+        run(milliseconds: milliseconds)
+        for process in paused { resume(process) }
+    }
+
+    // MARK: - The gateway's end
+
+    /// Carries out what the follower wants done.
+    func advance(_ gateway: SimulatedGateway, _ process: Process) {
+        let (thread, now) = (process.threads[0], process.node.instant(at: time))
+        if gateway.follower.topology.isCutOff { gateway.cutOffUntil = time }
+        repeat {
+            gateway.follower.advance(to: now, effects: &gateway.effects)
+            for effect in exchange(&gateway.effects, with: []) {
+                switch effect {
+                case .resolve(let seed):
+                    gateway.follower.resolved(seed, to: nodes.filter { $0.host == seed.host }.map(\.endpoint), now: now)
+                case .connect(let address):
+                    guard let target = nodes.firstIndex(where: { $0.endpoint == address }) else { continue }
+                    let connection = newConnection(process, thread, peer: .none, target: target)
+                    (gateway.connection, thread.links[connection.id]) = (connection, connection)
+                    schedule(.called(connection), after: network.delay(using: &random))
+                case .disconnect:
+                    if let connection = gateway.connection.take() { close(connection, by: process, thread) }
+                case .send(let request):
+                    var buffer = ByteBuffer()
+                    request.append(to: &buffer)
+                    if let connection = gateway.connection { append(buffer.bytes, to: connection, process, thread) }
+                case .publish(let topology):
+                    if !topology.isCutOff, gateway.cutOffUntil == time { gateway.cutOffUntil += 10_000_000 }
+                    post(.topology(topology), to: 1, of: process)
+                case .adjustClock(let setting): process.clockSetting = setting
+                case .report(let condition): log("\(process.node.name) is \(condition)")
+                }
+            }
+        } while gateway.follower.nextDeadline <= now
+    }
+
+    /// A frame from the node that a gateway follows.
+    func follow(
+        _ kind: Frame.Kind,
+        _ body: UnsafeRawBufferPointer,
+        _ gateway: SimulatedGateway,
+        _ process: Process
+    ) throws(MalformedBytes) {
+        let now = process.node.instant(at: time)
+        switch kind {
+        case .hello: gateway.follower.connected(now: now, effects: &gateway.effects)
+        case .topology: gateway.follower.receive(try TopologyUpdate(body), now: now, effects: &gateway.effects)
+        default: throw MalformedBytes()
+        }
+    }
+
+    /// A connection has ended that may be a gateway's, at either end.
+    func noteGatewayEnd(of connection: Connection, _ process: Process, _ thread: SimulatedThread) {
+        if let gateway = process.gateway, gateway.connection === connection {
+            gateway.connection = nil
+            gateway.follower.disconnected(now: process.node.instant(at: time), effects: &gateway.effects)
+        }
+        if thread.gatewayLinks.removeValue(forKey: connection.id) != nil { thread.feed.end(connection.id) }
+    }
+
+    // MARK: - The node's end
+
+    func acceptGateway(_ connection: Connection, _ hello: Hello, _ process: Process) {
+        let thread = process.threads[1 + hello.gatewayWorker(of: process.workers.count)]
+        let link = GatewayLink(number: connection.id, hello, access: GatewayAccess(nil), itemBytesMax: 1 << 20)
+        let earlier = thread.gatewayLinks.values.filter { $0.caller == link.caller }.map(\.number)
+        for number in earlier.sorted() { close(number, by: process, thread) }
+        (connection.acceptorThread, connection.acceptorPeer) = (thread.index, link.peer)
+        (thread.links[connection.id], thread.gatewayLinks[connection.id]) = (connection, link)
+        var buffer = ByteBuffer()
+        self.hello(process, thread).append(to: &buffer)
+        append(buffer.bytes, to: connection, process, thread)
+    }
+
+    /// Takes whole frames from a gateway.
+    func serveGateway(
+        _ frames: UnsafeRawBufferPointer,
+        _ connection: Connection,
+        _ process: Process,
+        _ thread: SimulatedThread
+    ) throws(MalformedBytes) {
+        _ = try work(process, thread) { (plane, turn) throws(MalformedBytes) in
+            try thread.gatewayLinks[connection.id]?.receive(frames, roomBytes: 1 << 40, &plane, &thread.feed, &turn)
+        }
+    }
+}

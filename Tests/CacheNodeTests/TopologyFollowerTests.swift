@@ -1,0 +1,76 @@
+import ClusterCore
+import PeerProtocol
+import Testing
+
+@testable import CacheNode
+
+/// A gateway that follows one node's feed.
+@Suite final class TopologyFollowerTests {
+    private let node = TestWorker()
+    private var feed = TopologyFeed()
+    private var follower: TopologyFollower
+    private var isReachable = true
+    private var updates: [TopologyUpdate] = []
+
+    init() {
+        follower = TopologyFollower(
+            life: TestWorker.life(PeerNumber(9)),
+            name: "g",
+            zone: "",
+            seeds: [],
+            remembered: [Endpoint(.v4(1), port: 1)],
+            now: node.now.instant,
+            randomSeed: 1
+        )
+    }
+
+    private func run(milliseconds: Int) throws {
+        for _ in 0..<milliseconds {
+            node.pass(1)
+            var effects: [TopologyFollower.Effect] = []
+            let now = node.now.instant
+            feed.advance(node.plane.topology, &node.turn)
+            if let (_, body, _) = try Frame.next(in: node.turn.bytes.bytes), isReachable {
+                updates.append(try TopologyUpdate(body))
+                follower.receive(try TopologyUpdate(body), now: now, effects: &effects)
+            }
+            node.turn.removeAll()
+            follower.advance(to: now, effects: &effects)
+            while !effects.isEmpty {
+                switch effects.removeFirst() {
+                case .connect where isReachable: follower.connected(now: now, effects: &effects)
+                case .connect: follower.disconnected(now: now, effects: &effects)
+                case .disconnect: feed.end(1)
+                case .send(let request): feed.serve(request, link: 1, node.plane.topology, &node.turn)
+                default: break
+                }
+            }
+        }
+    }
+
+    private func primary(of slice: Int) -> String? { follower.topology.peer(follower.topology.holders[slice])?.name }
+
+    @Test func `after the first update only changed slices are sent`() throws {
+        try run(milliseconds: 1000)
+        #expect(follower.condition == .following)
+        #expect(updates.map(\.routes.count) == [Slice.count, 0, 0, 0])
+        #expect(follower.topology.peers.map(\.name) == ["g", "n1"])
+        node.publish(7, PeerNumber(3))
+        try run(milliseconds: 2)
+        #expect(updates.last?.routes.map(\.slice) == [7])
+        #expect([primary(of: 6), primary(of: 7)] == ["n1", "n3"])
+    }
+
+    @Test func `a gateway is cut off only while no node responds`() throws {
+        try run(milliseconds: 100)
+        node.turn.context.leaseUntil = node.now.instant
+        try run(milliseconds: 1000)
+        #expect(follower.condition == .withoutQuorum && !follower.topology.isCutOff)
+        isReachable = false
+        try run(milliseconds: 1200)
+        #expect(follower.condition == .cutOff && follower.topology.isCutOff)
+        (isReachable, node.turn.context.leaseUntil) = (true, .distantFuture)
+        try run(milliseconds: 200)
+        #expect(follower.condition == .following && !follower.topology.isCutOff)
+    }
+}

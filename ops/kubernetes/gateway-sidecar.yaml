@@ -1,0 +1,48 @@
+# An application with a gateway in its pod; it connects to localhost:11211. README.md says how to create the secret.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: web
+spec:
+  replicas: 2
+  selector:
+    matchLabels: {app: web}
+  template:
+    metadata:
+      labels: {app: web}
+    spec:
+      securityContext: {fsGroup: 10001}
+      containers:
+        - name: web
+          image: web:latest
+      # A sidecar (Kubernetes 1.29 or newer) starts before the application and stops after it.
+      initContainers:
+        - name: henge-gateway
+          restartPolicy: Always
+          image: henge:0.1.0
+          args:
+            - gateway
+            - --seeds=henge-nodes
+            - --gateway-key-file=/etc/henge/key/gateway.key
+            - --metrics-listen=0.0.0.0:11215
+          ports:
+            - {name: metrics, containerPort: 11215}
+          # Not /readyz: the application should run without its cache too.
+          startupProbe:
+            httpGet: {path: /livez, port: metrics}
+            periodSeconds: 1
+          livenessProbe:
+            httpGet: {path: /livez, port: metrics}
+          resources:
+            requests: {cpu: 100m, memory: 64Mi}
+            limits: {memory: 256Mi}
+          securityContext:
+            runAsNonRoot: true
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: henge-key, mountPath: /etc/henge/key, readOnly: true}
+      volumes:
+        - name: henge-key
+          secret: {secretName: web-gateway-key, defaultMode: 0440}
