@@ -119,6 +119,10 @@ CASES = [
     ),
     Case("sealed-3-r1", Side("henge-3-r1-sealed"), Side("henge-3-r1"), get_share=0.9, goal=at_most(1.10)),
     Case("sealed-3-r1-16", Side("henge-3-r1-sealed"), Side("henge-3-r1"), get_share=0.9, depth=16, goal=at_most(1.06)),
+    Case("gateway-3-r0", Side("gateway-3-r0"), Side("nutcracker"), get_share=0.9, goal=at_most(0.75)),
+    Case("gateway-3-r0-16", Side("gateway-3-r0"), Side("nutcracker"), get_share=0.9, depth=16, goal=at_most(0.35)),
+    Case("gateway-3-r1", Side("gateway-3-r1"), Side("nutcracker"), get_share=0.9, goal=at_most(0.75)),
+    Case("gateway-3-r1-16", Side("gateway-3-r1"), Side("nutcracker"), get_share=0.9, depth=16, goal=at_most(0.35)),
 ]
 
 # Measured in a way of their own, each by a function of `bench_special`.
@@ -150,6 +154,9 @@ OVERLOAD = {
     "stop-start": "how long connects are refused when a node gets SIGTERM and is started at once",
     "saved-store": "the stop and the start of a single node with store.save-on-stop, beside a copy of its file",
     "flush-all": "CPU time of all nodes for a flush_all between the tests of an application",
+    "failover-reads": "the slowest multi-get at a live node while another node is killed or paused",
+    "zone-reads": "bytes that cross zones on reads: three zones of two nodes, two replicas",
+    "gateway-rest": "memory and CPU time of a gateway whose clients ask nothing",
 }
 
 DESCRIPTIONS = {
@@ -171,6 +178,10 @@ DESCRIPTIONS = {
     "nearest-3-r1-16": "the same, 16 in flight",
     "sealed-3-r1": "three nodes with one replica, any node asked, with a cluster key; beside the same without",
     "sealed-3-r1-16": "the same, 16 in flight",
+    "gateway-3-r0": "a gateway and three nodes without replicas; beside nutcracker and three memcacheds",
+    "gateway-3-r0-16": "the same, 16 in flight",
+    "gateway-3-r1": "a gateway and three nodes with one replica; beside nutcracker and three memcacheds",
+    "gateway-3-r1-16": "the same, 16 in flight",
 }
 
 

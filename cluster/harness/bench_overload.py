@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from . import bench_flush, bench_restarts, large_reads
+from . import bench_flush, bench_reads, bench_restarts, large_reads
 from .bench_cases import OVERLOAD, Skipped
 from .bench_context import Bench
 from .bench_figures import Figure
@@ -294,6 +294,9 @@ _CASES = {
     "stop-start": bench_restarts.stop_and_start,
     "saved-store": bench_restarts.saved_store,
     "flush-all": bench_flush.flush_all,
+    "failover-reads": bench_reads.failover_reads,
+    "zone-reads": bench_reads.zone_reads,
+    "gateway-rest": bench_reads.gateway_at_rest,
 }
 RUN: dict[str, Callable[[Bench], dict[str, Any]]] = {
     name: functools.partial(_report, name, case) for name, case in _CASES.items()

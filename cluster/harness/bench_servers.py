@@ -18,6 +18,7 @@ from typing import Callable, ContextManager, Protocol
 
 from . import memcached, ports
 from .bench_cases import Skipped
+from .gateways import Gateway
 from .nodes import HOST, Cluster, ClusterError, Node, generate_key
 
 NUTCRACKER = "/usr/sbin/nutcracker"
@@ -198,6 +199,40 @@ class HengeWithTenant(Henge):
         command = [program, "user", "add", name, "--tenant", name, "--users-file", users]
         subprocess.run(command, input=f"{password}\n", capture_output=True, text=True, check=True)
         super().__init__(program, numbers, arguments=("--users-file", users))
+
+
+class HengeByGateway(Henge):
+    """Three nodes behind a gateway; its time is that of all four processes."""
+
+    name = "gateway+3 henge"
+
+    def __init__(self, program: str, numbers: Ports, *, replicas: int):
+        if not takes(program, "--gateways-file"):
+            raise Skipped(f"{program} has no gateway")
+        super().__init__(program, numbers, count=3, replicas=replicas)
+        places = [(HOST, number) for number in numbers.take(2)]
+        self.gateway = Gateway(self, places=places, launcher=pinned(self._cores, []))
+
+    def __enter__(self) -> HengeByGateway:
+        super().__enter__()
+        try:
+            self.gateway.__enter__()
+        except BaseException:
+            self.close()
+            raise
+        return self
+
+    def close(self) -> None:
+        self.gateway.close()
+        super().close()
+
+    @property
+    def addresses(self) -> list[str]:
+        return [ports.text_of(self.gateway.client)]
+
+    @property
+    def pids(self) -> list[int]:
+        return [self.gateway.pid, *super().pids]
 
 
 def certificate_in(place: pathlib.Path) -> pathlib.Path:
@@ -386,6 +421,8 @@ SERVERS: dict[str, Callable[[str, Ports], ContextManager[Server]]] = {
         program, numbers, count=3, replicas=1, arguments=("--reads", "nearest")
     ),
     "henge-3-r1-sealed": lambda program, numbers: Henge(program, numbers, count=3, replicas=1, sealed=True),
+    "gateway-3-r0": lambda program, numbers: HengeByGateway(program, numbers, replicas=0),
+    "gateway-3-r1": lambda program, numbers: HengeByGateway(program, numbers, replicas=1),
     "henge-tls": lambda program, numbers: HengeByTLS(program, numbers),
     "henge-unix": lambda program, numbers: HengeBySocket(program, numbers),
     "henge-tenant": lambda program, numbers: HengeWithTenant(program, numbers),

@@ -117,6 +117,7 @@ def parse() -> argparse.Namespace:
     parser.add_argument(
         "--against", choices=("henge", "proxy"), default="henge", help="proxy: nutcracker with memcacheds (henge)"
     )
+    parser.add_argument("--gateways", action="store_true", help="clients use a gateway on each node's machine")
     parser.add_argument("--memory", default="200M", metavar="SIZE", help="memory of each node, such as 2G (200M)")
     parser.add_argument("--workers", type=int, default=1, metavar="N", help="worker threads of each node (1)")
     parser.add_argument(
@@ -134,6 +135,8 @@ def parse() -> argparse.Namespace:
         parser.error("--seed is from 0 to 2^63 - 1")
     if not 0 < options.minutes < math.inf:
         parser.error("--minutes is above 0")
+    if options.gateways and options.against != "henge":
+        parser.error("--gateways needs --against henge")
     if options.workers < 1:
         parser.error("--workers is at least 1")
     try:
@@ -158,7 +161,9 @@ def main() -> int:
     print(f"seed {options.seed}; starting and filling the cluster", flush=True)
     started: contextlib.AbstractContextManager[Target]
     if record.is_henge:
-        started = henge_target(options.programs, options.memory, options.workers, options.output)
+        started = henge_target(
+            options.programs, options.memory, options.workers, options.output, has_gateways=options.gateways
+        )
     else:
         started = proxy_target(options.memory, options.workers)
     try:

@@ -11,24 +11,30 @@ from .chaos_series import FIRST_MEMBERS, NODES
 from .chaos_target import LINK
 from .cluster_watch import EMPTIED, FENCED, ClusterWatch
 from .full_cache import Addresses
+from .gateways import Gateway, add_key
 from .network import NetworkCluster
 from .nodes import ClusterError, size_bytes
 
 REPLICAS = 1
 # How long a stop, a drain or a recovery may take before the run ends with an error.
 PATIENCE_SECONDS = 300.0
+GATEWAY_PORTS = (11_311, 11_313)
 
 
 class HengeTarget:
-    def __init__(self, cluster: NetworkCluster, watch: ClusterWatch):
-        self._cluster, self._watch = cluster, watch
+    def __init__(self, cluster: NetworkCluster, watch: ClusterWatch, gateways: dict[str, Gateway]):
+        """`gateways` is empty, or has one on each node's machine, by the node's name. Clients then use only those."""
+        self._cluster, self._watch, self._gateways = cluster, watch, gateways
         self._members = set(FIRST_MEMBERS)
         self.title = f"Henge, encrypted, {REPLICAS} replica, {cluster.memory} a node"
+        self.title += ", through gateways" if gateways else ""
         self.network = cluster.network
         self.memory_bytes = size_bytes(cluster.memory)
         self.capacity_bytes = len(FIRST_MEMBERS) * self.memory_bytes // (REPLICAS + 1)
 
     def clients(self, *names: str) -> Addresses:
+        if self._gateways:
+            return {name: self._gateways[name].client for name in names or sorted(self._members)}
         return self._cluster.clients(*(names or self._members))
 
     def process_ids(self) -> dict[str, int]:
@@ -45,6 +51,8 @@ class HengeTarget:
         done = self._cluster.run("restart", via=name, timeout=PATIENCE_SECONDS)
         if done.returncode != 0:
             raise ClusterError(f"the restart of {name} failed: {done.stderr}{self._cluster.log_tail(name)}")
+        if self._gateways:
+            self._gateways[name].run("restart")
 
     def kill(self, name: str) -> None:
         self._cluster.kill(name)
@@ -71,18 +79,34 @@ class HengeTarget:
         return {"slices emptied": self._watch.increase(EMPTIED), "nodes fenced": self._watch.increase(FENCED)}
 
 
+def _gateway(cluster: NetworkCluster, name: str, key: pathlib.Path) -> Gateway:
+    return Gateway(
+        cluster,
+        f"gateway-{name}",
+        arguments=("--gateway-key-file", str(key)),
+        places=[(cluster.node(name).client[0], port) for port in GATEWAY_PORTS],
+        launcher=("nsenter", f"--net={cluster.network.namespace(name)}"),
+    )
+
+
 @contextlib.contextmanager
-def henge_target(programs: pathlib.Path, memory: str, workers: int, logs: pathlib.Path) -> Iterator[HengeTarget]:
-    """A settled cluster. At the end, the nodes' logs are copied into the directory `logs`."""
+def henge_target(
+    programs: pathlib.Path, memory: str, workers: int, logs: pathlib.Path, *, has_gateways: bool = False
+) -> Iterator[HengeTarget]:
+    """A settled cluster. At the end, the processes' logs are copied into the directory `logs`."""
     cluster = NetworkCluster(
         programs / "henge", len(NODES), link=LINK, replicas=REPLICAS, memory=memory, workers=workers
     )
-    with cluster:
+    with cluster, contextlib.ExitStack() as stack:
         try:
+            if has_gateways:
+                key = add_key(cluster.henge, cluster.directory / "gateways", "chaos")
+                for node in cluster.nodes:
+                    node.arguments = ("--gateways-file", str(cluster.directory / "gateways"))
             cluster.start_first(len(FIRST_MEMBERS), PATIENCE_SECONDS)
+            gateways = {name: stack.enter_context(_gateway(cluster, name, key)) for name in NODES if has_gateways}
             with ClusterWatch(cluster, interval=0.5).running() as watch:
-                yield HengeTarget(cluster, watch)
+                yield HengeTarget(cluster, watch, gateways)
         finally:
-            for node in cluster.nodes:
-                if node.log.exists():
-                    shutil.copy(node.log, logs)
+            for log in cluster.directory.glob("*.log"):
+                shutil.copy(log, logs)
