@@ -24,7 +24,12 @@ import Testing
     }
 
     /// Follows the replicas' directions from one of them, and returns each step.
-    private func read(_ cluster: TestCluster, at first: Int, hasQuorum: Bool = true) -> [String] {
+    private func read(
+        _ cluster: TestCluster,
+        at first: Int,
+        hasQuorum: Bool = true,
+        afterFirstStep: () -> Void = {}
+    ) -> [String] {
         var (node, check, steps) = (first, ReplicaCheck(), [String]())
         while steps.count < 6 {
             let step = cluster.change(node) { shard, turn -> String in
@@ -41,6 +46,7 @@ import Testing
                 }
             }
             steps.append(step)
+            if steps.count == 1 { afterFirstStep() }
             if step.hasPrefix("=") { break }
         }
         return steps
@@ -50,6 +56,15 @@ import Testing
         let cluster = try cluster(2, inSync: 2)
         #expect(read(cluster, at: 1) == ["voters", "= a"])
         #expect(Set(read(cluster, at: 1, hasQuorum: false)) == ["voters"])
+    }
+
+    @Test func `a write that arrives after the round began needs another round`() throws {
+        let cluster = try cluster(2, inSync: 2)
+        let steps = read(cluster, at: 1) {
+            cluster.request(0, .set, key, "b")
+            #expect(throws: Never.self) { try cluster.run() }
+        }
+        #expect(steps == ["voters", "voters", "= b"])
     }
 
     @Test func `a replica without a lease does not answer`() throws {

@@ -4,7 +4,7 @@ import ClusterCore
 
 /// The steps of the small world: what the log, the nodes, the clients and misfortune may do next.
 extension SliceSearch {
-    private mutating func step(
+    mutating func step(
         _ world: World,
         isCalm: Bool = true,
         _ name: @autoclosure () -> String,
@@ -65,6 +65,7 @@ extension SliceSearch {
                 readLog(world, index, node)
                 prepare(world, index, node, view)
                 serve(world, index, node, view)
+                readInFailover(world, index, node, view)
                 propose(world, index, node, view)
             }
             happen(world, index, node)
@@ -109,6 +110,7 @@ extension SliceSearch {
                 world[Int(copy)].content = node.content
                 world[Int(copy)].leader = UInt8(index)
                 world[Int(copy)].streamEpoch = UInt8(view.row.epoch)
+                world[Int(copy)].isTentative = false
             }
         }
         guard node.hasLease, node.tenure.mayBegin(view) else { return }
@@ -136,6 +138,9 @@ extension SliceSearch {
                     world[index].content = world.lastWrite
                     world[index].isPending = true
                     world[index].answerer = answerer
+                    // Only a failover read can tell.
+                    world[index].isTentative =
+                        world.mayReadInFailover && !node.tenure.awaitedCopies(view).isSubset(of: view.row.copies)
                 }
             }
         }
@@ -149,6 +154,7 @@ extension SliceSearch {
             guard follows || joins(world, Int(copy), epoch: epoch) else { continue }
             step(world, "n\(copy) has write \(node.content) from n\(index)") { world in
                 world[index].acknowledged |= 1 << copy
+                world[Int(copy)].isTentative = node.isTentative
                 world[Int(copy)].content = node.content
                 world[Int(copy)].leader = UInt8(index)
                 world[Int(copy)].streamEpoch = node.streamEpoch
@@ -231,6 +237,7 @@ extension SliceSearch {
             // It has learned everything.
             offer(.add, copy) { world in
                 world.budget.adds -= 1
+                world[copy].isTentative = false
                 world[copy].content = node.content
                 world[copy].leader = UInt8(index)
                 world[copy].streamEpoch = node.streamEpoch

@@ -18,6 +18,7 @@ struct SliceSearch {
     }
 
     let rules: SliceRules
+    let readRules: ReplicationRules
     /// Tables and entries by number, so that worlds are small.
     var tables: [SliceTable] = []
     var tableNumbers: [SliceTable: UInt16] = [:]
@@ -34,8 +35,9 @@ struct SliceSearch {
     var isTelling = false
     var harm: String?
 
-    init(rules: SliceRules = .all) {
+    init(rules: SliceRules = .all, readRules: ReplicationRules = .all) {
         self.rules = rules
+        self.readRules = readRules
     }
 
     // MARK: The search

@@ -16,6 +16,9 @@ import Testing
         Budget(writes: 1, crashes: 1, returns: 1, drops: 0, adds: 1),
         Budget(writes: 1, drops: 1, transfers: 1, lostWords: 1),
         Budget(writes: 1, drops: 1, adds: 1, doubles: 1),
+        Budget(writes: 1, crashes: 1, drops: 1, failoverReads: 1),
+        Budget(writes: 1, falseEnds: 1, drops: 1, failoverReads: 1),
+        Budget(writes: 1, drops: 0, transfers: 1, failoverReads: 1),
     ]
 
     /// Some hundred thousand worlds each.
@@ -63,6 +66,19 @@ import Testing
         if !Self.isOptimized { return }
         search = SliceSearch()
         #expect(search.run(budget, copies: copies).harm == nil)
+    }
+
+    @Test(arguments: [
+        (ReplicationRules.without(\.failoverReadsNeedQuorum), 2, Budget(writes: 1, drops: 1, failoverReads: 1)),
+        (.without(\.failoverReadsCompareReplicas), 3, Budget(writes: 1, crashes: 1, drops: 0, failoverReads: 1)),
+        (.without(\.failoverReadsSkipTentative), 2, Budget(writes: 1, crashes: 1, drops: 0, adds: 1, failoverReads: 1)),
+    ])
+    func `a read during a failover needs each of its rules`(rules: ReplicationRules, copies: Int, budget: Budget) {
+        var search = SliceSearch(readRules: rules)
+        #expect(search.run(budget, copies: copies).harm?.hasPrefix("a client reads") == true)
+        search = SliceSearch()
+        let result = search.run(budget, copies: copies)
+        #expect(result.harm == nil, "\(result.way.joined(separator: "\n"))")
     }
 }
 

@@ -28,7 +28,17 @@ struct SliceWorld: Hashable {
         var streamEpoch: UInt8 = 0
         /// What it proposed, by number; 0 where that is decided.
         var message: UInt16 = 0
+        /// Whether `content` was written while a replica was being added.
+        var isTentative = false
+        var read: FailoverRead?
         var tenure = SliceTenure()
+    }
+
+    /// A read at a replica, with its `content` and the world's `seen` and `gone` from when it began.
+    struct FailoverRead: Hashable {
+        var content: UInt8
+        var seen: UInt8
+        var gone: UInt8
     }
 
     /// What may still happen.
@@ -45,6 +55,7 @@ struct SliceWorld: Hashable {
         var lostWords: UInt8 = 0
         /// Proposals that arrive twice.
         var doubles: UInt8 = 0
+        var failoverReads: UInt8 = 0
     }
 
     /// The newest table, and those before it that a node has not passed, by number; the newest is the lowest 16 bits.
@@ -84,6 +95,10 @@ struct SliceWorld: Hashable {
 
     /// The number of the table that a node has reached.
     func table(at node: Node) -> UInt16 { UInt16(truncatingIfNeeded: log >> (UInt128(node.lag) * 16)) }
+
+    var mayReadInFailover: Bool {
+        budget.failoverReads > 0 || first.read != nil || second.read != nil || third.read != nil
+    }
 
     var hasRoom: Bool { max(first.lag, second.lag, third.lag) < Self.lagMax }
 

@@ -52,6 +52,8 @@ extension ShardPlane {
             guard !isTentative, frame.verb == .get || item.marks.isDisjoint(with: [.stale, .won]) else {
                 return .unavailable
             }
+            // A version that came after the round began may be from after a change of the replicas that is unknown here.
+            if !check.versions.contains(.init(slot: own, version: item.version)) { check.round = 0 }
             if let next = compare(item.version, of: own, from: source.peer, in: view, &check) {
                 check.round = 0
                 return ask(next, check)
@@ -78,10 +80,10 @@ extension ShardPlane {
         in view: SliceView,
         _ check: inout ReplicaCheck
     ) -> NodeSlot? {
-        guard configuration.rules.failoverReadsCompareReplicas else { return nil }
         if check.revision != view.row.revision { (check.revision, check.versions) = (view.row.revision, []) }
         check.versions.removeAll { $0.slot == own || !view.row.copies.contains($0.slot) }
         check.versions = check.versions.prefix(CopySet.countMax - 1) + [.init(slot: own, version: version)]
+        guard configuration.rules.failoverReadsCompareReplicas else { return nil }
         let unasked = view.row.copies.first { slot in
             // The primary has what it has sent.
             let isSource = slot == view.row.holder && peers[slot: slot].number == source
