@@ -75,8 +75,8 @@ class PauseTest(RollingTest):
 
 
 class ReadTimeoutTest(support.ClusterTest):
-    def test_reads_of_a_paused_primary_miss_before_its_failover(self) -> None:
-        cluster = self.cluster(arguments=("--read-timeout", "100ms", "--fence-delay", "10s"))
+    def test_reads_of_a_paused_primary_without_replicas_miss_before_its_failover(self) -> None:
+        cluster = self.cluster(replicas=0, arguments=("--read-timeout", "100ms", "--fence-delay", "10s"))
         _, keys = self.filled(cluster, 300)
         client = Pymemcache(cluster.node("n1").client)
         self.addCleanup(client.close)

@@ -14,6 +14,8 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 # The files that write /metrics.
 METRIC_SOURCES = (
     "Sources/Node/henge/Metrics.swift",
+    "Sources/Node/henge/Metrics+Clients.swift",
+    "Sources/Node/henge/Metrics+Gateways.swift",
     "Sources/Node/henge/Metrics+Buffers.swift",
     "Sources/Node/henge/Metrics+Exporter.swift",
     "Sources/Node/henge/Metrics+Resync.swift",
@@ -33,6 +35,8 @@ class ReferenceTest(unittest.TestCase):
         source = "".join((ROOT / name).read_text() for name in METRIC_SOURCES)
         defined = set(re.findall(r'(?:"|# HELP )((?:henge|memcached|process)_\w+)', source))
         listed = set(re.findall(r"^\| `(\w+)` \|", (ROOT / "docs/metrics.md").read_text(), re.MULTILINE))
+        # Those that only a gateway serves are on its own page.
+        listed |= set(re.findall(r"^\| `(henge_\w+)` \|", (ROOT / "docs/gateway.md").read_text(), re.MULTILINE))
         self.assertEqual(
             defined,
             listed,
