@@ -492,7 +492,13 @@ extension World {
         guard !isExcused, !monitor.isLossAllowed, !hasEvicted, !history.mayBeRemoved(key) else { return }
         monitor.misses += 1
         log("MISS of \(key) after \((time - command.invoked) / 1_000_000) ms")
-        if monitor.misses <= 3 { fail("\(key) was acknowledged, should have survived, and is missing") }
+        guard monitor.misses <= 3 else { return }
+        log("    to \(command.kind)")
+        if key.hasPrefix("r"), let number = Int(key.dropFirst()) {
+            for line in history.lastWrites(of: number) { log("    \(line)") }
+        }
+        describe(Slice.index(of: KeyHash.hash(Array(key.utf8))), runningMembers)
+        fail("\(key) was acknowledged, should have survived, and is missing")
     }
 }
 

@@ -237,6 +237,14 @@ final class History {
         return false
     }
 
+    /// Describes the last writes of a key, for the log of a failed run.
+    func lastWrites(of key: Int) -> [String] {
+        (writes[key] ?? []).filter { !$0.isVoid }.suffix(6).map { write in
+            "\(write.isDelete ? "delete" : "write") \(write.number): \(Self.span(write.invoked, write.acknowledged))"
+                + ", expires \(Self.milliseconds(write.expiresAt))"
+        }
+    }
+
     /// A cas that succeeded: nothing may have come between the read of what it expected, which ended at `seen`, and the
     /// cas.
     func exchanged(_ key: Int, expected: Int, seen: UInt64, write: Int, _ command: Command, at time: UInt64) {

@@ -392,7 +392,7 @@ extension World {
         }
     }
 
-    private func describe(_ slice: Int, _ alive: [Process]) {
+    func describe(_ slice: Int, _ alive: [Process]) {
         log("slice \(slice)")
         for process in alive {
             let topology = process.control.topology
