@@ -14,6 +14,8 @@ import Testing
         var leases: [Instant]
         var rules: ClusterRules = .all
         var latency: UInt64 = 0
+        /// If set, only the first so many nodes vote.
+        var voterCount: Int?
         var steps = 0
         var elapsed: Int64 = 1000
         var instant: Instant { Instant(nanoseconds: UInt64(elapsed) * 1_000_000) }
@@ -41,10 +43,11 @@ import Testing
                 for index in clocks.indices { _ = read(index) }
                 let stamps = clocks.map(\.stamp)
                 elapsed += Int64(latency)
-                let voters = ClusterClock.Voters(count: clocks.count, includesSelf: true)
+                let count = voterCount ?? clocks.count
                 for index in clocks.indices {
+                    let voters = ClusterClock.Voters(count: count, includesSelf: index < count)
                     _ = read(index)
-                    for other in clocks.indices where other != index {
+                    for other in 0..<count where other != index {
                         let node = NodeID(high: 0, low: UInt64(other + 1))
                         let action = clocks[index].hear(
                             stamps[other],
@@ -99,6 +102,21 @@ import Testing
         }
         #expect(voters.offsets.allSatisfy { $0 == 0 })
         #expect((voters.steps > 0) == (error > 0), "a step back is reported, so that expired items do not return")
+    }
+
+    @Test(arguments: [year, -year])
+    func `a node follows the cluster time of the only voter, whose own time is wrong`(error: Int64) {
+        var nodes = Voters([0, 0, 0])
+        nodes.run(rounds: 2)
+        nodes.restart(0, error: error)
+        nodes.run(rounds: 2)
+        (nodes.voterCount, nodes.clocks) = (1, nodes.clocks.dropLast())
+        nodes.run(rounds: 30)
+        #expect(nodes.offsets == [0, 0])
+
+        nodes.restart(0, error: -5000)
+        nodes.run(rounds: 60)
+        #expect(nodes.offsets == [-5000, -5000], "a restart of the voter still sets the time")
     }
 
     @Test func `network delay does not accumulate`() {

@@ -281,7 +281,9 @@ package struct ClusterLog: ~Copyable, Sendable {
 
     /// Until when this node may serve; the beginning of time where it may not.
     package var leaseUntil: Instant {
-        let mayServe = branching.inquiry == nil && !branching.isOver && unreadable == nil && table.slot(of: life) != nil
+        // The entry that records a return from another branch ends this generation and discards what it has stored.
+        let isInBranch = branching.inquiry == nil && !branching.isOver && arrival?.emptied == nil
+        let mayServe = isInBranch && unreadable == nil && table.slot(of: life) != nil
         return mayServe ? leaseGiven : Instant(nanoseconds: 0)
     }
 

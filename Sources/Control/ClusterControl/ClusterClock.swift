@@ -9,7 +9,7 @@
 //    before its first lease, also in a pair.
 // 2. The result is limited to the median of the voters' own times: it moves if a majority of all voters is on one side.
 //    Own times are not steered, so network delay and drift cannot accumulate. A wrong cluster time ends when a majority of
-//    the voters has restarted with correct clocks.
+//    the voters has restarted with correct clocks. Where there is one voter, all nodes take its cluster time.
 //
 // A stamp is old when it arrives, so it is a lower bound. Corrections forwards apply at once. Corrections backwards must be
 // confirmed for a while, and make the time stand still instead of running backwards, unless they are large.
@@ -150,7 +150,9 @@ package struct ClusterClock: Sendable {
             self.lead = nil
         }
         let cluster = stamp.clusterMilliseconds == 0 ? nil : origin(stamp.clusterMilliseconds)
-        samples.append(Sample(node: node, heardAt: instant, own: origin(stamp.ownMilliseconds), cluster: cluster))
+        // A single voter hears no stamps and never moves to its own time, so the other nodes must not move there either.
+        let own = (voters.count == 1 ? cluster : nil) ?? origin(stamp.ownMilliseconds)
+        samples.append(Sample(node: node, heardAt: instant, own: own, cluster: cluster))
 
         let correction = target(voters) - setting.origin
         if hasServed, correction < -Self.toleranceMilliseconds, leaseUntil > instant {
