@@ -70,6 +70,18 @@ class EvictionCheckerTest(unittest.TestCase):
         self.read(None)
         self.assert_misses({Miss.LOST: 1})
 
+    def test_a_loss_is_described_until_the_value_returns(self) -> None:
+        value = self.set()
+        self.read(value)
+        self.now += 2
+        self.read(None, 0.25)
+        self.assertEqual(
+            [text for _, text in self.checker.losses()],
+            ["k at n1 (multi-get); the read took 250 ms and began 2.00 s after the last hit"],
+        )
+        self.read(value)
+        self.assertEqual(self.checker.losses(), [])
+
     def test_a_value_that_was_not_read_lately_is_evicted(self) -> None:
         self.read(self.set())
         self.now += RECENT_SECONDS

@@ -106,6 +106,7 @@ class Run:
         record.peak_bytes = self._memory.peak_bytes
         record.counters = self._target.counters()
         record.violations = [f"{found.verdict.value} {found.key}: {found.text}" for found in checker.violations]
+        record.losses = [f"lost at {at - self._began:.2f} s: {text}" for at, text in checker.losses()]
 
 
 def parse() -> argparse.Namespace:
@@ -182,7 +183,7 @@ def main() -> int:
     for name, text in (*record.summary(), ("timeline", str(timeline.resolve()))):
         print(f"{name:15} {text}")
     code, verdict = record.verdict()
-    print(*record.violations[:5], verdict, sep="\n")
+    print(*record.losses[:5], *record.violations[:5], verdict, sep="\n")
     return code
 
 

@@ -25,6 +25,7 @@ from .checker import Checker, Known, Verdict
 RECENT_SECONDS = 10.0
 # Henge answers a read with a miss when it has waited 5 s for a primary, or 0.5 s directly after such a timeout.
 GIVEN_UP_SECONDS = 0.45
+LOSSES_DESCRIBED_MAX = 100
 
 
 class Miss(enum.Enum):
@@ -46,6 +47,7 @@ class _History:
     last_hit: float = float("-inf")
     miss: Miss | None = None
     missed_at: float = 0.0
+    description: str = ""
 
 
 class EvictionChecker(Checker):
@@ -58,6 +60,12 @@ class EvictionChecker(Checker):
         self._clock = clock
         self._histories = {key: _History(0) for key in keys}
         self._counting = threading.Lock()
+        self._losses: list[_History] = []
+
+    def losses(self) -> list[tuple[float, str]]:
+        """The time and a description of each of the first lost items."""
+        with self._counting:
+            return [(history.missed_at, history.description) for history in self._losses]
 
     def acknowledged(self, key: str, number: int, started: float, *, deleted: bool = False) -> None:
         super().acknowledged(key, number, started, deleted=deleted)
@@ -83,7 +91,7 @@ class EvictionChecker(Checker):
             if history.number == before.number and verdict is Verdict.HIT:
                 self._hit(history, before.began)
             elif history.number == before.number and verdict is Verdict.MISS:
-                self._miss(history, before.began, node=where.partition(" ")[0])
+                self._miss(key, history, before.began, where)
         return verdict
 
     def _hit(self, history: _History, began: float) -> None:
@@ -92,14 +100,21 @@ class EvictionChecker(Checker):
             self.misses[history.miss] -= 1
             self.misses[Miss.FALSE] += 1
             history.miss = None
+            self._losses = [loss for loss in self._losses if loss is not history]
 
-    def _miss(self, history: _History, began: float, node: str) -> None:
+    def _miss(self, key: str, history: _History, began: float, where: str) -> None:
         if history.miss:
             return
         now = self._clock()
-        if node == self.cut_off and now - began >= GIVEN_UP_SECONDS:
+        if where.partition(" ")[0] == self.cut_off and now - began >= GIVEN_UP_SECONDS:
             self.misses[Miss.FALSE] += 1
             return
         history.miss = Miss.LOST if now - history.last_hit <= RECENT_SECONDS else Miss.EVICTED
         history.missed_at = now
         self.misses[history.miss] += 1
+        if history.miss is Miss.LOST and len(self._losses) < LOSSES_DESCRIBED_MAX:
+            history.description = (
+                f"{key} at {where}; the read took {(now - began) * 1e3:,.0f} ms "
+                f"and began {began - history.last_hit:.2f} s after the last hit"
+            )
+            self._losses.append(history)

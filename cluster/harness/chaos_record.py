@@ -55,6 +55,8 @@ class Record:
     counters: dict[str, int] = dataclasses.field(default_factory=dict)
     # The first stale and wrong values.
     violations: list[str] = dataclasses.field(default_factory=list)
+    # The first lost items.
+    losses: list[str] = dataclasses.field(default_factory=list)
     # Why the run ended early.
     problem: str | None = None
 
