@@ -27,6 +27,7 @@ from documents import TOP
 from harness import nodes
 
 API = "/api/v1/namespaces/default"
+IMAGE_USER = 10001
 
 
 class Pod:
@@ -69,6 +70,8 @@ class Pod:
         (account / "namespace").write_text("default")
         shutil.copy(self.plane.authority.certificate, account / "ca.crt")
         (self.root / "etc/nsswitch.conf").write_text("hosts: files\n")
+        # A name has all its addresses, as in DNS.
+        (self.root / "etc/host.conf").write_text("multi on\n")
 
     def update_volumes(self) -> None:
         """Replaces the files of ConfigMaps and Secrets as a kubelet does, by switching the link `..data`."""
@@ -154,6 +157,7 @@ class Kubelet:
 
     def __init__(self, plane: ControlPlane):
         self.plane, self.pods, self.faults = plane, {}, []
+        self._sidecars: list[Pod] = []
         self._numbers, self._turns, self._stopping = itertools.count(1), itertools.count(), threading.Event()
         self._service = socketserver.ThreadingTCPServer(("127.0.0.1", 0), lambda client, *_: self._forward(client))
         self._service.daemon_threads = True
@@ -171,10 +175,23 @@ class Kubelet:
         for thread in self._threads:
             thread.join()
         self._service.server_close()
-        for pod in self.pods.values():
+        for pod in (*self.pods.values(), *self._sidecars):
             pod.kill()
             if pod.ending:
                 pod.ending.join()
+
+    def start_sidecar(self, template: dict, variables: dict[str, str]) -> Pod:
+        """Runs the only init container of a pod template, as the image's user and without the application."""
+        spec = template["spec"]
+        (container,) = spec["initContainers"]
+        env = [{"name": name, "value": value} for name, value in variables.items()]
+        spec = {**spec, "containers": [{**container, "env": env}], "serviceAccountName": "henge"}
+        spec["securityContext"] = {"runAsUser": IMAGE_USER, **spec["securityContext"]}
+        pod = Pod(self.plane, {"metadata": {"name": container["name"]}, "spec": spec}, next(self._numbers))
+        pod.start()
+        self._sidecars.append(pod)
+        self._publish_names(list(self.pods.values()))
+        return pod
 
     def exec(self, name: str, line: str) -> str:
         process = self.pods[name].spawn(*line.split())
@@ -254,6 +271,8 @@ class Kubelet:
 
     def _publish_names(self, pods: list[Pod]) -> None:
         text = "".join(f"{pod.address} {pod.spec['hostname']}.{pod.spec['subdomain']}\n" for pod in pods)
-        for pod in pods:
+        # The headless Service.
+        text += "".join(f"{pod.address} {pod.spec['subdomain']}\n" for pod in pods)
+        for pod in (*pods, *self._sidecars):
             (pod.root / "etc/hosts.new").write_text(text)
             (pod.root / "etc/hosts.new").replace(pod.root / "etc/hosts")

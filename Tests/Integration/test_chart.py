@@ -88,6 +88,37 @@ class ChartTest(ClusterTest):
         self.scale_and_roll()
 
     @support.long
+    def test_the_sidecar_example_keeps_its_clients_through_a_rollout(self) -> None:
+        self.start(is_ipv6=False)
+        run, directory = self.plane.run, self.plane.directory
+        run(f"helm install henge {CHART} {SMALL}")
+        self.wait_for(3)
+        key = add_key(support.henge, directory / "gateways", "web")
+        run(f"kubectl create secret generic henge-gateways --from-file={directory}/gateways")
+        run(f"kubectl create secret generic web-gateway-key --from-file=gateway.key={key}")
+        run(f"helm upgrade henge {CHART} --reuse-values --set gateways.existingSecret=henge-gateways")
+        self.wait_for(3, "pods with the gateways file")
+        example = json.loads(run("kubectl apply --dry-run=server -o json -f ops/kubernetes/gateway-sidecar.yaml"))
+        # The load runs outside the pod.
+        sidecar = self.kubelet.start_sidecar(example["spec"]["template"], {"HENGE_CLIENT_LISTEN": "0.0.0.0:11211"})
+        try:
+            nodes.poll("the sidecar", time.monotonic() + 30, lambda: sidecar.passes("startupProbe"))
+        except nodes.ClusterError as problem:
+            self.fail(f"{problem}{self.kubelet.logs()}")
+        keys = [f"key:{index}" for index in range(5000)]
+        checker, gateway = Checker(keys), {"sidecar": (sidecar.address, 11211)}
+        load.fill(checker, gateway, keys, seed=support.seed)
+        with load.Load(gateway, keys, checker, seed=support.seed, pause=0.002) as running:
+            run("kubectl rollout restart statefulset henge")
+            self.wait_for(3, "restarted pods")
+            running.progress(1000)
+        self.report(running.counts, checker, "load")
+        self.report(load.sweep(checker, gateway, keys), checker, "every key")
+        self.assertEqual((checker.stale, checker.lost, checker.foreign), (0, 0, 0), self.kubelet.logs())
+        self.assertEqual((running.counts.errors, running.counts.moved), (0, 0), running.trouble)
+        self.assertTrue(sidecar.passes("livenessProbe"), sidecar.answer)
+
+    @support.long
     def test_the_chart_with_users_tls_and_monitoring_takes_new_settings(self) -> None:
         self.start(is_ipv6=False)
         run, directory = self.plane.run, self.plane.directory
@@ -109,7 +140,6 @@ class ChartTest(ClusterTest):
         run(f"kubectl create secret generic users --from-file={directory}/users")
         add_key(support.henge, directory / "gateways", "web")
         run(f"kubectl create secret generic gateways --from-file={directory}/gateways")
-        run(f"kubectl apply --dry-run=server -f {TOP}/ops/kubernetes/gateway-sidecar.yaml")
         run(f"kubectl create secret tls tls --cert={certificate} --key={certificate}")
         values = "size=1,users.existingSecret=users,tls.existingSecret=tls,networkPolicy.enabled=true"
         values += ",gateways.existingSecret=gateways"
