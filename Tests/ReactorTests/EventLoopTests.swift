@@ -211,6 +211,25 @@ import Testing
         for (turn, deadline) in zip(turns.dropFirst(), deadlines) { #expect(turn >= deadline) }
     }
 
+    @Test func `only a turn without an event or a wake-up has timed out`() throws {
+        let loop = try EventLoop()
+        let (own, peer) = socketPair()
+        defer { [own, peer].forEach(Socket.close) }
+        _ = try loop.add(own, interest: .readable, handler: Handler { _ in })
+        var timeouts: [Bool] = []
+        loop.run { _ in
+            timeouts.append(loop.hasTimedOut)
+            switch timeouts.count {
+            case 1: break
+            case 2: loop.waker.wake()
+            case 3: #expect(write(peer, "x", 1) == 1)
+            default: loop.stop()
+            }
+            return loop.readMonotonicClock().advanced(byMilliseconds: 500)
+        }
+        #expect(timeouts == [false, true, false, false])
+    }
+
     @Test func `a deadline in the past is a turn at once`() throws {
         let loop = try EventLoop()
         var turns = 0

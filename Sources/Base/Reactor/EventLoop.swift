@@ -66,6 +66,7 @@ public final class EventLoop {
         /// See `EventLoop.now`.
         var now: Now
         var eventCount = 0
+        var hasTimedOut = false
     }
 
     /// The waker's token: no slot has this number.
@@ -80,6 +81,8 @@ public final class EventLoop {
     }
     /// How many events this turn had.
     package var eventCount: Int { table.pointee.eventCount }
+    /// Whether this turn came only because the loop slept until its deadline, without an event or a wake-up.
+    package var hasTimedOut: Bool { table.pointee.hasTimedOut }
     /// Events that were dropped because their registration had been removed in the same turn.
     package private(set) var staleEvents: UInt64 = 0
     /// How many descriptors are watched.
@@ -234,6 +237,7 @@ public final class EventLoop {
         let count = clinux_epoll_wait(epoll, events, Int32(Self.eventsPerTurnMax), timeout)
         precondition(count >= 0 || errno == EINTR, "epoll_wait failed with errno \(errno)")
         waker.wokeUp()
+        table.pointee.hasTimedOut = count == 0 && timeout != 0
         now = SystemClock.read()
         return max(Int(count), 0)
     }

@@ -125,7 +125,13 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
 
     /// Runs until told to stop.
     func run() {
-        loop.run { _ in self.advance() }
+        var dueAt = Instant(nanoseconds: 0)
+        loop.run { now in
+            // An idle worker wakes often, to tell sleep from a stall. For that it only has to read its clocks.
+            if loop.hasTimedOut, now.instant < dueAt { checkClocks() } else { dueAt = advance() }
+            guard watchesStalls else { return dueAt }
+            return min(dueAt, now.instant.advanced(byMilliseconds: AbandonmentWatch.sleepMillisecondsMax))
+        }
         var kept: [KeptConnection] = []
         // Backwards, because the last connection takes the place of one that is closed.
         for connection in connections.reversed() {
@@ -256,8 +262,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             plane.pointee.nextStallCheck,
             gateways?.nextDeadline ?? .distantFuture
         )
-        let wakeAt = watchesStalls ? began.advanced(byMilliseconds: AbandonmentWatch.sleepMillisecondsMax) : sweepAt
-        return min(min(planeDeadline, links.nextDeadline), min(min(sweepAt, wakeAt), uncorkAt))
+        return min(min(planeDeadline, links.nextDeadline), min(sweepAt, uncorkAt))
     }
 
     /// Sends what there is for other nodes, unless it is to wait for the next turn; returns whether it does.
