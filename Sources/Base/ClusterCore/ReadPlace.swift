@@ -1,4 +1,6 @@
 /// Where a node answers reads from.
+///
+/// Per request, use `if case`: from another module, `==` is a call through a witness table.
 package enum ReadPlace: String, Sendable, CaseIterable {
     /// Whoever serves the slice is asked.
     case primary

@@ -221,7 +221,7 @@ final class LinkTable {
     private var patientUntil = Instant.distantFuture
     /// Links to which frames went lately, by the bits of their target: most frames of a turn go to a few. All of them
     /// are in `links`. In memory of its own, as in `Link`.
-    private let recent: UnsafeMutablePointer<(target: Turn.Target, link: Unmanaged<Link>)?>
+    private let recent: UnsafeMutablePointer<(key: Int, link: Unmanaged<Link>)?>
     private static let recentCount = 64
     private var counter: UInt32 = 0
     private var topology: Topology?
@@ -346,14 +346,18 @@ final class LinkTable {
     /// Puts a frame on its way; it leaves with `flush`. A frame for a link that is gone is dropped: whoever needs its
     /// answer hears of the link's end.
     func send(_ bytes: UnsafeRawBufferPointer, to target: Turn.Target, isUrgent: Bool) {
-        let index =
+        // Each kind of target has its own indexes. Comparing keys saves a call into the module of `Turn.Target`.
+        let (index, key): (Int, Int) =
             switch target {
-            case .peer(let peer): Int(peer.value) & (Self.recentCount / 2 - 1)
-            case .link(let number): Self.recentCount / 2 + Int(number) & (Self.recentCount / 4 - 1)
+            case .peer(let peer): (Int(peer.value) & (Self.recentCount / 2 - 1), Int(peer.value))
+            case .link(let number): (Self.recentCount / 2 + Int(number) & (Self.recentCount / 4 - 1), Int(number))
             case .caller(let peer, let worker):
-                Self.recentCount * 3 / 4 + (Int(peer.value) ^ Int(worker) << 2) & (Self.recentCount / 4 - 1)
+                (
+                    Self.recentCount * 3 / 4 + (Int(peer.value) ^ Int(worker) << 2) & (Self.recentCount / 4 - 1),
+                    Int(peer.value) << 8 | Int(worker)
+                )
             }
-        if let entry = recent[index], entry.target == target {
+        if let entry = recent[index], entry.key == key {
             entry.link._withUnsafeGuaranteedRef { put(bytes, on: $0, isUrgent) }
             return
         }
@@ -364,7 +368,7 @@ final class LinkTable {
         case .caller(let peer, let worker): link = rules.link(from: peer, caller: worker).flatMap { links[$0] }
         }
         guard let link else { return }
-        recent[index] = (target, .passUnretained(link))
+        recent[index] = (key, .passUnretained(link))
         put(bytes, on: link, isUrgent)
     }
 

@@ -17,7 +17,7 @@ extension ShardPlane {
         services.prefetchLevel(local)
         guard accesses.hasListeners else { return }
         replies.prefetch(local)
-        if configuration.reads == .nearest {
+        if case .nearest = configuration.reads {
             reading.prefetch(local)
             Prefetch.read(store.row(slice))
         }

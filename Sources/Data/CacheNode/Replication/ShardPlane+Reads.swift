@@ -54,7 +54,7 @@ extension ShardPlane {
     /// - Returns: the slice's holder then.
     @discardableResult
     mutating func refreshCopy(_ local: Int) -> PeerNumber {
-        guard configuration.reads == .nearest else { return .none }
+        guard case .nearest = configuration.reads else { return .none }
         let state = states + local
         let view = state.pointee.view
         guard placement.keepsReplica(view), let holder = view.row.holder,
@@ -70,7 +70,7 @@ extension ShardPlane {
 
     /// Whether the log takes the slice from this node, which may have answered reads of it.
     package func isLeaving(_ slice: Int, _ view: SliceView) -> Bool {
-        guard configuration.reads == .nearest, let own = view.own else { return false }
+        guard case .nearest = configuration.reads, let own = view.own else { return false }
         return states[slice - slices.lowerBound].view.row.copies.contains(own) && !view.row.copies.contains(own)
     }
 

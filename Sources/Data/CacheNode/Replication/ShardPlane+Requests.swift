@@ -78,7 +78,7 @@ extension ShardPlane {
         let local = slice - slices.lowerBound
         let level = services.level(local)
         guard level != .none, turn.mayServe else {
-            if configuration.reads == .nearest, let outcome = readCopy(frame, slice, hash: hash, &turn) {
+            if case .nearest = configuration.reads, let outcome = readCopy(frame, slice, hash: hash, &turn) {
                 return .done(outcome)
             }
             return .elsewhere(hint(local))

@@ -276,7 +276,7 @@ extension ShardPlane {
             // A key that the stream names is as the holder has it, whatever the base says.
             if written.hash != 0 { state.pointee.source?.resync?.confirm(written.hash) }
         }
-        if entry.kind == .handOver { settle(slice, &turn) }
+        if case .handOver = entry.kind { settle(slice, &turn) }
         return true
     }
 

@@ -46,7 +46,7 @@ struct ExpectedRequests: ~Copyable {
         if kind == .request, let frame = try? RequestFrame(body), frame.verb != .flush, frame.verb != .list {
             return frame
         }
-        guard kind == .entry, let entry = try? EntryFrame(body), entry.kind == .stored else { return nil }
+        guard kind == .entry, let entry = try? EntryFrame(body), case .stored = entry.kind else { return nil }
         var reader = ByteReader(entry.payload)
         return (try? WireItem(&reader)).map { RequestFrame(id: 0, epoch: 0, verb: .set, key: $0.key) }
     }
