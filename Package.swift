@@ -156,8 +156,7 @@ let package = Package(
             "Node/NodeRuntime",
             [
                 "Accounts", "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "Membership", "PeerProtocol",
-                "Raft",
-                "Reactor", "Sealing", "TLS",
+                "Raft", "Reactor", "Sealing", "TLS", deque,
             ]
         ),
         shell("Node/SystemdSupport", ["CSystemd", logging]),

@@ -45,13 +45,15 @@ public struct TransmitBuffer: ~Copyable {
     }
 
     /// Counts bytes that the kernel has taken. What was sent last leaves the buffer empty with all its room.
-    public mutating func consume(_ count: Int) {
+    ///
+    /// - Parameter compacts: false if the owner bounds the size itself, so that bytes need never move.
+    public mutating func consume(_ count: Int, compacts: Bool = true) {
         sent += count
         precondition(sent <= buffer.count, "sent \(sent) of \(buffer.count) bytes")
         if sent == buffer.count {
             sent = 0
             buffer.removeAll()
-        } else if sent >= Self.idleBytesMax, sent >= buffer.count / 2 {
+        } else if compacts, sent >= Self.idleBytesMax, sent >= buffer.count / 2 {
             // At most as many bytes move as were sent since the last move.
             buffer.removeFirst(sent)
             sent = 0

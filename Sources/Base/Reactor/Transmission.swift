@@ -45,13 +45,15 @@ extension Socket {
     }
 
     /// Writes what waits in `buffer`, with one system call; none where nothing waits.
-    package static func send(_ descriptor: Int32, from buffer: inout TransmitBuffer) -> Sent {
+    ///
+    /// - Parameter compacts: see `TransmitBuffer.consume`.
+    package static func send(_ descriptor: Int32, from buffer: inout TransmitBuffer, compacts: Bool = true) -> Sent {
         if buffer.isEmpty { return .all }
         while true {
             let unsent = buffer.unsent
             let count = clinux_send(descriptor, unsent.baseAddress, UInt(unsent.count))
             if count >= 0 {
-                buffer.consume(count)
+                buffer.consume(count, compacts: compacts)
                 // A short count means that the kernel's buffer is full: the next call would only say so.
                 return buffer.isEmpty ? .all : .wouldBlock
             }

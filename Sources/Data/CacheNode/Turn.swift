@@ -44,6 +44,9 @@ package struct Turn: ~Copyable {
     /// How long a frame that is not urgent waits for another one to the same node, at most.
     package static let patienceMilliseconds: UInt64 = 1
 
+    /// The most room for frames that is kept between turns.
+    private static let keptBytesMax = 256 * 1024
+
     /// An answer to a request that waited.
     package struct Completion {
         package var origin: Origin
@@ -104,9 +107,28 @@ package struct Turn: ~Copyable {
         swap(&completions, &list)
     }
 
-    package mutating func removeAll() {
-        bytes.removeAll(shrinkingTo: 1 << 20)
+    /// Whether the shell should take the frames now, because the next large one would have to copy them to make room.
+    @inline(__always)
+    package var hasManyBytes: Bool { bytes.count >= Self.keptBytesMax / 2 }
+
+    /// Takes the buffer, if it would not be kept and all of it goes to one target.
+    package mutating func takeBlock() -> ByteBuffer? {
+        guard bytes.count > Self.keptBytesMax, bytes.count > bytes.capacityBytes / 2, let first = sends.first,
+            sends.allSatisfy({ $0.target == first.target }),
+            sends.reduce(Optional(0), { $0 == $1.start ? $1.end : nil }) == bytes.count
+        else { return nil }
         sends.removeAll(keepingCapacity: true)
+        return exchange(&bytes, with: ByteBuffer(capacity: 4096))
+    }
+
+    package mutating func removeFrames() {
+        bytes.removeAll()
+        if bytes.capacityBytes > Self.keptBytesMax { bytes.removeAll(shrinkingTo: 4096) }
+        sends.removeAll(keepingCapacity: true)
+    }
+
+    package mutating func removeAll() {
+        removeFrames()
         if !completions.isEmpty { completions.removeAll(keepingCapacity: true) }
         if !signals.isEmpty { signals.removeAll(keepingCapacity: true) }
     }

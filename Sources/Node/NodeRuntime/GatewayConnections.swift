@@ -25,7 +25,7 @@ private final class GatewayConnection: EventHandler {
     var link: GatewayLink
     var registration: Registration?
     var input = ByteBuffer()
-    var output = TransmitBuffer()
+    var output = TransmitQueue()
     /// The unsent bytes that the worker knows of.
     var backlogBytes = 0
     var isDirty = false
@@ -63,12 +63,7 @@ private final class GatewayConnection: EventHandler {
         }
     }
 
-    func send() -> Sent {
-        if let seal { return seal.send(descriptor, from: &output) }
-        let sent = Socket.send(descriptor, from: &output)
-        if sent == .all { output.removeAll() }
-        return sent
-    }
+    func send() -> Sent { output.send(to: descriptor, through: seal) }
 }
 
 /// The connections from gateways that one of a node's workers serves.
@@ -109,7 +104,7 @@ final class GatewayConnections {
         guard connection.registration != nil, worker.shared.gateways.admits(arriving.key) else {
             return close(connection)
         }
-        worker.hello.append(to: &connection.output.buffer)
+        connection.output.append { worker.hello.append(to: &$0) }
         touch(connection)
         take(connection)
     }
@@ -185,7 +180,7 @@ final class GatewayConnections {
                 last = connections[number]
                 if let last { touch(last) }
             }
-            last?.output.buffer.append(UnsafeRawBufferPointer(rebasing: turn.bytes.bytes[send.start..<send.end]))
+            last?.output.append(UnsafeRawBufferPointer(rebasing: turn.bytes.bytes[send.start..<send.end]))
         }
     }
 

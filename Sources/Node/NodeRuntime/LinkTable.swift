@@ -41,10 +41,9 @@ final class Link: EventHandler {
     /// Outlives its links: whoever has it closes all of them before it goes.
     private unowned(unsafe) let table: LinkTable
     var registration: Registration?
-    /// What is to be sent, and what has come and is not taken yet. In memory of their own: a stored property of a class
-    /// is checked for overlapping accesses each time.
-    let output: UnsafeMutablePointer<TransmitBuffer>
-    private let input: UnsafeMutablePointer<ByteBuffer>
+    /// In memory of their own: a stored property of a class is checked for overlapping accesses each time.
+    let output: UnsafeMutablePointer<TransmitQueue>
+    private let partial: UnsafeMutablePointer<PartialFrame>
     var isDirty = false
     /// Whether it has frames that wait for others.
     fileprivate var isPatient = false
@@ -74,16 +73,16 @@ final class Link: EventHandler {
         self.table = table
         isConnecting = isOutgoing
         output = .allocate(capacity: 1)
-        output.initialize(to: TransmitBuffer(capacity: 4096))
-        input = .allocate(capacity: 1)
-        input.initialize(to: ByteBuffer(capacity: 4096))
+        output.initialize(to: TransmitQueue())
+        partial = .allocate(capacity: 1)
+        partial.initialize(to: PartialFrame())
     }
 
     deinit {
         output.deinitialize(count: 1)
         output.deallocate()
-        input.deinitialize(count: 1)
-        input.deallocate()
+        partial.deinitialize(count: 1)
+        partial.deallocate()
     }
 
     override func ready(_ events: Ready) {
@@ -97,38 +96,45 @@ final class Link: EventHandler {
                 return
             }
             isConnecting = false
-            table.rules.reached(number, own: table.owner.hello).append(to: &output.pointee.buffer)
+            output.pointee.append { table.rules.reached(number, own: table.owner.hello).append(to: &$0) }
         }
         if events.contains(.readable) || events.contains(.hangup) || events.contains(.error) { read() }
-        // Frames that wait for others leave with those.
-        if events.contains(.writable) || (!isPatient && !isDirty && unsentBytes > 0) { flush() }
+        // New frames leave at the end of the iteration, after the lease is checked, and those that wait leave with them.
+        if !isDirty, events.contains(.writable) || (!isPatient && unsentBytes > 0) { flush() }
     }
 
     /// Frames that came behind the first one, before the link was a link.
     func accept(_ bytes: [UInt8]) {
-        input.pointee.append(bytes)
-        take()
+        bytes.withUnsafeBytes { take($0) }
     }
 
     private func read() {
-        let received: Received
-        if let seal {
-            do throws(LinkSealingError) {
-                received = try seal.receive(descriptor, into: &input.pointee, max: Self.readBytesMax)
-            } catch {
-                table.owner.shared.refused(error.cause, at: endpoint)
-                table.close(self)
-                return
+        let shared = table.input
+        shared.pointee.plain.removeAll()
+        // The middle of a large frame is read in place. A read may complete an encrypted record that began before it.
+        let received =
+            if partial.pointee.missingBytes > Self.readBytesMax + LinkSealer.recordBytesMax {
+                receive(into: &partial.pointee.buffer)
+            } else {
+                receive(into: &shared.pointee.plain)
             }
-        } else {
-            received = Socket.receive(descriptor, into: &input.pointee, max: Self.readBytesMax)
-        }
         switch received {
         case .bytes:
             table.owner.noteProgress(of: peer)
-            take()
+            take(shared.pointee.plain.bytes)
         case .wouldBlock: break
         case .closed, .failed: table.close(self)
+        }
+    }
+
+    private func receive(into buffer: inout ByteBuffer) -> Received {
+        guard let seal else { return Socket.receive(descriptor, into: &buffer, max: Self.readBytesMax) }
+        do throws(LinkSealingError) {
+            let room = table.input
+            return try seal.receive(descriptor, through: &room.pointee.sealed, into: &buffer, max: Self.readBytesMax)
+        } catch {
+            table.owner.shared.refused(error.cause, at: endpoint)
+            return .closed
         }
     }
 
@@ -142,49 +148,47 @@ final class Link: EventHandler {
         backlogBytes = bytes
     }
 
-    private func take() {
-        var consumed = 0
-        var expected = 0
+    /// Passes on the frames that these bytes complete, and keeps the rest.
+    private func take(_ bytes: UnsafeRawBufferPointer) {
         do throws(MalformedBytes) {
-            while !isClosed,
-                let (kind, body, count) = try Frame.next(
-                    in: UnsafeRawBufferPointer(rebasing: input.pointee.bytes[consumed...])
-                )
-            {
-                if consumed == expected {
-                    let frames = UnsafeRawBufferPointer(rebasing: input.pointee.bytes[consumed...])
-                    expected += table.owner.expect(frames)
-                }
-                consumed += count
-                if kind == .hello {
-                    table.greet(self, try Hello(body))
-                } else {
-                    try table.owner.receive(kind, body, from: peer, link: number)
-                }
+            var start = 0
+            if !partial.pointee.buffer.isEmpty {
+                start = try partial.pointee.fill(from: bytes)
+                guard partial.pointee.missingBytes == 0 else { return }
+                _ = try takeFrames(partial.pointee.buffer.bytes)
+                partial.pointee.removeAll()
             }
+            start += try takeFrames(UnsafeRawBufferPointer(rebasing: bytes[start...]))
+            guard start < bytes.count, !isClosed else { return }
+            _ = try partial.pointee.fill(from: UnsafeRawBufferPointer(rebasing: bytes[start...]))
         } catch {
             table.close(self)
-            return
         }
-        if isClosed { return }
-        if consumed == input.pointee.count {
-            input.pointee.removeAll(shrinkingTo: 256 * 1024)
-        } else {
-            input.pointee.removeFirst(consumed)
+    }
+
+    /// Returns the bytes of the whole frames.
+    private func takeFrames(_ bytes: UnsafeRawBufferPointer) throws(MalformedBytes) -> Int {
+        var consumed = 0
+        var expected = 0
+        while !isClosed {
+            let rest = UnsafeRawBufferPointer(rebasing: bytes[consumed...])
+            guard let (kind, body, count) = try Frame.next(in: rest) else { break }
+            if consumed == expected { expected += table.owner.expect(rest) }
+            consumed += count
+            if kind == .hello {
+                table.greet(self, try Hello(body))
+            } else {
+                try table.owner.receive(kind, body, from: peer, link: number)
+            }
         }
+        return consumed
     }
 
     /// Sends what is there; what the kernel does not take goes when it has room.
     func flush() {
         guard !isClosed, !isConnecting, let registration else { return }
         let before = output.pointee.unsentBytes
-        let sent: Sent
-        if let seal {
-            sent = seal.send(descriptor, from: &output.pointee)
-        } else {
-            sent = Socket.send(descriptor, from: &output.pointee)
-            if case .all = sent { output.pointee.removeAll() }
-        }
+        let sent = output.pointee.send(to: descriptor, through: seal)
         if leavesZone {
             let bytes = UInt64(before - output.pointee.unsentBytes)
             table.owner.shared.counters.crossZoneBytes.add(bytes, ordering: .relaxed)
@@ -225,15 +229,26 @@ final class LinkTable {
     private static let recentCount = 64
     private var counter: UInt32 = 0
     private var topology: Topology?
+    /// What all links read into, so that a link needs memory only for an incomplete frame.
+    fileprivate let input: UnsafeMutablePointer<Input>
+
+    fileprivate struct Input: ~Copyable {
+        var plain = ByteBuffer(capacity: 0)
+        var sealed = ByteBuffer(capacity: 0)
+    }
 
     init(owner: any LinkOwner) {
         self.owner = owner
         rules = LinkRules(clusterName: owner.hello.clusterName)
         recent = .allocate(capacity: Self.recentCount)
         recent.initialize(repeating: nil, count: Self.recentCount)
+        input = .allocate(capacity: 1)
+        input.initialize(to: Input())
     }
 
     deinit {
+        input.deinitialize(count: 1)
+        input.deallocate()
         recent.deallocate()
     }
 
@@ -283,7 +298,7 @@ final class LinkTable {
         if link.isClosed { return }
         close(earlier)
         let (greeting, changes) = rules.accepted(hello, from: peer, as: link.number, own: owner.hello)
-        greeting.append(to: &link.output.pointee.buffer)
+        link.output.pointee.append { greeting.append(to: &$0) }
         touch(link)
         tell(changes)
         link.accept(bytes)
@@ -361,19 +376,21 @@ final class LinkTable {
             entry.link._withUnsafeGuaranteedRef { put(bytes, on: $0, isUrgent) }
             return
         }
-        let link: Link?
-        switch target {
-        case .peer(let peer): link = rules.link(to: peer).flatMap { links[$0] }
-        case .link(let number): link = links[number]
-        case .caller(let peer, let worker): link = rules.link(from: peer, caller: worker).flatMap { links[$0] }
-        }
-        guard let link else { return }
+        guard let link = link(for: target) else { return }
         recent[index] = (key, .passUnretained(link))
         put(bytes, on: link, isUrgent)
     }
 
+    private func link(for target: Turn.Target) -> Link? {
+        switch target {
+        case .peer(let peer): rules.link(to: peer).flatMap { links[$0] }
+        case .link(let number): links[number]
+        case .caller(let peer, let worker): rules.link(from: peer, caller: worker).flatMap { links[$0] }
+        }
+    }
+
     private func put(_ bytes: UnsafeRawBufferPointer, on link: Link, _ isUrgent: Bool) {
-        link.output.pointee.buffer.append(bytes)
+        link.output.pointee.append(bytes)
         if isUrgent {
             urgentBytes += bytes.count
             touch(link)
@@ -396,6 +413,22 @@ final class LinkTable {
             let bytes = UnsafeRawBufferPointer(rebasing: turn.bytes.bytes[send.start..<send.end])
             self.send(bytes, to: send.target, isUrgent: send.isUrgent)
         }
+    }
+
+    /// The same for a turn that `hasManyBytes`, before the end of the iteration. `reportBacklogs` must follow.
+    func sendEarly(_ turn: inout Turn) {
+        if let link = turn.sends.first.flatMap({ link(for: $0.target) }), let block = turn.takeBlock() {
+            urgentBytes += block.count
+            link.output.pointee.append(block: block)
+            touch(link)
+        }
+        send(turn)
+        turn.removeFrames()
+    }
+
+    /// Tells the owner of the frames that wait for `flush`, so that they count against its limits.
+    func reportBacklogs() {
+        for link in dirty.all { link.reportBacklog() }
     }
 
     private func touch(_ link: Link) {

@@ -119,6 +119,9 @@ final class ReplicationLoop: LinkOwner {
         guard try shared.shards?.receive(kind, body, from: peer, link: link, &turn) == true else {
             throw MalformedBytes()
         }
+        guard turn.hasManyBytes else { return }
+        links.sendEarly(&turn)
+        links.reportBacklogs()
     }
 
     func linkChanged(to peer: PeerNumber, isUp: Bool) {

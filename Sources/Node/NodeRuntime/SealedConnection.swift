@@ -63,9 +63,27 @@ final class SealedConnection {
         return received
     }
 
+    /// The same by way of `room`, which connections share. This one then keeps no more than an incomplete record.
+    func receive(
+        _ descriptor: Int32,
+        through room: inout ByteBuffer,
+        into plain: inout ByteBuffer,
+        max: Int
+    ) throws(LinkSealingError) -> Received {
+        room.removeAll()
+        _ = room.reserve(max + Self.pieceBytes)
+        room.append(input.bytes)
+        let received = Socket.receive(descriptor, into: &room, max: max)
+        guard case .bytes = received else { return received }
+        try sealer.open(&room, into: &plain, answer: &output.buffer)
+        input.removeAll()
+        input.append(room.bytes)
+        return received
+    }
+
     /// Encrypts and writes what waits in `plain`, once the handshake is done. What the kernel has no room for stays there,
     /// apart from one piece. `all`: the kernel has taken everything that could be sent so far.
-    func send(_ descriptor: Int32, from plain: inout TransmitBuffer) -> Sent {
+    func send(_ descriptor: Int32, from plain: inout TransmitBuffer, compacts: Bool = true) -> Sent {
         if !isEstablished { isEstablished = sealer.isEstablished }
         let waiting = plain.unsent.prefix(isEstablished ? .max : 0)
         var taken = 0
@@ -78,7 +96,7 @@ final class SealedConnection {
             }
             sent = Socket.send(descriptor, from: &output)
         } while sent == .all && taken < waiting.count
-        if taken == plain.unsentBytes { plain.removeAll() } else { plain.consume(taken) }
+        if taken == plain.unsentBytes { plain.removeAll() } else { plain.consume(taken, compacts: compacts) }
         if sent == .all { output.removeAll() }
         return sent
     }

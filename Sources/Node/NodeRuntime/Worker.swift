@@ -385,6 +385,15 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             let isTaken = try shared.shards?.receive(kind, body, from: peer, link: link, &turn.pointee)
             if isTaken != true { throw MalformedBytes() }
         }
+        queueLargeFrames()
+    }
+
+    @inline(__always)
+    private func queueLargeFrames() {
+        guard room.pointee.hasManyBytes else { return }
+        gateways?.send(room.pointee)
+        links.sendEarly(&room.pointee)
+        links.reportBacklogs()
     }
 
     /// Calls the data plane for a gateway, and queues the responses on its link.
@@ -533,6 +542,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
 
     func receive(_ bytes: UnsafeRawBufferPointer, _ session: ClientSession) -> Int {
         checkClocks()
+        defer { queueLargeFrames() }
         return plane.pointee.receive(bytes, session: session, &turn.pointee)
     }
 

@@ -76,10 +76,11 @@ public struct WireItem {
 public struct CarriedOut: Hashable, Sendable {
     /// See `RequestFrame`; not 0.
     public var ticket: UInt64
-    public var status: ReplyStatus
     /// As in `ReplyHead`.
     public var number: UInt64
     public var unique: UInt64
+    /// Last, so that a type which contains this one can use the padding.
+    public var status: ReplyStatus
 
     @inlinable
     public init(ticket: UInt64, _ head: ReplyHead) {

@@ -67,10 +67,17 @@ public enum Frame {
         in bytes: UnsafeRawBufferPointer
     ) throws(MalformedBytes) -> (kind: Kind, body: UnsafeRawBufferPointer, consumed: Int)? {
         guard bytes.count >= headerBytes else { return nil }
+        let (kind, count) = try header(of: bytes)
+        guard bytes.count >= count else { return nil }
+        return (kind, UnsafeRawBufferPointer(rebasing: bytes[headerBytes..<count]), count)
+    }
+
+    /// Reads the first `headerBytes` of a frame, which `bytes` must have.
+    @inlinable @inline(__always)
+    static func header(of bytes: UnsafeRawBufferPointer) throws(MalformedBytes) -> (kind: Kind, frameBytes: Int) {
         let length = Int(UInt32(littleEndian: bytes.loadUnaligned(as: UInt32.self)))
         guard length >= 1, length <= bodyBytesMax, let kind = Kind(rawValue: bytes[4]) else { throw MalformedBytes() }
-        guard bytes.count >= 4 + length else { return nil }
-        return (kind, UnsafeRawBufferPointer(rebasing: bytes[headerBytes..<(4 + length)]), 4 + length)
+        return (kind, 4 + length)
     }
 
     /// Appends a frame without fields whose body `write` appends.

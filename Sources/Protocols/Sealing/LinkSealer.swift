@@ -247,6 +247,8 @@ package struct LinkSealer: Sendable {
 
     /// Seals bytes into as many records as they need.
     package mutating func seal(_ plain: UnsafeRawBufferPointer, into output: inout ByteBuffer) {
+        let records = plain.count / Self.recordBytesMax + 1
+        _ = output.reserve(plain.count + records * (4 + Self.tagBytes))
         var offset = 0
         while offset < plain.count {
             let end = min(offset + Self.recordBytesMax, plain.count)

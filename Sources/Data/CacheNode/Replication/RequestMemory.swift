@@ -13,13 +13,17 @@ struct RequestMemory: Sendable {
     static let keptMilliseconds: UInt64 = 10_000
 
     struct Entry: Sendable {
-        var slice: Int
-        var request: CarriedOut
-        var at: Instant
+        let at: Instant
+        let request: CarriedOut
+        let slice: UInt16
+
+        init(slice: Int, request: CarriedOut, at: Instant) {
+            (self.at, self.request, self.slice) = (at, request, UInt16(truncatingIfNeeded: slice))
+        }
     }
 
     private let entriesMax: Int
-    private var entries: Deque<Entry> = []
+    private var entries: Deque<Entry>
     /// Everything after this is known.
     private var knownSince = Instant(nanoseconds: 0)
     /// For each slice, since when its requests have been recorded.
@@ -28,6 +32,8 @@ struct RequestMemory: Sendable {
 
     init(slices: Range<Int>, entriesMax: Int) {
         self.entriesMax = entriesMax
+        // Growing by steps would overshoot by up to a half.
+        entries = Deque(minimumCapacity: entriesMax)
         recordedSince = Array(repeating: Instant(nanoseconds: 0), count: slices.count)
         firstSlice = slices.lowerBound
     }
@@ -74,7 +80,7 @@ struct RequestMemory: Sendable {
     func appendCheckpoint(to buffer: inout ByteBuffer, now: Instant) {
         for local in recordedSince.indices { buffer.appendInteger(knownMilliseconds(of: firstSlice + local, now: now)) }
         for entry in entries {
-            buffer.appendInteger(UInt16(entry.slice))
+            buffer.appendInteger(entry.slice)
             buffer.appendInteger(now.milliseconds(since: entry.at))
             entry.request.append(to: &buffer)
         }

@@ -20,6 +20,8 @@ extension ShardPlane {
         let method: ResyncPart.Method = request.base == nil ? .inventory : hashes == nil ? .unavailable : .changedKeys
         let (now, start) = (turn.now, turn.bytes.count)
         var result: PartWriter.Result = ([], 0)
+        // An empty replica gets all that it asks for, so growing the buffer by steps would copy the part again.
+        if request.base == nil, request.inventory.isEmpty { _ = turn.bytes.reserve(Int(request.bytesMax) / 8 * 9) }
         emit(slice, stream: index, kind: .part, &turn) { buffer in
             ResyncPart.append(method, isCongested: areClientsSlow, to: &buffer) { buffer in
                 if let hashes {
