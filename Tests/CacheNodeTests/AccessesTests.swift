@@ -49,6 +49,19 @@ import Testing
         #expect(cluster.look(0) { !$0.store.recordsAccesses && $0.store.recordedAccessCount == 0 })
     }
 
+    @Test func `a read just before a handoff counts at the new primary`() throws {
+        let cluster = try TestCluster.inSync(2)
+        for key in keys[..<2] { cluster.request(0, .set, key, "a") }
+        try cluster.run()
+        // The first hint begins the interval in which the second one waits.
+        cluster.request(0, .get, keys[0])
+        cluster.advance(0)
+        cluster.request(0, .get, keys[1])
+        try cluster.settle([1, 0])
+        #expect(cluster.serves(1))
+        #expect(frequency(cluster, 1, keys[1]) == 1)
+    }
+
     @Test func `every copy hears of a read, and counts it once`() throws {
         let cluster = try TestCluster.inSync(3)
         cluster.request(0, .set, keys[0], "a")

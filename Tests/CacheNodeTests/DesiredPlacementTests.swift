@@ -34,6 +34,15 @@ import Testing
         }
     }
 
+    @Test func `rings are equivalent if they differ only in members that the table does not name`() {
+        func isEquivalent(_ old: [UInt32], _ new: [UInt32]) -> Bool {
+            placement(ring: new, copies: 2).isEquivalent(to: placement(ring: old, copies: 2), in: 0..<1, peers())
+        }
+        #expect(isEquivalent([1, 2], [1, 2]) && isEquivalent([8, 1], [9, 1]))
+        #expect(!isEquivalent([8, 1], [2, 1]) && !isEquivalent([2, 1], [9, 1]))
+        #expect(!isEquivalent([8, 1], [1, 8]) && !isEquivalent([1, 8], [1, 0]))
+    }
+
     @Test func `a stopping node prefers an existing replica to the ring's choice`() {
         var placement = placement(ring: [1, 3], copies: 2)
         #expect(Array(placement.owners(of: 0, 1, copies: CopySet([1, 2]), peers())) == [1, 3])

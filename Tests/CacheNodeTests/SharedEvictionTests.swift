@@ -53,6 +53,19 @@ import Testing
         #expect(cluster.content(0).isEmpty && cluster.content(1).isEmpty)
     }
 
+    @Test func `a read repairs a replica whose report was lost`() throws {
+        evict(at: 1)
+        cluster.network = []
+        cluster.request(0, .get, key)
+        cluster.pass(50)
+        for index in [0, 1] {
+            cluster.advance(index)
+            try cluster.run()
+        }
+        #expect(cluster.content(0).count == 1)
+        #expect(cluster.content(1) == cluster.content(0))
+    }
+
     @Test func `nothing is reported at cluster version 1`() {
         cluster.change(0) { shard, _ in shard.adopt(.first) }
         evict(at: 0)

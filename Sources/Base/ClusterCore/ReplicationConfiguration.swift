@@ -31,7 +31,7 @@ package struct ReplicationConfiguration: Hashable, Sendable {
     /// Slices that one shard resyncs at a time, at cluster version 1.
     package var learnersMax = 16
     /// The same from cluster version 2 on, where the replica's window limits the bytes.
-    package var pulledResyncsMax = 64
+    package var pulledResyncsMax = 256
     /// The bytes of resync data that a node has asked for and not received: it starts in the middle of this range.
     package var resyncWindowBytes = (256 << 10)...(4 << 20)
     /// After this long, a replica asks again for a part of a slice.

@@ -54,9 +54,13 @@ extension ControlPlane {
             condition.members.append(member)
         }
         var known: Set<CopySet> = []
+        // A small cluster has only a few placements, and comparing with those is much faster than hashing.
+        var first: [CopySet] = []
         for slice in 0..<Slice.count {
             let copies = log.table[slice].copies
-            if known.insert(copies).inserted { condition.placements.append(Set(copies.compactMap { places[$0] })) }
+            guard !first.contains(copies), known.insert(copies).inserted else { continue }
+            if first.count < 6 { first.append(copies) }
+            condition.placements.append(Set(copies.compactMap { places[$0] }))
         }
         condition.placements.removeAll(where: \.isEmpty)
         condition.unheld = publisher.holders.count { !isThere[Int($0.value)] }

@@ -1,5 +1,8 @@
 /// An item that was evicted, identified so that a later write of its key is not mistaken for it.
 public struct Eviction: Hashable, Sendable {
+    /// Stands for an item that was read at another node and is missing here. No item has this version.
+    public static let unknownVersion: UInt64 = 0
+
     public var hash: UInt64
     public var version: UInt64
 

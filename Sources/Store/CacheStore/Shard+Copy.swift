@@ -116,11 +116,15 @@ extension Shard {
     }
 
     /// Counts a read that the holder of the item has told of. What has the same bits of hash is taken for the item,
-    /// which is wrong once in some thousand times and does no harm.
+    /// which is wrong once in some thousand times and does no harm. A missing item is recorded as an eviction of
+    /// `Eviction.unknownVersion`.
     public mutating func noteAccess(hash: UInt64) {
         precondition(slices.contains(Slice.index(of: hash)), "slice \(Slice.index(of: hash)) is not in \(slices)")
         let found = index.first(hash) { !Slot.isTombstone($0) }
-        guard let slot = found, Slot.frequency(slot.pointee) < Slot.frequencyMax else { return }
-        slot.pointee &+= 1 &<< Slot.frequencyShift
+        guard let slot = found else {
+            _ = evictionLog.record(Eviction(hash: hash, version: Eviction.unknownVersion))
+            return
+        }
+        if Slot.frequency(slot.pointee) < Slot.frequencyMax { slot.pointee &+= 1 &<< Slot.frequencyShift }
     }
 }

@@ -7,7 +7,7 @@ extension Shard {
         /// This shard does not have that version.
         case absent
         case evicted
-        /// It was read here, so it stays, with one read less on its account.
+        /// It was read here, so it stays, as if the cleaner had reached it.
         case kept
     }
 
@@ -31,6 +31,13 @@ extension Shard {
         }
     }
 
+    /// Whether a hash has a live item.
+    public func hasItem(hash: UInt64, now: Now) -> Bool {
+        var isFound = false
+        visit(hash: hash, now: now) { isFound = isFound || !$0.isTombstone }
+        return isFound
+    }
+
     /// Whether evictions are recorded for `takeEvictions`.
     public var recordsEvictions: Bool {
         get { evictionLog.isEnabled }
@@ -47,16 +54,34 @@ extension Shard {
     ///   - isRecorded: whether `takeEvictions` returns it, for further nodes.
     public mutating func evict(_ eviction: Eviction, keepsRead: Bool, isRecorded: Bool, now: Now) -> SharedEviction {
         releaseLimbo()
-        let found = index.first(eviction.hash) { slot in
+        guard let slot = locate(eviction) else { return .absent }
+        if keepsRead, Slot.frequency(slot.pointee) > 0 { return keep(eviction, at: slot, now: now) }
+        evict(slot, eviction.hash, now, isRecorded: isRecorded)
+        return .evicted
+    }
+
+    private func locate(_ eviction: Eviction) -> SlotPointer? {
+        index.first(eviction.hash) { slot in
             let record = segments.record(Slot.location(slot))
             return !Slot.isTombstone(slot) && record.version == eviction.version && hash(record.key) == eviction.hash
         }
-        guard let slot = found else { return .absent }
-        if keepsRead, Slot.frequency(slot.pointee) > 0 {
-            slot.pointee &-= 1 &<< Slot.frequencyShift
-            return .kept
-        }
-        evict(slot, eviction.hash, now, isRecorded: isRecorded)
-        return .evicted
+    }
+
+    /// Lowers the frequency, and moves the item to the end of the main pool. Left in place, it would be evicted next,
+    /// because the nodes of a slice reach an item at about the same time.
+    private mutating func keep(_ eviction: Eviction, at slot: SlotPointer, now: Now) -> SharedEviction {
+        let record = segments.record(Slot.location(slot.pointee))
+        let (bytes, expiry) = (record.byteCount, record.expiry)
+        let hasRoom = makeRoom(bytes, pool: .main, expiry: expiry, now: now)
+        // Making room may have moved or evicted the item.
+        guard let slot = locate(eviction) else { return .absent }
+        if Slot.frequency(slot.pointee) > 0 { slot.pointee &-= 1 &<< Slot.frequencyShift }
+        guard hasRoom, let location = append(bytes, pool: .main, expiry: expiry, now: now) else { return .kept }
+        let before = slot.pointee
+        segments.record(location).raw.copyMemory(from: segments.record(Slot.location(before)).raw, byteCount: bytes)
+        slot.pointee = Slot.moved(before, kind: .main, frequency: Slot.frequency(before), location: location)
+        release(Slot.location(before), withChunks: false)
+        counters.movedBytes &+= UInt64(bytes)
+        return .kept
     }
 }

@@ -12,7 +12,13 @@ struct SliceWalk {
 
     /// Hands out the items and tombstones of the page at a cursor, from the cursor on, in the order of their hashes.
     /// Returns the cursor of the next page; nil at the end of the slice.
-    func page(from cursor: UInt64, _ body: (UnsafeMutableBufferPointer<Entry>) -> Void) -> UInt64? {
+    ///
+    /// - Parameter isSorted: false if any order will do.
+    func page(
+        from cursor: UInt64,
+        isSorted: Bool = true,
+        _ body: (UnsafeMutableBufferPointer<Entry>) -> Void
+    ) -> UInt64? {
         let first = UInt64(slice) << Slice.placeBits
         let start = index.position(first | cursor)
         let last = index.position(first | (1 << Slice.placeBits - 1))
@@ -36,7 +42,7 @@ struct SliceWalk {
                     count += 1
                 }
                 var entries = UnsafeMutableBufferPointer(rebasing: buffer[..<count])
-                entries.sort { $0.hash < $1.hash }
+                if isSorted { entries.sort { $0.hash < $1.hash } }
                 body(entries)
             }
         }
@@ -64,8 +70,9 @@ extension Shard {
         while let from = next {
             var stoppedAt: UInt64?
             next = walk.page(from: from) { entries in
-                for (hash, slot) in entries {
+                for (place, (hash, slot)) in entries.enumerated() {
                     if let stoppedAt, hash != stoppedAt { return }
+                    if place + 4 < entries.count { prefetchRecord(entries[place + 4].slot.pointee) }
                     let record = segments.record(Slot.location(slot.pointee))
                     if isDead(record, hash, now) { continue }
                     if !visit(view(record, slot.pointee, hash, head: record.head)) { stoppedAt = hash }
@@ -77,6 +84,15 @@ extension Shard {
             }
         }
         return nil
+    }
+
+    /// The walk has read the first line of the record. A visitor that copies a small value needs the next ones.
+    @inline(__always)
+    private func prefetchRecord(_ slot: UInt64) {
+        let record = segments.record(Slot.location(slot))
+        for offset in stride(from: 64, to: min(record.byteCount + 64, 512), by: 64) {
+            Prefetch.read(record.raw + offset)
+        }
     }
 
     /// Kills everything in a slice at or below `version`: dead for readers at once, swept by `advance`. A delayed flush
@@ -147,7 +163,7 @@ extension Shard {
         var left = limit
         var next: UInt64? = 0
         while let from = next, left > 0, row.pointee.count > 0 || row.pointee.tombstones > 0 {
-            next = walk.page(from: from) { entries in
+            next = walk.page(from: from, isSorted: false) { entries in
                 for (hash, slot) in entries.prefix(left) {
                     unlink(slot, hash)
                     left -= 1

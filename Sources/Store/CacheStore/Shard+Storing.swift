@@ -116,9 +116,10 @@ extension Shard {
         _ key: UnsafeRawBufferPointer,
         _ pool: Slot.Kind,
         _ location: UInt64,
-        _ bytes: Int
+        _ bytes: Int,
+        frequency: UInt8 = 0
     ) {
-        index.insert(hash, kind: pool, frequency: 0, location: location)
+        index.insert(hash, kind: pool, frequency: frequency, location: location)
         itemCount &+= 1
         itemBytes &+= bytes
         let row = row(of: hash)
@@ -147,9 +148,11 @@ extension Shard {
         guard headBytes <= layout.segmentBytes, segmentsWanted <= segmentsForItems else { return false }
         var wasMain = false
         var hasReplaced = false
+        var frequency: UInt8 = 0
         if let old {
             if !Slot.isTombstone(old.pointee) {
                 wasMain = Slot.isMain(old.pointee)
+                frequency = Slot.frequency(old.pointee)
                 hasReplaced = true
                 unlink(old, content.hash)
             }
@@ -199,7 +202,7 @@ extension Shard {
                 return false
             }
             counters.totalItems &+= 1
-            link(content.hash, content.key, pool, location, head + bytes)
+            link(content.hash, content.key, pool, location, head + bytes, frequency: frequency)
             return true
         }
     }

@@ -22,8 +22,9 @@ struct AccessReports: ~Copyable {
     static let accessesMilliseconds: UInt64 = 50
     /// Hashes that a copy notes under one hold of its lock, at most.
     static let accessesRunMax = 64
-    /// A node for which more bytes than this are unsent gets no hints.
-    static let backlogBytesMax = 1 << 20
+    /// A node for which more bytes than this are unsent gets no hints. It is twice the largest resync window, because a
+    /// node evicts most while it resyncs.
+    static let backlogBytesMax = 2 * ReplicationConfiguration().resyncWindowBytes.upperBound
 
     private static let severalPeers = PeerNumber(.max)
 
@@ -83,6 +84,9 @@ struct AccessReports: ~Copyable {
         store.recordsAccesses = copiedCount > 0
         store.takeAccesses { _ in }
     }
+
+    /// Makes the next `send` report all reads.
+    mutating func hurry() { accessesDueAt = Instant(nanoseconds: 0) }
 
     /// Tells the copies of what was read since the last time, where that is enough or long enough ago.
     mutating func send(

@@ -31,6 +31,15 @@ struct DesiredPlacement {
         return (0..<wish.copies).contains { wish.owners[slice * wish.copies + $0] == wish.own }
     }
 
+    /// Whether two rings differ in these slices at most by other members that the table does not name.
+    func isEquivalent(to other: DesiredPlacement, in slices: Range<Int>, _ peers: PeerDirectory) -> Bool {
+        guard let new = wish, let old = other.wish, new.own == old.own, new.copies == old.copies else { return false }
+        func isUnnamed(_ peer: PeerNumber) -> Bool { peer != .none && peer != new.own && peers.slot(of: peer) == nil }
+        return ((slices.lowerBound * new.copies)..<(slices.upperBound * new.copies)).allSatisfy { place in
+            new.owners[place] == old.owners[place] || (isUnnamed(new.owners[place]) && isUnnamed(old.owners[place]))
+        }
+    }
+
     /// Whether the log lists this node as an in-sync replica, and the node is not about to leave.
     func keepsReplica(_ view: SliceView) -> Bool {
         guard !isStopping, let own = view.own else { return false }

@@ -43,6 +43,8 @@ struct PeerDirectory: Sendable {
     private var slots: [NodeSlot?] = []
     private var lives: [Life?] = []
 
+    /// Members to which a stream was opened since `takeStreams`.
+    private var streamed: Set<PeerNumber> = []
     /// By the slot of the member's life.
     private var figures: [PeerFigures] = []
     /// Something is to go on without a copy, as soon as the voters have answered this node once more.
@@ -105,7 +107,15 @@ struct PeerDirectory: Sendable {
     /// Keeps new streams from being opened to a member that is about to be removed.
     mutating func markUnreachable(_ peer: PeerNumber) { members[peer]?.isReachable = false }
 
-    mutating func remove(_ peer: PeerNumber) { members[peer] = nil }
+    mutating func remove(_ peer: PeerNumber) {
+        members[peer] = nil
+        streamed.remove(peer)
+    }
+
+    mutating func noteStream(to peer: PeerNumber) { streamed.insert(peer) }
+
+    /// Whether there may be streams to a member. The caller ends them.
+    mutating func takeStreams(to peer: PeerNumber) -> Bool { streamed.remove(peer) != nil }
 
     private mutating func refresh() {
         lives.removeAll(keepingCapacity: true)
@@ -149,7 +159,7 @@ struct PeerDirectory: Sendable {
         return !isOverdue(last, context)
     }
 
-    /// Decides which members are late. Returns whether that has changed for any of them.
+    /// Decides which members are late. Returns whether that has changed for any that the table names.
     mutating func refreshLateness(_ context: Context) -> Bool {
         var isChanged = false
         for (number, peer) in members {
@@ -165,7 +175,7 @@ struct PeerDirectory: Sendable {
             }
             guard isLate != peer.isLate else { continue }
             members[number]?.isLate = isLate
-            isChanged = true
+            isChanged = isChanged || peer.slot != nil
         }
         return isChanged
     }

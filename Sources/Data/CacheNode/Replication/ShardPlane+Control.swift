@@ -20,14 +20,16 @@ extension ShardPlane {
     ) {
         // Of one that has ended it counts what it was.
         if let slot { readers.note(slot, isReader: readsCopies && !isStopping) }
+        let isNamed = slot != nil || peers.slot(of: peer) != nil
         let isChanged = peers.update(peer, life, slot: slot, isReachable: isReachable, isStopping: isStopping, now: now)
-        if isChanged { schedule.markAllDue() }
+        if isChanged, isNamed || leadsUnownedSlices { schedule.markAllDue() }
     }
 
     /// A member's life is over: nothing can come from it.
     package mutating func forgetPeer(_ peer: PeerNumber, _ turn: inout Turn) {
         peers.markUnreachable(peer)
         interrupt(peer, &turn)
+        if peers.slot(of: peer) != nil || leadsUnownedSlices { schedule.markAllDue() }
         peers.remove(peer)
     }
 
@@ -37,7 +39,8 @@ extension ShardPlane {
     /// A connection with a member ended: what was on its way to it or from it may be lost, so all streams begin anew.
     package mutating func interrupt(_ peer: PeerNumber, _ turn: inout Turn) {
         guard let node = peers[peer]?.life.node else { return }
-        for local in 0..<slices.count where roles.leads(local) || accesses.source(local) == peer {
+        let mayHaveStreams = peers.takeStreams(to: peer)
+        for local in 0..<slices.count where (mayHaveStreams && roles.leads(local)) || accesses.source(local) == peer {
             let state = states + local
             let slice = slices.lowerBound + local
             if state.pointee.source?.peer == peer { state.pointee.keeper.noteBreak(of: node, now: turn.now.instant) }

@@ -9,7 +9,8 @@ import SliceTable
 // and each handoff would lose the items that only the old primary had. They therefore report their evictions to each
 // other, and evict together. The primary overrules a replica for an item that clients read, and sends it again.
 //
-// Reports are best effort. They remove only the exact version that they name, and a miss is always safe.
+// Reports are best effort. They remove only the exact version that they name, and a miss is always safe. If one is lost,
+// the next access hint for the item shows the replica that it lacks it, and it reports that.
 
 extension ShardPlane {
     /// Reports the evictions since the last call.
@@ -59,6 +60,12 @@ extension ShardPlane {
                 accesses.forEachListener(local, states) { if $0 == peer { isReplica = true } else { hasOthers = true } }
             }
             guard isReplica || accesses.source(local) == peer else { continue }
+            if eviction.version == Eviction.unknownVersion {
+                if isReplica, store.hasItem(hash: eviction.hash, now: turn.now) {
+                    restore(eviction.hash, at: peer, &turn)
+                }
+                continue
+            }
             switch store.evict(eviction, keepsRead: isReplica, isRecorded: hasOthers, now: turn.now) {
             case .absent: break
             case .evicted: counters.evictionsFollowed += 1

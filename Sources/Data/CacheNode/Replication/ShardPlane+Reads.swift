@@ -105,9 +105,9 @@ extension ShardPlane {
     mutating func noteLostReaders(_ slice: Int, _ view: SliceView, now: Instant) {
         let state = states + (slice - slices.lowerBound)
         let row = state.pointee.view.row
-        if state.pointee.keeper.servingEpoch > 0 { readers.noteChange(at: view.row.revision) }
+        if state.pointee.servingEpoch > 0 { readers.noteChange(at: view.row.revision) }
         guard row.copies != view.row.copies, configuration.rules.awaitsReadPermits else { return }
-        let since = state.pointee.keeper.servingEpoch > 0 ? state.pointee.servingSince : nil
+        let since = state.pointee.servingEpoch > 0 ? state.pointee.servingSince : nil
         for copy in row.copies where copy != view.own && !view.row.copies.contains(copy) {
             // Who served reads by nobody's leave.
             if since == nil, copy == row.previous ?? row.holder { continue }

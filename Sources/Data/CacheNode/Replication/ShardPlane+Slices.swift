@@ -12,7 +12,7 @@ extension ShardPlane {
     package mutating func apply(_ view: SliceView, to slice: Int, _ turn: inout Turn) {
         let state = states + (slice - slices.lowerBound)
         guard view != state.pointee.view else { return }
-        let hasServed = state.pointee.keeper.servingEpoch > 0
+        let hasServed = state.pointee.servingEpoch > 0
         noteLostReaders(slice, view, now: turn.now.instant)
         let isEmptied = state.pointee.keeper.apply(view)
         state.pointee.view = view
@@ -22,7 +22,7 @@ extension ShardPlane {
             // It may serve again at once: that is a new beginning, or its writes would not count as any.
             refreshService(slice - slices.lowerBound)
         }
-        if hasServed, state.pointee.keeper.servingEpoch == 0 { lose(slice, &turn) }
+        if hasServed, state.pointee.servingEpoch == 0 { lose(slice, &turn) }
         state.pointee.streams.removeAll(except: state.pointee.keeper.followers)
         refreshReaders(slice, &turn)
         complete(slice, &turn)
@@ -60,17 +60,17 @@ extension ShardPlane {
         var waiting = SliceSchedule.Waiting.nothing
         refreshReaders(slice, &turn)
         let view = state.pointee.view
-        if let own = view.own, view.isHolder || view.isPrevious || state.pointee.keeper.servingEpoch > 0 {
+        if let own = view.own, view.isHolder || view.isPrevious || state.pointee.servingEpoch > 0 {
             while true {
                 let situation = situation(slice, own, turn.context, &waiting)
                 guard let step = state.pointee.keeper.next(view, situation) else { break }
                 carryOut(step, slice, &turn)
             }
-            // A learner may be as far as the others; one that stops is not to be added.
+            // A learner may catch up without an event here once its resync is over. One that stops is not to be added.
             let hasLearner = state.pointee.streams.all.contains { stream in
-                !view.row.copies.contains(stream.copy) && peers[slot: stream.copy].canLearn
+                !stream.isLearning && !view.row.copies.contains(stream.copy) && peers[slot: stream.copy].canLearn
             }
-            if state.pointee.keeper.proposal == nil, hasLearner {
+            if hasLearner, state.pointee.keeper.proposal == nil {
                 waiting = .time
             }
         } else if store.row(slice).pointee.count > 0, view.own != nil, state.pointee.source == nil, !isWanted(slice) {
@@ -80,7 +80,7 @@ extension ShardPlane {
         refreshService(local)
         if state.pointee.awaitsReaders { waiting = .time }
         let isBlocked = view.isHolder && services.level(local) == .reads
-        if isBlocked || state.pointee.keeper.awaitsCopies(view) {
+        if isBlocked || state.pointee.awaitsCopies {
             state.pointee.waitsSince = state.pointee.waitsSince ?? turn.now.instant
             waiting = .time
         } else {
@@ -175,6 +175,7 @@ extension ShardPlane {
             let (peer, now) = (peers[slot: follower.copy].number, turn.now.instant)
             let mark = state.pointee.keeper.mark
             state.pointee.streams.open(follower.stream, to: follower.copy, peer: peer, at: mark, now: now)
+            peers.noteStream(to: peer)
             // Counts towards the learners at once.
             refreshService(slice - slices.lowerBound)
             let row = store.row(slice).pointee
@@ -209,6 +210,7 @@ extension ShardPlane {
             refreshReaders(slice, &turn)
             counters.begun += 1
         case .release(let heir, let epoch):
+            sendAccessesNow(&turn)
             if let stream = state.pointee.streams.flowing(to: heir) {
                 let marks = marks(of: slice)
                 emit(slice, stream: stream, kind: .handOver, &turn) {

@@ -149,10 +149,15 @@ package struct ShardPlane: ~Copyable {
 
     /// The ring has changed.
     package mutating func follow(_ topology: Topology) {
+        let before = placement
         placement.follow(own: topology.own, copies: topology.copies, owners: topology.wanted)
         store.recordsEvictions = sharesEvictions
-        schedule.markAllDue()
+        if !placement.isEquivalent(to: before, in: slices, peers) || leadsUnownedSlices { schedule.markAllDue() }
     }
+
+    /// Only such slices depend on members that the table does not name. Otherwise, a member's restart needs no pass over all
+    /// slices until the log has recorded its new generation.
+    var leadsUnownedSlices: Bool { slices.contains { roles.leads($0 - slices.lowerBound) && !placement.isOwner($0) } }
 
     /// The node has applied the log up to here; views follow.
     package mutating func noteApplied(_ index: UInt64, logNumber: Int = 0) {
@@ -227,7 +232,7 @@ package struct ShardPlane: ~Copyable {
         roles.refresh(local, state)
         state.pointee.streams.areEntriesTentative =
             pullsResyncs && services.epoch(local) > 0
-            && !state.pointee.keeper.awaitedCopies(state.pointee.view).isSubset(of: state.pointee.view.row.copies)
+            && !state.pointee.awaitedCopies.isSubset(of: state.pointee.view.row.copies)
         if resyncs.update(local, count: state.pointee.streams.resyncCount) { invalidateCensus() }
         let holder = refreshCopy(local)
         let listener = services.epoch(local) > 0 ? AccessReports.listener(of: state.pointee.streams) : holder
@@ -275,6 +280,12 @@ package struct ShardPlane: ~Copyable {
         let turns = Int(clamping: now.milliseconds(since: min(advancedAt, now)) / 10)
         advancedAt = now
         store.advance(now: turn.now, budget: 256 * max(1, min(turns, 24)))
+    }
+
+    /// For a handoff, after which the hints of the slice would have no listener.
+    mutating func sendAccessesNow(_ turn: inout Turn) {
+        accesses.hurry()
+        accesses.send(from: &store, states, peers, &counters, &turn)
     }
 
     /// False where `settle` would do nothing, whatever the members and the ring are. It does not read the slice's state.

@@ -35,9 +35,9 @@ struct SliceRoles: ~Copyable {
     /// Whether the log lists the node, and it follows a stream without a resync.
     func isInSync(_ local: Int) -> Bool { ~roles[local] & (Self.replica | Self.complete) == 0 }
 
-    mutating func refresh(_ local: Int, _ state: UnsafePointer<SliceState>) {
+    mutating func refresh(_ local: Int, _ state: UnsafeMutablePointer<SliceState>) {
         let view = state.pointee.view
-        let leads = view.isHolder || view.isPrevious || state.pointee.keeper.servingEpoch > 0
+        let leads = view.isHolder || view.isPrevious || state.pointee.servingEpoch > 0
         var bits: UInt8 = leads || state.pointee.awaitsReaders ? Self.leads : 0
         if let own = view.own, view.row.copies.contains(own) { bits |= Self.replica }
         if view.isPrevious { bits |= Self.previous }

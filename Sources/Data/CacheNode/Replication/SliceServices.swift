@@ -56,10 +56,10 @@ struct SliceServices: ~Copyable {
         life: Life,
         expectsReplicas: Bool = false
     ) -> Bool {
-        let epoch = state.keeper.servingEpoch
+        let epoch = state.servingEpoch
         var level = Level.none
+        let awaited = epoch > 0 ? state.awaitedCopies : CopySet()
         if epoch > 0 {
-            let awaited = state.keeper.awaitedCopies(state.view)
             // A copy that counts takes part from here on, or nobody knows what it has. And who lets go takes no more writes.
             let areAllFlowing = awaited.allSatisfy { state.streams.flowing(to: $0) != nil }
             if !state.view.isHolder || !areAllFlowing {
@@ -69,7 +69,7 @@ struct SliceServices: ~Copyable {
                 level = isAlone ? .alone : .replicated
             }
         }
-        answerers[local] = level == .replicated ? Self.answerer(state, peers) : 0
+        answerers[local] = level == .replicated ? Self.answerer(state, awaited, peers) : 0
         if level == .alone, levels[local] != .alone { state.keeper.stopCounting(as: life) }
         // At these levels the mark changes without a recorded write.
         if level == .alone || level == .none { state.changes = ChangedKeys.Head() }
@@ -81,9 +81,9 @@ struct SliceServices: ~Copyable {
 
     /// See `answerers`. A copy that is late has not answered before the others go on without it; and one knows nothing of others
     /// that may still answer reads.
-    private static func answerer(_ state: borrowing SliceState, _ peers: PeerDirectory) -> NodeSlot {
+    private static func answerer(_ state: borrowing SliceState, _ awaited: CopySet, _ peers: PeerDirectory) -> NodeSlot
+    {
         if state.awaitsReaders { return 0 }
-        let awaited = state.keeper.awaitedCopies(state.view)
         guard awaited.count == 1, let copy = awaited.first, !peers[slot: copy].isLate,
             state.streams.all.contains(where: { $0.copy == copy && !$0.isLearning })
         else { return 0 }

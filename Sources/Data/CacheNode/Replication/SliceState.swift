@@ -49,7 +49,20 @@ struct SliceState {
         tentativeVersion = isTentative ? min(tentativeVersion, version) : .max
     }
 
-    // What each replicated write asks. Mutating, though they change nothing: else the keeper is copied for the call.
+    // For replicated writes and passes over all slices. Mutating, though they change nothing: else the keeper is copied for
+    // the call.
+
+    var servingEpoch: UInt32 {
+        @inline(never) mutating get { keeper.servingEpoch }
+    }
+
+    var awaitsCopies: Bool {
+        @inline(never) mutating get { keeper.awaitsCopies(view) }
+    }
+
+    var awaitedCopies: CopySet {
+        @inline(never) mutating get { keeper.awaitedCopies(view) }
+    }
 
     var mayAnswer: Bool {
         @inline(never) mutating get { keeper.servingEpoch > 0 && !awaitsReaders }
