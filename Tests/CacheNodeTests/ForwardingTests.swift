@@ -1,5 +1,6 @@
 import ClusterCore
 import PeerProtocol
+import Synchronization
 import Testing
 
 @testable import CacheNode
@@ -15,6 +16,27 @@ import Testing
         worker.connect(2)
         worker.connect(3)
         return worker
+    }
+
+    /// After a hot restart, the shards stay locked until they are restored.
+    @Test func `a node that has only ever forwarded locks no shard`() throws {
+        final class Locks: ShardLocks {
+            let count = Atomic(0)
+            func lock(_ shard: Int) { count.add(1, ordering: .relaxed) }
+            func unlock(_ shard: Int) {}
+        }
+        let locks = Locks()
+        let others = Dictionary(uniqueKeysWithValues: (0..<Slice.count).map { ($0, away) })
+        let worker = TestWorker(others: others, locks: locks)
+        let before = locks.count.load(ordering: .relaxed)
+        worker.connect(2)
+        let client = TestClient(worker)
+        client.send("set far 0 0 1\r\nx\r\n")
+        worker.plane.noteProgress(of: away, now: worker.now.instant)
+        worker.respond(try #require(try worker.takeForwarded().first), .stored)
+        #expect(client.take() == "STORED\r\n")
+        let after = locks.count.load(ordering: .relaxed)
+        #expect(after == before)
     }
 
     @Test func `answers keep the order of the requests when some of them wait`() throws {

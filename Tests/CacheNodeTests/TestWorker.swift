@@ -29,7 +29,8 @@ final class TestWorker {
         hasStore: Bool = true,
         reads: ReadPlace = .primary,
         firstUse: UInt32 = 1,
-        clusterVersion: ClusterVersion = .first
+        clusterVersion: ClusterVersion = .first,
+        locks: (any ShardLocks)? = nil
     ) {
         self.clusterVersion = clusterVersion
         var replication = ReplicationConfiguration()
@@ -38,7 +39,7 @@ final class TestWorker {
             count: 2,
             store: StoreConfiguration(memoryBytes: 32 * 1024 * 1024),
             configuration: replication,
-            locks: nil
+            locks: locks
         )
         holders = (0..<Slice.count).map { others[$0] ?? Self.own }
         self.shards = shards

@@ -33,6 +33,9 @@ package struct KeptRoutes: Hashable, Sendable {
         }
     }
 
+    /// Whether other nodes are the primaries of all slices.
+    package func canOnlyForward(at node: NodeID) -> Bool { !lives.isEmpty && lives.allSatisfy { $0.node != node } }
+
     package init(_ reader: inout ByteReader) throws(MalformedBytes) {
         appliedIndex = try reader.integer()
         for _ in 0..<(try reader.integer(UInt16.self)) { lives.append(try reader.life()) }

@@ -62,6 +62,9 @@ package final class Node: Sendable {
     /// Descriptors beside those of clients: links, listeners, files, HTTP.
     private static let descriptorsReserved = 1024
 
+    /// After a hot restart, waiting clients get the processor before the shards do, unless they need those.
+    private static let restoreDelayMicroseconds: UInt32 = 25_000
+
     private final class Outcome: Sendable {
         struct State {
             var isEnded = false
@@ -136,12 +139,14 @@ package final class Node: Sendable {
         let replicationParcel = Parcel(replicationLoop)
         let shardsLocked = Promise<Void>()
         let (arena, store) = (inheritance.arena, inheritance.store)
+        let onlyForwards = inheritance.routes?.canOnlyForward(at: configuration.own.id) ?? false
         let firstTopology = Promise<Topology>()
         var workers: [ThreadHandle] = [
             try ThreadHandle(name: "henge-replicas") {
-                // This takes milliseconds, in which the other threads of a successor already forward requests.
+                // The other threads of a successor forward requests meanwhile, and must not wait for a shard's lock.
                 shards.fill(from: arena ?? MappedMemory()) {
                     shardsLocked.fulfill(())
+                    if onlyForwards { usleep(Self.restoreDelayMicroseconds) }
                     return store.map { ($0.load(), SystemClock.monotonic()) }
                 }
                 let pages = arena.map { HugePages(arena: $0, shards: shards, isBlank: store == nil) }

@@ -35,6 +35,9 @@ struct RouteTable: ~Copyable {
     /// Whether these are all that the topology names: then copies may answer in a holder's place, whichever they are.
     private(set) var areAllConnected = false
 
+    /// Whether any topology so far has named this node as a primary.
+    private(set) var hasBeenPrimary = false
+
     /// Whether a replica may respond to a write in the primary's place.
     var mayReplicasRespond: Bool { areAllConnected && !topology.needsPrimaryResponses }
 
@@ -95,12 +98,13 @@ struct RouteTable: ~Copyable {
         refreshConnected()
     }
 
-    private func refreshRoles() {
+    private mutating func refreshRoles() {
         let ownRole: SliceRole = reads == nil ? .none : .primary
         for slice in 0..<Slice.count {
             roles[slice] = topology.holders[slice] == own ? ownRole : .none
             routes[slice] = Route(primary: topology.holders[slice], epoch: topology.epochs[slice])
         }
+        hasBeenPrimary = hasBeenPrimary || topology.holders.contains(own)
         guard reads == .nearest else { return }
         for (place, owner) in topology.wanted.enumerated() where owner == own {
             let slice = place / topology.copies

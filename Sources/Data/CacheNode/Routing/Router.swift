@@ -832,7 +832,8 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     /// Bytes have come from a member's worker.
     mutating func noteProgress(of peer: PeerNumber, now: Instant) {
         silent.hear(peer, now: now)
-        if let table { progress.note(peer, to: table, now: now) }
+        // Only a primary needs it. After a hot restart, the shards are locked while this node already forwards.
+        if routes.hasBeenPrimary, let table { progress.note(peer, to: table, now: now) }
     }
 
     /// What a response or an acknowledgement is about. Hundreds of other requests have passed the processor's caches since.
