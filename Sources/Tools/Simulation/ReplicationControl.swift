@@ -160,9 +160,9 @@ package struct ReplicationControl: Sendable {
         ReplicationControl(
             "answersOfCopiesCount",
             NodeRules(.without(\.countsReplicaReplies)),
-            breaks: .nothingLost,
+            breaks: .nothingStale,
             in:
-                "nodes=3 replicas=1 clients=100 snapshots=64 seed=4; late 20; addNode; run 300; cut n1 n4; run 40; crash n1; run 1500"
+                "nodes=3 replicas=1 clients=100 snapshots=64 seed=4; late 20; addNode; run 330; cut n1 n4; run 40; crash n1; run 1500"
         ),
         ReplicationControl(
             "readersAreAwaited",
