@@ -4,6 +4,7 @@ import Reactor
 import Synchronization
 import Testing
 
+@testable import CacheNode
 @testable import NodeRuntime
 
 /// Hands over a listener that exists already, as after a hot restart.
@@ -24,6 +25,7 @@ private final class Port {
     let node: TestNode
     let acceptor: ClientAcceptor
     let endpoint: Endpoint
+    private var callers: [Int32] = []
 
     init(workers: Int = 1, connectionsMax: Int = 100) throws {
         node = TestNode(on: try EventLoop(), workers: workers, connectionsMax: connectionsMax)
@@ -36,6 +38,7 @@ private final class Port {
     deinit {
         acceptor.close()
         _ = takeClients()
+        for descriptor in callers { Socket.close(descriptor) }
     }
 
     /// Returns when the acceptor has seen the connection.
@@ -44,6 +47,22 @@ private final class Port {
         let connection = try TestConnection(to: endpoint)
         try node.run { node.shared.counters.connectionsTotal.load(ordering: .relaxed) > before }
         return connection
+    }
+
+    /// A connection as a hot restart passes it on. `sent` has arrived in the kernel during the pause.
+    func kept(sent: String = "", input: String = "", output: String = "") throws -> KeptConnection {
+        var ends: [Int32] = [-1, -1]
+        try #require(socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue), 0, &ends) == 0)
+        callers.append(ends[1])
+        try #require(write(ends[1], sent, sent.utf8.count) == sent.utf8.count)
+        return KeptConnection(
+            descriptor: ends[0],
+            isLocal: true,
+            activeAt: node.loop.now.instant,
+            session: SessionState(itemBytesMax: 1 << 20),
+            input: Array(input.utf8),
+            output: Array(output.utf8)
+        )
     }
 
     /// Closes the clients in the workers' mailboxes, and returns how many each had.
@@ -91,6 +110,28 @@ private final class Port {
         let late = try TestConnection(to: port.endpoint)
         try port.node.run { late.isClosed() }
         #expect(!early.isClosed())
+        #expect(port.takeClients() == [1])
+    }
+
+    @Test func `after a hot restart, waiting clients reach the workers before idle ones`() throws {
+        let port = try Port()
+        let now = port.node.loop.now.instant
+        let waiting = try [port.kept(sent: "mn\r\n"), port.kept(input: "mn\r\n"), port.kept(output: "MN\r\n")]
+        port.acceptor.adopt(try [port.kept(), port.kept()] + waiting, now: now)
+        port.acceptor.advance(to: now)
+        let open = port.node.shared.connections.load(ordering: .relaxed)
+        #expect(open == 5)
+        #expect(port.takeClients() == [3])
+        #expect(port.acceptor.nextDeadline == now.advanced(byMilliseconds: ClientAcceptor.idleDelayMilliseconds))
+        port.acceptor.advance(to: port.acceptor.nextDeadline)
+        #expect(port.takeClients() == [2])
+        #expect(port.acceptor.nextDeadline == .distantFuture)
+    }
+
+    @Test func `a stop just after a hot restart leaves no idle connection behind`() throws {
+        let port = try Port()
+        port.acceptor.adopt([try port.kept()], now: port.node.loop.now.instant)
+        port.acceptor.close()
         #expect(port.takeClients() == [1])
     }
 

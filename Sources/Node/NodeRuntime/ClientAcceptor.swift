@@ -1,14 +1,23 @@
 import ClusterCore
+import Glibc
 import Reactor
 import Synchronization
 
 /// Accepts clients up to the connection limit, and spreads them over the workers.
 final class ClientAcceptor {
+    /// How long idle connections are held back after a hot restart. A worker needs about 8 ms for a thousand, which would
+    /// add to the pause of the clients that are already waiting.
+    static let idleDelayMilliseconds: UInt64 = 15
+
     private let source: any ClientListenerSource
     private let group: ListenerGroup
     private let shared: SharedState
     private var listeners: [ClientListener] = []
     private var nextWorker = 0
+    /// Connections of the previous process that no worker has yet.
+    private var idle: [KeptConnection] = []
+    /// When `advance` has something to do.
+    private(set) var nextDeadline = Instant.distantFuture
 
     /// Takes no listener from `source` before `listen` or `open`.
     init(source: any ClientListenerSource, group: ListenerGroup, shared: SharedState) {
@@ -33,16 +42,36 @@ final class ClientAcceptor {
         }
     }
 
-    /// Takes the connections of the previous process, even beyond the limit.
-    func adopt(_ connections: [KeptConnection]) {
-        for connection in connections {
-            shared.connections.add(1, ordering: .relaxed)
-            assign(ArrivingClient(descriptor: connection.descriptor, way: .kept(connection)))
+    /// Takes the connections of the previous process, even beyond the limit. Idle ones reach the workers with `advance`.
+    func adopt(_ connections: [KeptConnection], now: Instant) {
+        shared.connections.add(connections.count, ordering: .relaxed)
+        var requests = connections.map { pollfd(fd: $0.descriptor, events: Int16(POLLIN), revents: 0) }
+        // After an error all count as idle, which only delays them.
+        _ = poll(&requests, nfds_t(requests.count), 0)
+        idle.reserveCapacity(connections.count)
+        for (connection, request) in zip(connections, requests) {
+            if request.revents == 0, connection.input.isEmpty, connection.output.isEmpty {
+                idle.append(connection)
+            } else {
+                assign(ArrivingClient(descriptor: connection.descriptor, way: .kept(connection)))
+            }
         }
+        if !idle.isEmpty { nextDeadline = now.advanced(byMilliseconds: Self.idleDelayMilliseconds) }
+    }
+
+    func advance(to now: Instant) {
+        if nextDeadline <= now { assignIdle() }
+    }
+
+    /// Gives the workers the connections that are held back. Call it before they pause for another restart.
+    func assignIdle() {
+        for connection in idle { assign(ArrivingClient(descriptor: connection.descriptor, way: .kept(connection))) }
+        (idle, nextDeadline) = ([], .distantFuture)
     }
 
     /// Closes the listeners. Connections that were accepted belong to the workers.
     func close() {
+        assignIdle()
         for listener in listeners {
             group.remove(listener.descriptor)
             listener.close()

@@ -71,7 +71,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
         self.plane.setStopAction(configuration.onStop)
         try gossip.start()
         try peers.start(on: cluster.listener)
-        clients.adopt(kept)
+        clients.adopt(kept, now: loop.readMonotonicClock())
         guard configuration.opensPortFirst else { return }
         try clients.listen()
         self.plane.queueClients(now: loop.now.instant)
@@ -142,6 +142,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
         if plane.mayAdvance(to: loop.now.instant) { tell { $0.advance(&$1) } }
         linkTable.connect(loop.now.instant)
         deliver()
+        clients.advance(to: loop.now.instant)
         refreshClients()
         listeners.advance(to: loop.now.instant)
         peers.advance(to: loop.now.instant)
@@ -160,7 +161,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
         if plane.lifecycle.needsPolling {
             next = min(next, loop.now.instant.advanced(byMilliseconds: 20))
         }
-        return next
+        return min(next, clients.nextDeadline)
     }
 
     private func take(_ message: ControlPort.Message) {
@@ -326,6 +327,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
                 shared.control.post(.answered(id: id, answer, to: peer))
             }
         case .pauseClients(let closesStuck):
+            clients.assignIdle()
             pause = (pause.number + 1, shared.workers.count)
             for worker in shared.workers { worker.post(.pauseClients(number: pause.number, closesStuck: closesStuck)) }
         case .resumeClients: for worker in shared.workers { worker.post(.resumeClients) }

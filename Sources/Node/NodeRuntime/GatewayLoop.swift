@@ -52,7 +52,7 @@ final class GatewayLoop {
         listeners = ListenerGroup(loop: loop, shared: shared, log: observer.log)
         clients = ClientAcceptor(source: source, group: listeners, shared: shared)
         resolver = try Resolver(waking: loop.waker)
-        clients.adopt(kept)
+        clients.adopt(kept, now: loop.readMonotonicClock())
         try clients.open()
     }
 
@@ -74,12 +74,13 @@ final class GatewayLoop {
         follower.advance(to: now, effects: &effects)
         while !effects.isEmpty { carryOut(effects.removeFirst(), now) }
         listeners.advance(to: now)
+        clients.advance(to: now)
         if loginLogAt <= now, let refused = shared.takeRefusedLogins() {
             loginLogAt = now.advanced(byMilliseconds: ControlLoop.loginLogMilliseconds)
             observer.log(.loginsRefused(count: refused.count, last: refused.address.map { "\($0)" } ?? "this host"))
         }
         shared.controlTurnedAt.store(now.nanoseconds, ordering: .relaxed)
-        return min(follower.nextDeadline, listeners.nextDeadline, advancePhase(now))
+        return min(follower.nextDeadline, listeners.nextDeadline, clients.nextDeadline, advancePhase(now))
     }
 
     private func take(_ message: ControlPort.Message, _ now: Instant) {
@@ -149,6 +150,7 @@ final class GatewayLoop {
     }
 
     private func pause(closeAt: Instant?, until: Instant) {
+        clients.assignIdle()
         pauseNumber += 1
         phase = .pausing(busyWorkers: shared.workers.count, closeAt: closeAt, until: until)
         for worker in shared.workers { worker.post(.pauseClients(number: pauseNumber, closesStuck: closeAt == nil)) }
