@@ -15,14 +15,17 @@ from .bench_context import Bench
 from .bench_figures import Figure
 from .bench_trial import LIGHT_KEYS, PATIENCE_SECONDS, SEED, Trial, survival, trial
 from .cluster_watch import TRANSFERRED
-from .full_cache import FullCache
+from .full_cache import KEY_BYTES, FullCache
 from .generator import Generator
 from .nodes import Cluster, ClusterError, size_bytes
 from .pace import Pace
 from .periodic import periodically
+from .ports import text_of
 
 CONNECTIONS = 1000
 PROBE_SECONDS = 0.002
+# Half of these requests are writes, so most slices change while the node is away.
+LOAD_PER_SECOND, LOAD_SECONDS = 20_000, 4.0
 
 
 def hot_restart(bench: Bench) -> list[Figure]:
@@ -35,14 +38,17 @@ def hot_restart(bench: Bench) -> list[Figure]:
         address = ours.cluster.node("n1").client
         idle = [stack.enter_context(socket.create_connection(address, 10)) for _ in range(CONNECTIONS)]
         pauses, waits, seconds, moved = zip(*(_restart_once(ours) for _ in range(bench.rounds)), strict=True)
-        closed = sum(not _answers(connection) for connection in idle)
         lost = survival(before, ours.census(cache)).lost
+        cache.fill(ours.cluster.clients(), 0.5)
+        loaded = [_restart_under_load(ours, 1.0 if bench.smoke else LOAD_SECONDS) for _ in range(bench.rounds)]
+        closed = sum(not _answers(connection) for connection in idle)
     return [
         Figure("longest pause at the node, ms", statistics.median(pauses), at_most=50),
         Figure("  greatest of the rounds", max(pauses)),
         Figure("longest wait at the other nodes, ms", statistics.median(waits), at_most=35),
         Figure("  greatest of the rounds", max(waits)),
         Figure("from the command until all replicas are in sync, s", max(seconds), 1, at_most=2),
+        Figure("  the same on a full cache under load", max(loaded), 1, at_most=2),
         Figure("copied to the node, MB", max(moved) / 1e6, 2),
         Figure("connections closed", closed, at_most=0),
         Figure("items lost", lost, at_most=0),
@@ -53,12 +59,32 @@ def _restart_once(ours: Trial) -> tuple[float, float, float, int]:
     """The longest request at n1 and at the others in ms, the seconds until all is in sync, and the bytes moved."""
     with ours.observed("n2", "n3") as seen, Pace(ours.cluster.clients("n1"), LIGHT_KEYS) as own:
         own.wait_started()
-        began = time.monotonic()
-        done = ours.cluster.run("restart", via="n1", timeout=PATIENCE_SECONDS)
-        seconds = time.monotonic() - began
-        if done.returncode != 0:
-            raise ClusterError(f"the restart failed: {done.stderr}{ours.cluster.log_tail('n1')}")
+        seconds = _restart(ours)
     return own.figures["longest"], seen.light.figures["longest"], seconds, seen.cluster.increase(TRANSFERRED, but="n1")
+
+
+def _restart_under_load(ours: Trial, load_seconds: float) -> float:
+    """The seconds until all is in sync. Raises if a request of the load fails."""
+    arguments = [
+        *("--rate", LOAD_PER_SECOND, "--get-share", 0.5, "--seconds", load_seconds),
+        # Another length keeps these keys apart from those of the full cache.
+        *("--key-size", KEY_BYTES + 1),
+    ]
+    with ours.observed(), contextlib.ExitStack() as stack:
+        load = ours.generator.start("open", map(text_of, ours.cluster.clients().values()), *arguments)
+        stack.callback(load.stop)
+        seconds = _restart(ours)
+        load.result(PATIENCE_SECONDS)
+    return seconds
+
+
+def _restart(ours: Trial) -> float:
+    """The seconds that `henge restart` of n1 takes. It returns when all replicas are in sync."""
+    began = time.monotonic()
+    done = ours.cluster.run("restart", via="n1", timeout=PATIENCE_SECONDS)
+    if done.returncode != 0:
+        raise ClusterError(f"the restart failed: {done.stderr}{ours.cluster.log_tail('n1')}")
+    return time.monotonic() - began
 
 
 def _answers(connection: socket.socket) -> bool:
