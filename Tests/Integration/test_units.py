@@ -25,7 +25,7 @@ from test_users import Talk
 UNITS = pathlib.Path(__file__).resolve().parents[2] / "ops" / "systemd"
 
 
-class UnitsTest(ClusterTest):
+class Units(ClusterTest):
     def setUp(self) -> None:
         self.machine = Machine("alone")
         self.addCleanup(self.machine.close)
@@ -59,6 +59,20 @@ class UnitsTest(ClusterTest):
             lambda: self.inside("systemctl", "show", "-P", "SubState", unit) == state,
         )
 
+    def served_at(self) -> tuple[str, int]:
+        """Starts the unit with a client port that this process reaches."""
+        self.addCleanup(Wire([self.machine]).close)
+        (self.root / "etc/henge/henge.toml").write_text(f'[client]\nlisten = "{NETWORK}1"\n')
+        self.assertEqual(self.inside("systemctl", "start", "henge"), "")
+        self.assertEqual(self.machine.run("henge", "status", "--wait", "--timeout", "30s").returncode, 0)
+        return (f"{NETWORK}1", 11_211)
+
+    def restart_unit(self, name: str) -> None:
+        self.assertEqual(self.inside("systemctl", "restart", f"henge@{name}"), "")
+        wait_for_three_nodes(self.machine, name)
+
+
+class UnitsTest(Units):
     def test_units_of_both_kinds_run_on_one_machine_and_are_reloaded(self) -> None:
         self.settings("henge")
         self.settings("n1")
@@ -75,14 +89,6 @@ class UnitsTest(ClusterTest):
                 journal = self.inside("journalctl", "-u", unit, "-o", "cat")
                 self.assertNotIn("lease lost", journal)
                 self.assertNotIn("thread priority", journal)
-
-    def served_at(self) -> tuple[str, int]:
-        """Starts the unit with a client port that this process reaches."""
-        self.addCleanup(Wire([self.machine]).close)
-        (self.root / "etc/henge/henge.toml").write_text(f'[client]\nlisten = "{NETWORK}1"\n')
-        self.assertEqual(self.inside("systemctl", "start", "henge"), "")
-        self.assertEqual(self.machine.run("henge", "status", "--wait", "--timeout", "30s").returncode, 0)
-        return (f"{NETWORK}1", 11_211)
 
     def test_a_restart_of_the_unit_keeps_connections_and_items(self) -> None:
         talk = Talk(self.served_at())
@@ -147,10 +153,6 @@ class UnitsTest(ClusterTest):
         for connection in idle:
             connection.sendall(b"mn\r\n")
             self.assertEqual(connection.recv(16), b"MN\r\n")
-
-    def restart_unit(self, name: str) -> None:
-        self.assertEqual(self.inside("systemctl", "restart", f"henge@{name}"), "")
-        wait_for_three_nodes(self.machine, name)
 
     def test_the_group_of_a_client_socket_does_not_reach_the_admin_socket(self) -> None:
         (self.root / "etc/tmpfiles.d/henge.conf").write_text("d /run/henge-clients 2750 henge www-data\n")

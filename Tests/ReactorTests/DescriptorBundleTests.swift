@@ -8,10 +8,10 @@ import Testing
         try #require(pipe(&ends) == 0)
         defer { for end in ends { close(end) } }
         let text = Array("manifest".utf8)
+        let (bundle, sender) = try DescriptorBundle.make()
+        defer { close(sender.socket) }
         // More than one message can carry.
-        let bundle = try text.withUnsafeBytes {
-            try DescriptorBundle($0, descriptors: Array(repeating: ends[1], count: 260))
-        }
+        try text.withUnsafeBytes { try sender.send($0, descriptors: Array(repeating: ends[1], count: 260)) }
         for number in [UInt8(1), 2] {
             let content = try #require(try bundle.peek())
             defer { for descriptor in content.descriptors { close(descriptor) } }
@@ -24,5 +24,17 @@ import Testing
         defer { close(other.socket) }
         bundle.discard()
         #expect(try other.peek() == nil)
+    }
+
+    @Test func `a bundle can be filled again, and outlasts a sender with unread input`() throws {
+        let (bundle, sender) = try DescriptorBundle.make()
+        defer { bundle.discard() }
+        try [UInt8(1)].withUnsafeBytes { try sender.send($0, descriptors: []) }
+        #expect(try bundle.peek()?.bytes == [1])
+        DescriptorBundle(socket: dup(bundle.socket)).discard()
+        try [UInt8(2)].withUnsafeBytes { try sender.send($0, descriptors: []) }
+        try #require(write(bundle.socket, [UInt8(0)], 1) == 1)
+        close(sender.socket)
+        #expect(try bundle.peek()?.bytes == [2])
     }
 }

@@ -235,6 +235,14 @@ int clinux_peek_descriptors(int socket, int *descriptors) {
     return -1;
 }
 
+static int redirect(posix_spawn_file_actions_t *actions, int output) {
+    int error = posix_spawn_file_actions_adddup2(actions, output, STDOUT_FILENO);
+    if (error == 0) error = posix_spawn_file_actions_adddup2(actions, output, STDERR_FILENO);
+    if (error == 0) error = posix_spawn_file_actions_addopen(actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
+    if (error == 0) error = posix_spawn_file_actions_addclosefrom_np(actions, STDERR_FILENO + 1);
+    return error;
+}
+
 int clinux_spawn(const char *path, char *const *arguments, char *const *environment, int output) {
     posix_spawn_file_actions_t actions;
     posix_spawnattr_t attributes;
@@ -243,10 +251,7 @@ int clinux_spawn(const char *path, char *const *arguments, char *const *environm
     posix_spawn_file_actions_init(&actions);
     posix_spawnattr_init(&attributes);
     pid_t process = -1;
-    int error = posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO);
-    if (error == 0) error = posix_spawn_file_actions_adddup2(&actions, output, STDERR_FILENO);
-    if (error == 0) error = posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
-    if (error == 0) error = posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
+    int error = output < 0 ? 0 : redirect(&actions, output);
     if (error == 0) error = posix_spawnattr_setsigmask(&attributes, &none);
     if (error == 0) error = posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK);
     if (error == 0) error = posix_spawn(&process, path, &actions, &attributes, arguments, environment);
@@ -255,6 +260,10 @@ int clinux_spawn(const char *path, char *const *arguments, char *const *environm
     errno = error;
     return error == 0 ? process : -1;
 }
+
+int clinux_pidfd_open(int process) { return (int)syscall(SYS_pidfd_open, process, 0); }
+
+int clinux_pidfd_signal(int descriptor, int signal) { return (int)syscall(SYS_pidfd_send_signal, descriptor, signal, NULL, 0); }
 
 int clinux_close_all_on_exec(void) { return close_range(STDERR_FILENO + 1, ~0U, CLOSE_RANGE_CLOEXEC); }
 

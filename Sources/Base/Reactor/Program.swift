@@ -52,13 +52,25 @@ package struct Program: Sendable {
         return (output, status)
     }
 
+    /// Starts it as a child with only these descriptors besides the standard ones, and does not wait.
+    package func start(keeping descriptors: [Int32]) throws(SystemError) -> ProcessHandle {
+        let operation = SystemError.Operation.other("start \(path)")
+        Self.closeOnExec(allBut: descriptors)
+        let (process, code) = withVectors { (clinux_spawn(path, $0, $1, -1), errno) }
+        guard process > 0 else { throw SystemError(operation, code) }
+        let descriptor = clinux_pidfd_open(process)
+        guard descriptor >= 0 else {
+            let error = SystemError.last(operation)
+            kill(process, SIGKILL)
+            waitpid(process, nil, 0)
+            throw error
+        }
+        return ProcessHandle(descriptor: descriptor)
+    }
+
     /// Replaces this process, and keeps only these descriptors besides the standard ones. Returns only if that fails.
     package func execute(keeping descriptors: [Int32], parentDeathSignal: Int32) -> SystemError {
-        // Libraries open some descriptors without close-on-exec.
-        if clinux_close_all_on_exec() != 0 {
-            for descriptor in Descriptors.open() { _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC) }
-        }
-        for descriptor in descriptors { _ = fcntl(descriptor, F_SETFD, 0) }
+        Self.closeOnExec(allBut: descriptors)
         // The program inherits this thread's signal mask, and Dispatch's threads block SIGTERM.
         var none = sigset_t()
         sigemptyset(&none)
@@ -68,6 +80,14 @@ package struct Program: Sendable {
             execve(path, $0, $1)
             return .last(.other("execute \(path)"))
         }
+    }
+
+    private static func closeOnExec(allBut descriptors: [Int32]) {
+        // Libraries open some descriptors without close-on-exec.
+        if clinux_close_all_on_exec() != 0 {
+            for descriptor in Descriptors.open() { _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC) }
+        }
+        for descriptor in descriptors { _ = fcntl(descriptor, F_SETFD, 0) }
     }
 
     private typealias Vector = [UnsafeMutablePointer<CChar>?]

@@ -82,6 +82,14 @@ final class GatewayRestart: Sendable {
         }
     }
 
+    /// Restarts an interim process into the unit's next main process, once it has looked for the nodes.
+    func complete(_ interim: InterimProcess, _ gateway: Gateway, flags: String?) async {
+        let isReady = { self.tasks.allSatisfy { $0.state != .running } }
+        guard await interim.waitForSuccessor(isReady: isReady, stop: gateway.stop) else { return }
+        state.withLock { $0.flags = flags }
+        gateway.restart { self.end(failure: $0) }
+    }
+
     /// Passes the listeners and connections to the next process. Returns only with an error.
     func finish(_ gateway: Gateway, nodes: [Endpoint], flushLog: () -> Void) -> CommandError {
         let (isBySystemd, flags) = state.withLock { ($0.isBySystemd, $0.flags) }
@@ -94,7 +102,13 @@ final class GatewayRestart: Sendable {
             end(failure: failure)
             return encodedTasks
         }
-        return successor.start(with: manifest, isBySystemd: isBySystemd, failedTasks: failedTasks, flushLog: flushLog)
+        return successor.start(
+            with: manifest,
+            isBySystemd: isBySystemd,
+            wantsInterim: true,
+            failedTasks: failedTasks,
+            flushLog: flushLog
+        )
     }
 
     private var encodedTasks: [UInt8] { (try? JSONEncoder().encode(tasks)).map(Array.init) ?? [] }

@@ -83,6 +83,9 @@ enum GatewayServer {
                 "admin": "\(settings.adminListen)",
             ]
         )
+        if let interim = image.interim {
+            Task { [flags = manifest?.flags?.parsed] in await restart.complete(interim, gateway, flags: flags) }
+        }
         let watchdog = Task { await status.report(on: gateway) }
 
         let end = await gateway.ended()

@@ -14,6 +14,7 @@ final class HotRestart: Sendable {
         var reply: Preflight.Reply
         /// systemd starts the next process. Otherwise this one executes the program.
         var isBySystemd: Bool
+        var wantsInterim: Bool
         /// The generation that is on disk for the next process.
         var generation: UInt64?
     }
@@ -75,13 +76,28 @@ final class HotRestart: Sendable {
     {
         let keepsStore = reply.keepsStore
         let generation = await offThread { [files] in files.reserveGeneration() }
-        let next = Plan(reply: reply, isBySystemd: isBySystemd, generation: generation)
+        // An interim process must become ready soon: it cannot pass on items that it has not checked against the log.
+        let wantsInterim = isBySystemd && keepsStore ? await node.snapshot()?.isReady == true : false
+        let next = Plan(reply: reply, isBySystemd: isBySystemd, wantsInterim: wantsInterim, generation: generation)
         let previous = plan.withLock { exchange(&$0, with: next) }
         if let obstacle = await node.restart(keepsStore: keepsStore, mayLoseItems: mayLoseItems) {
             plan.withLock { $0 = previous }
             throw CommandError(.refused, obstacle)
         }
         logger.notice("restarting", metadata: ["program": "\(image.program.path)", "keeps-items": "\(keepsStore)"])
+    }
+
+    /// Restarts an interim process into the unit's next main process. The preflight of the first restart covers this one.
+    func complete(_ interim: InterimProcess, _ node: Node, flags: String?) async {
+        let isReady = { await node.snapshot()?.isReady ?? true }
+        guard await interim.waitForSuccessor(isReady: isReady, stop: node.stopByHandOver) else { return }
+        do throws(CommandError) {
+            let reply = Preflight.Reply(keepsStore: memory.arena != nil, flags: flags)
+            try await begin(node, reply, mayLoseItems: true, isBySystemd: true)
+        } catch {
+            logger.error("restart refused", metadata: ["reason": "\(error)"])
+            node.stopByHandOver()
+        }
     }
 
     private func offThread<Value: Sendable>(_ body: @escaping @Sendable () -> Value) async -> Value {
@@ -109,6 +125,12 @@ final class HotRestart: Sendable {
         manifest.sockets = listeners.inUse
         manifest.lock = files.lock
         let successor = Successor(image: image, notifier: notifier, logger: logger)
-        return successor.start(with: manifest, isBySystemd: plan.isBySystemd, failedTasks: tasks, flushLog: flushLog)
+        return successor.start(
+            with: manifest,
+            isBySystemd: plan.isBySystemd,
+            wantsInterim: plan.wantsInterim,
+            failedTasks: tasks,
+            flushLog: flushLog
+        )
     }
 }

@@ -19,11 +19,17 @@ struct Predecessor {
     /// Nil if there is no bundle, or it cannot be read.
     private(set) var manifest: RestartManifest?
     private var problem: String?
+    private var hasKilledInterim = false
+    private let isInterim: Bool
 
     /// Opens the bundle without emptying it. Call it before there are threads: they make a growing descriptor table slow.
     init(_ image: ProcessImage) {
         bundle = image.bundle ?? ServiceNotifier.storedDescriptor(named: Self.storedName).map { .init(socket: $0) }
+        isInterim = image.interim != nil
         guard let bundle else { return }
+        if let descriptor = ServiceNotifier.storedDescriptor(named: InterimProcess.storedName) {
+            hasKilledInterim = !InterimProcess.waitForExit(of: ProcessHandle(descriptor: descriptor), bundle)
+        }
         _ = Descriptors.raiseLimit(to: 1 << 20)
         var descriptors: [Int32] = []
         do {
@@ -49,6 +55,7 @@ struct Predecessor {
     /// Empties the bundle. Call it before anything is changed, or a later start would use an outdated checkpoint and
     /// repeat the clients' saved input.
     func consume(notifier: ServiceNotifier, logger: Logger) {
+        if hasKilledInterim { logger.error("killed the interim process, which did not complete its restart in time") }
         if let problem {
             logger.error(
                 "cannot take over from the previous process; starting empty",
@@ -57,7 +64,7 @@ struct Predecessor {
         }
         guard let bundle else { return }
         bundle.discard()
-        notifier.removeStoredDescriptor(named: Self.storedName)
+        for name in [InterimProcess.storedName, Self.storedName] { notifier.removeStoredDescriptor(named: name) }
     }
 
     /// The client connections that can be continued. The others are closed.
@@ -76,7 +83,7 @@ struct Predecessor {
             "took over from the previous process",
             metadata: [
                 "connections": "\(kept.count)", "closed": "\(manifest.connections.count - kept.count)",
-                "milliseconds": "\(age)",
+                "milliseconds": "\(age)", "interim": "\(isInterim)",
             ]
         )
         return kept

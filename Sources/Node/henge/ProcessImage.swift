@@ -4,9 +4,10 @@ import Reactor
 
 /// What this process was started with, so that it can start again under the same process id.
 struct ProcessImage: Sendable {
-    /// These two variables pass from one program to the next in a hot restart.
+    /// These variables pass from one program to the next in a hot restart.
     private static let bundleVariable = "_HENGE_BUNDLE"
     private static let programVariable = "_HENGE_PROGRAM"
+    private static let senderVariable = "_HENGE_SENDER"
     /// Still the running program after an upgrade has replaced its file.
     private static let runningProgram = "/proc/self/exe"
 
@@ -14,6 +15,8 @@ struct ProcessImage: Sendable {
     let program: Program
     /// The socket that the previous program of this process has left.
     let bundle: DescriptorBundle?
+    /// Nil unless this is an interim process.
+    let interim: InterimProcess?
     private let inheritedDescriptors: [Int32]
     private let parentDeathSignal = Program.parentDeathSignal
 
@@ -22,6 +25,7 @@ struct ProcessImage: Sendable {
         var environment = ProcessInfo.processInfo.environment
         let socket = environment.removeValue(forKey: Self.bundleVariable).flatMap { Int32($0) }
         let path = environment.removeValue(forKey: Self.programVariable) ?? Self.programPath(environment)
+        interim = environment.removeValue(forKey: Self.senderVariable).flatMap { Int32($0) }.map { .init(socket: $0) }
         // The descriptors that these describe are not passed on.
         environment = environment.filter { !$0.key.hasPrefix("LISTEN_") }
         program = Program(path: path, arguments: CommandLine.arguments, environment: environment)
@@ -43,6 +47,20 @@ struct ProcessImage: Sendable {
         for number in [SIGHUP, SIGUSR1, SIGUSR2] { signal(number, SIG_IGN) }
         let kept = inheritedDescriptors + (bundle.map { [$0.socket] } ?? [])
         return next.execute(keeping: kept, parentDeathSignal: parentDeathSignal)
+    }
+
+    /// Starts the installed program as an interim process. Nil if the unit does not allow one.
+    func startInterim(
+        passing bundle: DescriptorBundle,
+        _ sender: DescriptorBundle.Sender
+    ) throws(SystemError) -> ProcessHandle? {
+        guard program.environment[InterimProcess.permissionVariable] == "1" else { return nil }
+        var next = program
+        next.environment[Self.bundleVariable] = String(bundle.socket)
+        next.environment[Self.senderVariable] = String(sender.socket)
+        // systemd accepts notifications only from the main process.
+        next.environment["NOTIFY_SOCKET"] = nil
+        return try next.start(keeping: [bundle.socket, sender.socket])
     }
 
     /// The path by which the program was started, if it can be found. The kernel names the process after the path that

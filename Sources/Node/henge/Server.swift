@@ -129,7 +129,11 @@ enum Server {
         if manifest != nil { try? await Task.sleep(for: adminDelay) }
         let history = Task { await administration.keepHistory() }
         let admins = try await openAdminPorts(settings, listeners, administration, gate, logger)
-        Task { await restarts.finishInherited() }
+        if let interim = image.interim {
+            Task { [flags = manifest?.flags?.parsed] in await restart.complete(interim, node, flags: flags) }
+        } else {
+            Task { await restarts.finishInherited() }
+        }
         logger.notice(
             "started",
             metadata: [

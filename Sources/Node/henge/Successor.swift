@@ -16,15 +16,23 @@ struct Successor {
     ///
     /// - Parameters:
     ///   - isBySystemd: this process exits, and systemd starts the next one.
-    ///   - failedTasks: the manifest's tasks for that case.
+    ///   - wantsInterim: an `InterimProcess` should serve until then.
+    ///   - failedTasks: the manifest's tasks if the running program takes over.
     func start(
         with manifest: consuming RestartManifest,
         isBySystemd: Bool,
+        wantsInterim: Bool,
         failedTasks: (_ failure: String) -> [UInt8],
         flushLog: () -> Void
     ) -> CommandError {
         do throws(SystemError) {
-            let bundle = try pack(manifest)
+            if let interim = image.interim {
+                try send(manifest, to: interim.sender)
+                flushLog()
+                _exit(0)
+            }
+            let (bundle, sender) = try pack(manifest)
+            if isBySystemd, wantsInterim { startInterim(bundle, sender) }
             flushLog()
             if isBySystemd {
                 guard notifier.store(bundle.socket, named: Predecessor.storedName) else {
@@ -39,16 +47,34 @@ struct Successor {
             manifest.tasks = failedTasks("\(error)")
             manifest.flags = nil
             flushLog()
-            throw image.execute(passing: try pack(manifest), isFallback: true)
+            throw image.execute(passing: try pack(manifest).bundle, isFallback: true)
         } catch {
             return CommandError(.failed, "restart failed: \(error); start henge again")
         }
     }
 
-    private func pack(_ manifest: RestartManifest) throws(SystemError) -> DescriptorBundle {
+    /// Without an interim process the restart still works, with a longer pause.
+    private func startInterim(_ bundle: DescriptorBundle, _ sender: DescriptorBundle.Sender) {
+        do throws(SystemError) {
+            guard let process = try image.startInterim(passing: bundle, sender) else { return }
+            if !notifier.store(process.descriptor, named: InterimProcess.storedName) { process.kill() }
+        } catch {
+            logger.warning("restarting without an interim process", metadata: ["reason": "\(error)"])
+        }
+    }
+
+    private func pack(
+        _ manifest: RestartManifest
+    ) throws(SystemError) -> (bundle: DescriptorBundle, sender: DescriptorBundle.Sender) {
+        let (bundle, sender) = try DescriptorBundle.make()
+        try send(manifest, to: sender)
+        return (bundle, sender)
+    }
+
+    private func send(_ manifest: RestartManifest, to sender: DescriptorBundle.Sender) throws(SystemError) {
         var buffer = ByteBuffer()
         let descriptors = manifest.append(to: &buffer)
-        return try DescriptorBundle(buffer.bytes, descriptors: descriptors)
+        try sender.send(buffer.bytes, descriptors: descriptors)
     }
 }
 

@@ -113,8 +113,11 @@ int clinux_send_descriptors(int socket, const int *descriptors, int count);
 int clinux_peek_descriptors(int socket, int *descriptors);
 
 // Starts a program with /dev/null as its input, `output` as its output and error, no other descriptor and no blocked
-// signal. Returns its process id, or -1.
+// signal. If `output` is negative, it inherits the descriptors instead. Returns its process id, or -1.
 int clinux_spawn(const char *path, char *const *arguments, char *const *environment, int output);
+// pidfd_open(2) and pidfd_send_signal(2). They need Linux 5.3.
+int clinux_pidfd_open(int process);
+int clinux_pidfd_signal(int descriptor, int signal);
 // Marks all descriptors from 3 on as closed on exec. Needs Linux 5.11. 0, or -1.
 int clinux_close_all_on_exec(void);
 // The signal that the calling thread gets when its parent dies; 0 is none. Other threads do not inherit it.
