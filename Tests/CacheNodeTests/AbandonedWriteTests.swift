@@ -101,6 +101,24 @@ import Testing
         #expect(ask("get k\r\n") == "END\r\n")
     }
 
+    @Test func `a write that has waited behind a stalled request is forwarded as overdue`() throws {
+        worker.connect(2)
+        let client = TestClient(worker)
+        client.send("delete far\r\nset far 0 0 1\r\n1\r\n")
+        let request = try #require(try worker.takeForwarded().first)
+        worker.pass(180)
+        worker.respond(request, .deleted)
+        client.pump()
+        #expect(try worker.takeForwarded().map(\.abandonableAt) == [worker.now.unixMilliseconds])
+    }
+
+    @Test func `a write that has waited for a stalled worker is forwarded as overdue`() throws {
+        worker.connect(2)
+        worker.plane.noteStall(now: worker.now.instant)
+        TestClient(worker).send("set far 0 0 1\r\n1\r\n")
+        #expect(try worker.takeForwarded().map(\.abandonableAt) == [worker.now.unixMilliseconds])
+    }
+
     @Test func `a long pipeline of a closed client is stored as long as it moves`() throws {
         worker.connect(2)
         probe.isClosed = true

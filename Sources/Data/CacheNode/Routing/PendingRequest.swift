@@ -30,6 +30,8 @@ struct PendingRequest<Tag> {
     private(set) var ifAbandoned: AbandonedWrite
     /// How often a primary has responded `overtaken`.
     private var refusalCount: UInt8 = 0
+    /// It has waited before it reached the router, so `since` understates its age.
+    private var isOverdue = false
     /// Whether its value can be fetched again. A read that expires its item cannot be repeated.
     let isRepeatable: Bool
     /// The length of the value that it carries, or that it is known to return; 0 for a read that was never deferred.
@@ -143,7 +145,7 @@ struct PendingRequest<Tag> {
     /// Writes into the frame of an abandonable write from when its client may have given up. It has just been seen waiting.
     @inline(__always)
     mutating func setAbandonableTime(_ now: Now) {
-        let waited = min(now.instant.milliseconds(since: since), AbandonedWrite.overdueMilliseconds)
+        let waited = min(isOverdue ? .max : now.instant.milliseconds(since: since), AbandonedWrite.overdueMilliseconds)
         let time = now.unixMilliseconds &+ AbandonedWrite.overdueMilliseconds &- waited
         bytes.storeBytes(
             of: (time &+ AbandonedWrite.graceMilliseconds(refusals: refusalCount)).littleEndian,
@@ -151,6 +153,8 @@ struct PendingRequest<Tag> {
             as: UInt64.self
         )
     }
+
+    mutating func markOverdue() { isOverdue = true }
 
     mutating func countRefusal() { refusalCount = min(refusalCount, .max - 1) + 1 }
 

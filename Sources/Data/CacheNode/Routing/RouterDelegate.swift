@@ -69,6 +69,8 @@ struct Suspension<Tag> {
     var attachment = UnsafeRawBufferPointer(start: nil, count: 0)
     /// When a request of the same caller last timed out. Those right behind it get a shorter deadline.
     var lastTimeout = Instant(nanoseconds: 0)
+    /// Until then, the caller's writes may already be overdue when they reach the router.
+    var overdueUntil = Instant(nanoseconds: 0)
 }
 
 /// How a pending request ended.

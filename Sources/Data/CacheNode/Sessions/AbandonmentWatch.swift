@@ -56,7 +56,12 @@ package struct AbandonmentWatch {
 
     @inline(__always)
     func isSuspect(_ storage: UnsafeMutablePointer<ClientSession.Storage>, now: Instant) -> Bool {
-        now < max(suspectUntil, storage.pointee.abandonment.suspectUntil)
+        now < endOfSuspicion(storage)
+    }
+
+    @inline(__always)
+    func endOfSuspicion(_ storage: UnsafeMutablePointer<ClientSession.Storage>) -> Instant {
+        max(suspectUntil, storage.pointee.abandonment.suspectUntil)
     }
 
     /// For a write that has been pending since then.

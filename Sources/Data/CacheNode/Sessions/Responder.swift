@@ -187,7 +187,8 @@ struct Responder: ~Copyable, RouterDelegate {
         return Suspension(
             tag: OwedReply(session: caller.retain(), place: place, format: format, isOrdered: isOrdered),
             attachment: format.opaque,
-            lastTimeout: storage.pointee.state.gaveUpAt
+            lastTimeout: storage.pointee.state.gaveUpAt,
+            overdueUntil: abandonment.endOfSuspicion(storage)
         )
     }
 
