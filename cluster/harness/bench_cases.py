@@ -151,6 +151,7 @@ OVERLOAD = {
     "movement": "bytes a second that a restarted node receives over 1 Gbit/s; needs root",
     "join": "the time that a fourth node needs to join a cache of small items",
     "hot-restart": "how long clients wait during 'henge restart' of a node with 1,000 connections",
+    "loaded-restart": "the time until all replicas are in sync after 'henge restart', on a full cache under load",
     "stop-start": "how long connects are refused when a node gets SIGTERM and is started at once",
     "saved-store": "the stop and the start of a single node with store.save-on-stop, beside a copy of its file",
     "flush-all": "CPU time of all nodes for a flush_all between the tests of an application",

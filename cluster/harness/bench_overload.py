@@ -291,6 +291,7 @@ _CASES = {
     "movement": movement,
     "join": join,
     "hot-restart": bench_restarts.hot_restart,
+    "loaded-restart": bench_restarts.loaded_restart,
     "stop-start": bench_restarts.stop_and_start,
     "saved-store": bench_restarts.saved_store,
     "flush-all": bench_flush.flush_all,

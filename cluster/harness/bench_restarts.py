@@ -39,8 +39,6 @@ def hot_restart(bench: Bench) -> list[Figure]:
         idle = [stack.enter_context(socket.create_connection(address, 10)) for _ in range(CONNECTIONS)]
         pauses, waits, seconds, moved = zip(*(_restart_once(ours) for _ in range(bench.rounds)), strict=True)
         lost = survival(before, ours.census(cache)).lost
-        cache.fill(ours.cluster.clients(), 0.5)
-        loaded = [_restart_under_load(ours, 1.0 if bench.smoke else LOAD_SECONDS) for _ in range(bench.rounds)]
         closed = sum(not _answers(connection) for connection in idle)
     return [
         Figure("longest pause at the node, ms", statistics.median(pauses), at_most=50),
@@ -48,7 +46,6 @@ def hot_restart(bench: Bench) -> list[Figure]:
         Figure("longest wait at the other nodes, ms", statistics.median(waits), at_most=35),
         Figure("  greatest of the rounds", max(waits)),
         Figure("from the command until all replicas are in sync, s", max(seconds), 1, at_most=2),
-        Figure("  the same on a full cache under load", max(loaded), 1, at_most=2),
         Figure("copied to the node, MB", max(moved) / 1e6, 2),
         Figure("connections closed", closed, at_most=0),
         Figure("items lost", lost, at_most=0),
@@ -61,6 +58,13 @@ def _restart_once(ours: Trial) -> tuple[float, float, float, int]:
         own.wait_started()
         seconds = _restart(ours)
     return own.figures["longest"], seen.light.figures["longest"], seconds, seen.cluster.increase(TRANSFERRED, but="n1")
+
+
+def loaded_restart(bench: Bench) -> list[Figure]:
+    with trial(bench) as ours:
+        ours.cache().fill(ours.cluster.clients(), 1.2)
+        seconds = [_restart_under_load(ours, 1.0 if bench.smoke else LOAD_SECONDS) for _ in range(bench.rounds)]
+    return [Figure("from the command until all replicas are in sync, s", max(seconds), 1, at_most=2)]
 
 
 def _restart_under_load(ours: Trial, load_seconds: float) -> float:
