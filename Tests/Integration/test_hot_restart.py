@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import pathlib
@@ -19,6 +20,7 @@ import support
 import test_users
 from harness import load, nodes, ports
 from harness.nodes import Cluster
+from harness.periodic import periodically
 from support import BOTH, ClusterTest, reports
 from test_tls import Authority, SecuredTalk
 from test_users import PASSWORD, Talk, is_closed
@@ -64,6 +66,25 @@ class HotRestarts(ClusterTest):
 
 
 class HotRestartTest(HotRestarts):
+    def test_an_admin_request_during_a_restart_is_answered_or_closed(self) -> None:
+        cluster = self.up(self.cluster(start=False))
+        unanswered = []
+
+        def ask() -> None:
+            with contextlib.suppress(ConnectionError), socket.create_connection(cluster.node("n1").admin, 10) as admin:
+                admin.sendall(b"GET /v1/tasks HTTP/1.1\r\nHost: localhost\r\n\r\n")
+                try:
+                    admin.recv(1)
+                except TimeoutError:
+                    unanswered.append(admin.getsockname())
+
+        with contextlib.ExitStack() as stack:
+            for _ in range(4):
+                stack.enter_context(periodically(0.001, ask))
+            for _ in range(10):
+                self.restart(cluster)
+        self.assertEqual(unanswered, [])
+
     def test_connections_continue_in_the_middle_of_a_request(self) -> None:
         cluster = self.cluster(start=False, workers=2)
         node, path = cluster.node("n1"), str(cluster.directory / "clients.sock")

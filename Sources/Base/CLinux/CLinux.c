@@ -265,7 +265,10 @@ int clinux_pidfd_open(int process) { return (int)syscall(SYS_pidfd_open, process
 
 int clinux_pidfd_signal(int descriptor, int signal) { return (int)syscall(SYS_pidfd_send_signal, descriptor, signal, NULL, 0); }
 
-int clinux_close_all_on_exec(void) { return close_range(STDERR_FILENO + 1, ~0U, CLOSE_RANGE_CLOEXEC); }
+int clinux_close_all_on_exec(void) {
+    // Without a table of its own, the thread would pass on what another thread opens before the exec.
+    return close_range(STDERR_FILENO + 1, ~0U, CLOSE_RANGE_CLOEXEC | CLOSE_RANGE_UNSHARE);
+}
 
 int clinux_parent_death_signal(void) {
     int signal = 0;

@@ -52,7 +52,8 @@ package struct Program: Sendable {
         return (output, status)
     }
 
-    /// Starts it as a child with only these descriptors besides the standard ones, and does not wait.
+    /// Starts it as a child with only these descriptors besides the standard ones, and does not wait. This thread must
+    /// then end the process.
     package func start(keeping descriptors: [Int32]) throws(SystemError) -> ProcessHandle {
         let operation = SystemError.Operation.other("start \(path)")
         Self.closeOnExec(allBut: descriptors)
@@ -82,6 +83,7 @@ package struct Program: Sendable {
         }
     }
 
+    /// The calling thread no longer shares its descriptors afterwards, so it must end or replace the process.
     private static func closeOnExec(allBut descriptors: [Int32]) {
         // Libraries open some descriptors without close-on-exec.
         if clinux_close_all_on_exec() != 0 {
