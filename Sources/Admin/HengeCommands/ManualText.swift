@@ -39,8 +39,9 @@ enum ManualText {
         (
             "SIGUSR2",
             """
-            Restart without closing client connections, like 'henge restart'. Under systemd, the node leaves its \
-            connections and memory with systemd and exits, which is how 'systemctl restart' works.
+            Restart without closing client connections, like 'henge restart'. Under systemd, the main process exits, and \
+            an interim process serves the clients until systemd has started the next one. That is how 'systemctl \
+            restart' works.
             """
         ),
     ]
