@@ -16,6 +16,9 @@ import time
 import steady
 import support
 from harness import nodes, ports
+from harness.flood import flood
+from harness.full_cache import RECENT_EVERY, FullCache
+from harness.generator import Generator
 from harness.pace import Pace
 from machines import NETWORK, Machine, Wire, start_three_nodes, wait_for_three_nodes
 from support import ClusterTest, reports
@@ -153,6 +156,25 @@ class UnitsTest(Units):
         for connection in idle:
             connection.sendall(b"mn\r\n")
             self.assertEqual(connection.recv(16), b"MN\r\n")
+
+    @support.long
+    def test_restarts_of_the_unit_keep_a_full_cache_and_fail_no_large_write(self) -> None:
+        self.addCleanup(Wire([self.machine]).close)
+        addresses, memory = start_three_nodes(self.machine), 64 << 20
+        generator = Generator(pathlib.Path(support.henge).parent)
+        cache = FullCache(generator, 3 * memory // 2, seed=support.seed)
+        cache.fill_and_age(addresses)
+        before = cache.census(addresses)
+        self.assertLess(before.survival(before).before, len(before.sizes), "the cache is not full")
+        for name in addresses:
+            self.restart_unit(name)
+        after = cache.census(addresses)
+        self.assertGreaterEqual(before.survival(after).share, 0.99)
+        self.assertGreaterEqual(before.survival(after, RECENT_EVERY).share, 0.999)
+        with flood(generator, addresses, memory, seconds=20, seed=support.seed) as flooded:
+            self.restart_unit("n1")
+        self.assertEqual(flooded.reasons, [])
+        self.assertGreater(flooded.stored, 0)
 
     def test_the_group_of_a_client_socket_does_not_reach_the_admin_socket(self) -> None:
         (self.root / "etc/tmpfiles.d/henge.conf").write_text("d /run/henge-clients 2750 henge www-data\n")
