@@ -29,6 +29,20 @@ import Testing
 
     private func ask(_ text: String) -> String { TestClient(worker).ask(text) }
 
+    /// Node 2 reports its steady time.
+    private func report(time: UInt64) {
+        worker.plane.receive(
+            ResponseFrame(id: 0, ReplyHead(.overtaken, number: time)),
+            from: PeerNumber(2),
+            &worker.turn
+        )
+    }
+
+    private func forwardWrite() throws -> TestWorker.Forwarded {
+        TestClient(worker).send("set far 0 0 1\r\n1\r\n")
+        return try #require(try worker.takeForwarded().first)
+    }
+
     @Test(arguments: [
         ("set k 0 0 1\r\n2\r\n", true), ("replace k 0 0 1\r\n2\r\n", true), ("append k 0 0 1\r\n2\r\n", true),
         ("prepend k 0 0 1\r\n2\r\n", true), ("incr k 1\r\n", true), ("decr k 1\r\n", true),
@@ -107,16 +121,69 @@ import Testing
         client.send("delete far\r\nset far 0 0 1\r\n1\r\n")
         let request = try #require(try worker.takeForwarded().first)
         worker.pass(180)
+        report(time: 9000)
         worker.respond(request, .deleted)
         client.pump()
-        #expect(try worker.takeForwarded().map(\.abandonableAt) == [worker.now.unixMilliseconds])
+        #expect(try worker.takeForwarded().map(\.abandonableAt) == [9000])
     }
 
     @Test func `a write that has waited for a stalled worker is forwarded as overdue`() throws {
         worker.connect(2)
         worker.plane.noteStall(now: worker.now.instant)
-        TestClient(worker).send("set far 0 0 1\r\n1\r\n")
-        #expect(try worker.takeForwarded().map(\.abandonableAt) == [worker.now.unixMilliseconds])
+        report(time: 9000)
+        #expect(try forwardWrite().abandonableAt == 9000)
+    }
+
+    @Test func `a write's deadline is a lower bound of the primary's time, whatever the cluster time is`() throws {
+        worker.connect(2)
+        #expect(try forwardWrite().abandonableAt == 75)
+        report(time: 9000)
+        worker.turn.context.now.unixMilliseconds += 5000
+        #expect(try forwardWrite().abandonableAt == 9075)
+        worker.pass(100)
+        for useless: UInt64 in [9010, .max] {
+            report(time: useless)
+            #expect(try forwardWrite().abandonableAt == 9155)
+        }
+    }
+
+    @Test func `the primary's time counts from its arrival, also late in a long iteration`() throws {
+        worker.connect(2)
+        worker.turn.context.readAt = worker.now.instant.advanced(byMilliseconds: 30)
+        report(time: 9000)
+        worker.pass(30)
+        #expect(try forwardWrite().abandonableAt == 9075)
+    }
+
+    @Test func `the primary's time is forgotten with its connection`() throws {
+        worker.connect(2)
+        report(time: 9000)
+        worker.disconnect(2)
+        worker.connect(2)
+        #expect(try forwardWrite().abandonableAt == 75)
+    }
+
+    @Test func `a write asks for the primary's time every 50 ms, and the primary sends it`() throws {
+        let primary = TestWorker()
+        worker.connect(2)
+        let times = try [0, 49, 1].map { (milliseconds: UInt64) in
+            worker.pass(milliseconds)
+            TestClient(worker).send("set far 0 0 1\r\n1\r\n")
+            let responses = try primary.serveRequests(of: &worker.turn)
+            return try responses.map { try $0.withUnsafeBytes { try ResponseFrame($0) } }
+                .filter { $0.id == 0 }.map(\.head.number)
+        }
+        let time = primary.turn.context.steadyMilliseconds
+        #expect(times == [[time], [], [time]])
+    }
+
+    @Test func `the steady time counts pauses and long iterations, and ignores a cluster time that stands still`() {
+        var setting = ClockSetting(origin: 0)
+        setting.floorMilliseconds = 1 << 40
+        setting.pausedMilliseconds = 500
+        var clock = WorkerClock(setting)
+        clock.check(Now(instant: Instant(nanoseconds: 30_000_000), unixMilliseconds: 30), setting)
+        #expect(clock.context(at: Instant(nanoseconds: 0), leaseUntil: .distantFuture).steadyMilliseconds == 530)
     }
 
     @Test func `a long pipeline of a closed client is stored as long as it moves`() throws {
@@ -135,7 +202,8 @@ import Testing
 
     @Test func `a write that the primary returns is sent again, unless its client has left`() throws {
         worker.connect(2)
-        let start = worker.now.unixMilliseconds
+        let start: UInt64 = 9000
+        report(time: start)
         let client = TestClient(worker)
         client.send("set far 0 0 1\r\n1\r\n")
         var times: [UInt64] = []
@@ -143,7 +211,7 @@ import Testing
             let request = try #require(try worker.takeForwarded().first)
             times.append(request.abandonableAt)
             worker.pass(100)
-            worker.respond(request, .overtaken)
+            worker.respond(request, .overtaken, number: start + 100 * UInt64(times.count))
         }
         #expect(times == [start + 75, start + 100, start + 204, start + 308])
         let request = try #require(try worker.takeForwarded().first)
@@ -168,7 +236,7 @@ import Testing
             }
             return primary.plane.counters.overtaken > before
         }
-        let now = primary.now.unixMilliseconds
+        let now = primary.turn.context.steadyMilliseconds
         #expect(isReturned(.set, abandonableAt: now - 1))
         #expect(!isReturned(.set, abandonableAt: now + 1))
         #expect(!isReturned(.set, abandonableAt: 0))

@@ -174,7 +174,7 @@ final class TestWorker {
                     ticket: frame.ticket,
                     ageMilliseconds: frame.ageMilliseconds,
                     allowanceBytes: frame.allowanceBytes,
-                    abandonableAt: frame.abandonableAt
+                    abandonableAt: frame.abandonableAt & ~RequestFrame.asksTimeBit
                 )
             )
         }

@@ -86,6 +86,22 @@ import Testing
         }
     }
 
+    @Test func `a wall clock that gains counts as a pause, and one that loses takes nothing back`() {
+        var voters = Voters([0])
+        let paused = [0, 400, 0].map { (error: Int64) in
+            voters.errors = [error]
+            voters.run()
+            return voters.clocks[0].setting.pausedMilliseconds
+        }
+        #expect(paused == [0, 400, 400])
+    }
+
+    @Test func `a correction forwards counts as a pause`() {
+        var voters = Voters([-400, 0, 0])
+        voters.run(rounds: 2)
+        #expect(voters.clocks[0].setting.pausedMilliseconds == 400)
+    }
+
     @Test(arguments: [year, -year]) func `founders take the median`(error: Int64) {
         var voters = Voters([error, 0, 0])
         voters.run()

@@ -119,6 +119,7 @@ package struct ClusterClock: Sendable {
         }
         guard abs(origin - previous) > Self.tickMilliseconds else { return .none }
         acceptWallClock()
+        setting.pausedMilliseconds += UInt64(clamping: origin - previous)
         return origin - previous > Self.pauseMilliseconds ? notePause(leaseUntil: leaseUntil) : .publish
     }
 
@@ -163,6 +164,7 @@ package struct ClusterClock: Sendable {
             return .none
         }
         setting.origin += correction
+        setting.pausedMilliseconds += UInt64(clamping: correction)
         return correction > Self.lagMilliseconds && leaseUntil > instant ? notePause(leaseUntil: leaseUntil) : .publish
     }
 

@@ -8,6 +8,10 @@ package struct Context: Sendable {
     package var leaseUntil: Instant
     /// False between a pause and the next lease.
     package var mayUsePermits = true
+    /// The thread's latest reading of the monotonic clock. `now` is that at the start of the iteration.
+    package var readAt = Instant(nanoseconds: 0)
+    /// See `ClockSetting.pausedMilliseconds`.
+    package var pausedMilliseconds: UInt64 = 0
 
     package init(now: Now, leaseUntil: Instant) {
         self.now = now
@@ -15,6 +19,12 @@ package struct Context: Sendable {
     }
 
     package var mayServe: Bool { now.instant < leaseUntil }
+
+    /// No earlier than the arrival of the input that is being handled, to within a kernel tick.
+    var latestInstant: Instant { max(now.instant, readAt) }
+
+    /// This process's *steady time*, which never stands still or goes back, but may jump forwards.
+    var steadyMilliseconds: UInt64 { latestInstant.nanoseconds / 1_000_000 &+ pausedMilliseconds }
 }
 
 /// A turn of pure code: its moment, and what it wants done, which is frames to other nodes, answers to clients' requests, and

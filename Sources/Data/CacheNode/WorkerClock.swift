@@ -11,6 +11,7 @@ package struct WorkerClock: Sendable {
     /// Whether the last two readings were a stall apart. It goes by the wall clock, which counts every kind of pause.
     package private(set) var hasStalled = false
     private var lastUnixMilliseconds = UInt64.max
+    private var readAt = Instant(nanoseconds: 0)
 
     package init(_ setting: ClockSetting) { self.setting = setting }
 
@@ -21,6 +22,7 @@ package struct WorkerClock: Sendable {
         let gap = reading.unixMilliseconds - min(reading.unixMilliseconds, lastUnixMilliseconds)
         hasStalled = gap >= AbandonmentWatch.stallMilliseconds
         lastUnixMilliseconds = reading.unixMilliseconds
+        readAt = reading.instant
     }
 
     /// The context for calls of the data plane. It has no lease after a pause, so requests wait for the next one.
@@ -29,6 +31,8 @@ package struct WorkerClock: Sendable {
         var context = Context(now: setting.now(at: instant), leaseUntil: isVoid ? Instant(nanoseconds: 0) : leaseUntil)
         // The permits are voided before the next lease begins.
         context.mayUsePermits = !isVoid
+        context.readAt = readAt
+        context.pausedMilliseconds = setting.pausedMilliseconds
         return context
     }
 

@@ -10,11 +10,13 @@ struct SharedClock: ~Copyable, Sendable {
     private let floorMilliseconds = Atomic<UInt64>(0)
     private let wallOriginMax = Atomic<Int64>(.max)
     private let voidLeaseUntil = Atomic<UInt64>(0)
+    private let pausedMilliseconds = Atomic<UInt64>(0)
 
     init(_ reading: Now) { origin = Atomic(reading.origin) }
 
     /// Only the control thread stores.
     func store(_ setting: ClockSetting) {
+        pausedMilliseconds.store(setting.pausedMilliseconds, ordering: .releasing)
         voidLeaseUntil.store(setting.voidLeaseUntil.nanoseconds, ordering: .releasing)
         floorMilliseconds.store(setting.floorMilliseconds, ordering: .releasing)
         origin.store(setting.origin, ordering: .releasing)
@@ -27,6 +29,7 @@ struct SharedClock: ~Copyable, Sendable {
         setting.wallOriginMax = limit
         setting.floorMilliseconds = floorMilliseconds.load(ordering: .acquiring)
         setting.voidLeaseUntil = Instant(nanoseconds: voidLeaseUntil.load(ordering: .acquiring))
+        setting.pausedMilliseconds = pausedMilliseconds.load(ordering: .acquiring)
         return setting
     }
 }

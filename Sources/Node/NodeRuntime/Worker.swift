@@ -155,10 +155,11 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     /// a pause must not be answered under the lease from before.
     private func checkClocks() {
         let setting = shared.clock.load()
-        clock.pointee.check(Now(instant: loop.now.instant, unixMilliseconds: SystemClock.wallMilliseconds()), setting)
+        let hasTicked = SystemClock.wallMilliseconds() != loop.now.unixMilliseconds
+        clock.pointee.check(hasTicked ? SystemClock.read() : loop.now, setting)
         noteStall()
         guard clock.pointee.suspectsPause else { return }
-        // A long iteration looks the same until the monotonic clock is read too.
+        // It looks the same if the thread was preempted between the two clocks.
         clock.pointee.check(SystemClock.read(), setting)
         noteStall()
         if clock.pointee.suspectsPause { shared.control.waker.wake() }

@@ -42,8 +42,8 @@ public struct RequestFrame {
     public var ticket: UInt64 = 0
     /// Where it may have been carried out already, how long ago it was asked for the first time, in milliseconds; else 0.
     public var ageMilliseconds: UInt32 = 0
-    /// The cluster time, in Unix milliseconds, from which the client may have given up on this write. If the slice has
-    /// been written later than that, the primary responds `overtaken`. 0: it may not.
+    /// The primary's steady time, in milliseconds, from which the client may have given up on this write. If the slice has
+    /// been written since, the primary responds `overtaken`. 0: it may not. The field may also have `asksTimeBit`.
     public var abandonableAt: UInt64 = 0
     public var verb: Verb
     public var flags: UInt32
@@ -196,6 +196,9 @@ public struct RequestFrame {
     /// Marks the numbers of `list` requests, together with `flushBit`.
     @inlinable public static var listBit: UInt64 { 1 << 62 }
 
+    /// Set in `abandonableAt` to have the receiver send its steady time.
+    @inlinable public static var asksTimeBit: UInt64 { 1 << 63 }
+
     /// Where `id` and what comes after it stand in an encoded frame, so that a retry can patch them.
     @inlinable public static var idOffset: Int { Frame.fieldsOffset }
     @inlinable public static var answerableOffset: Int { Frame.fieldsOffset + 8 }
@@ -240,7 +243,8 @@ public enum ReplyStatus: UInt8, Sendable {
     case forgotten = 17
     /// The value exceeds the request's allowance while the link has a backlog; `number` is its length. Nothing took effect.
     case deferred = 18
-    /// The slice was written after the request's `abandonableAt`. Nothing took effect.
+    /// The slice was written after the request's `abandonableAt`; `number` is the primary's steady time. Nothing took effect.
+    /// With the id 0, which no request has, it only reports that time.
     case overtaken = 19
     /// A replica cannot answer a read yet. The value is a `ReplicaCheck`, then the node to ask next unless it is the same.
     case unverified = 20

@@ -180,7 +180,7 @@ package struct TopologyFollower {
         if exchange(&condition, with: next) != next { effects.append(.report(next)) }
     }
 
-    /// Primaries compare a write's `abandonableAt` with the cluster time.
+    /// `stats` reports the cluster time, from which clients may compute absolute expiry times.
     private mutating func adjustClock(to milliseconds: UInt64, _ now: Instant, _ effects: inout [Effect]) {
         let before = clockOrigins.max()
         let origin = Now(instant: now, unixMilliseconds: milliseconds).origin

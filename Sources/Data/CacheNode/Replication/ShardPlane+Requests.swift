@@ -59,8 +59,9 @@ extension ShardPlane {
     /// The removal that replaces an abandoned write keeps its frame, but may come at any time.
     @inline(__always)
     func isOvertaken(_ frame: RequestFrame, slice: Int) -> Bool {
-        frame.abandonableAt != 0 && stamps.lastWriteMilliseconds(store.row(slice)) >= frame.abandonableAt
-            && frame.verb != .discard && services.level(slice - slices.lowerBound) != .none
+        let (local, deadline) = (slice - slices.lowerBound, frame.abandonableAt & ~RequestFrame.asksTimeBit)
+        return deadline != 0 && lastWrites.wasWritten(local, since: deadline)
+            && frame.verb != .discard && services.level(local) != .none
             && configuration.rules.refusesOvertakenWrites
     }
 
@@ -105,6 +106,7 @@ extension ShardPlane {
         guard change != .none else {
             return answer(outcome, frame, slice, hash: hash, origin: origin, &turn)
         }
+        lastWrites.note(local, turn.context)
         let isNoted = frame.ticket != 0 && (frame.isCarriedOutOnce || outcome.isWin)
         let request = isNoted ? CarriedOut(ticket: frame.ticket, outcome.head) : nil
         if let request { requests.note(RequestMemory.Entry(slice: slice, request: request, at: now.instant)) }
@@ -298,7 +300,8 @@ extension ShardPlane {
             return .elsewhere
         }
         turn.usedLease = true
-        if exptime == 0, skipFlush(slice, turn.now) { return .done }
+        lastWrites.note(local, turn.context)
+        if exptime == 0, isFlushedEverywhere(slice) { return .done }
         store.settle(slice: slice, now: turn.now)
         let version = stamp(slice, turn.now)
         let expiry = Exptime.absoluteSeconds(exptime, now: turn.now.unixSeconds)

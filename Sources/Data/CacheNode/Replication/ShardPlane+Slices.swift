@@ -206,6 +206,8 @@ extension ShardPlane {
             // What a delayed flush has taken at an earlier holder is not to be seen again.
             store.settle(slice: slice, now: turn.now)
             state.pointee.servingSince = turn.now.instant
+            // The previous primary may have taken writes until now.
+            lastWrites.note(slice - slices.lowerBound, turn.context)
             readers.serve(slice, now: turn.now.instant)
             refreshReaders(slice, &turn)
             counters.begun += 1

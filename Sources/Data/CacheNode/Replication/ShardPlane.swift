@@ -61,6 +61,7 @@ package struct ShardPlane: ~Copyable {
     private var drops = DropQueue()
     private(set) var changes: ChangedKeys
     private var lastFlushes: LastFlushes
+    var lastWrites: LastWrites
     var pulls = PullQueue()
     package var counters = Counters()
 
@@ -125,6 +126,7 @@ package struct ShardPlane: ~Copyable {
             rules: configuration.rules
         )
         lastFlushes = LastFlushes(slices: slices.count)
+        lastWrites = LastWrites(slices: slices.count)
         schedule = SliceSchedule(slices: slices.count)
         peers = PeerDirectory(configuration)
         reading = CopyReading(slices: slices.count, configuration)
@@ -195,11 +197,9 @@ package struct ShardPlane: ~Copyable {
     // MARK: - Content
 
     /// Whether a flush of the slice is done without any work; see `LastFlushes`.
-    mutating func skipFlush(_ slice: Int, _ now: Now) -> Bool {
+    mutating func isFlushedEverywhere(_ slice: Int) -> Bool {
         let local = slice - slices.lowerBound
-        guard lastFlushes.isFlushedEverywhere(local, store.row(slice), states + local) else { return false }
-        stamps.noteSkippedFlush(now)
-        return true
+        return lastFlushes.isFlushedEverywhere(local, store.row(slice), states + local)
     }
 
     /// Flushes a slice as its primary.

@@ -5,8 +5,6 @@ import ClusterCore
 struct VersionStamps {
     /// Copies take whatever is older for settled.
     private var settledVersion: UInt64 = 0
-    /// When a flush was last acknowledged that needed no version, in Unix milliseconds.
-    private var skippedFlushAt: UInt64 = 0
 
     /// The version of a write: later than everything that the slice has seen, and by the clock where that is later.
     ///
@@ -23,14 +21,6 @@ struct VersionStamps {
         )
         let version = least & ~0xff | UInt64(epoch & 0xff)
         return version < least ? version + 0x100 : version
-    }
-
-    mutating func noteSkippedFlush(_ now: Now) { skippedFlushAt = now.unixMilliseconds }
-
-    /// No write or flush of the slice is later than this Unix time.
-    @inline(__always)
-    func lastWriteMilliseconds(_ row: UnsafeMutablePointer<SliceRow>) -> UInt64 {
-        max(row.pointee.newest >> 16, skippedFlushAt)
     }
 
     /// Returns a version before which all replicas have every write. No later write gets an earlier version.

@@ -15,8 +15,8 @@ enum AbandonedWrite {
     /// Deleting the key could release another client's lock.
     case drop
 
-    /// A write that has waited this long is overdue. The shortest default timeout of a library is 100 ms, and the cluster
-    /// times of two nodes may differ by 25 ms.
+    /// A write that has waited this long is overdue. The shortest default timeout of a library is 100 ms. The rest is a margin
+    /// for the way from the client and for the rate of the primary's clock.
     static let overdueMilliseconds: UInt64 = 75
     /// How long a write that a primary has returned so often may still take to arrive. Without this, a slice that is written
     /// all the time would starve it.

@@ -55,6 +55,7 @@ struct PeerRequestServer {
         if !frame.value.isEmpty, frame.isPlainRead, !shard.pointee.serves(slice) {
             return readInFailover(frame, hash: hash, shard, link, routes, &turn)
         }
+        if frame.abandonableAt & RequestFrame.asksTimeBit != 0 { sendTime(as: 0, link, &turn) }
         let later = frame.isRead ? 0 : shard.pointee.laterEpoch(than: frame.epoch, slice: slice)
         if later > 0 {
             counters.outdated += 1
@@ -63,8 +64,7 @@ struct PeerRequestServer {
         }
         if shard.pointee.isOvertaken(frame, slice: slice) {
             counters.overtaken += 1
-            turn.send(to: .link(link)) { ResponseFrame(id: frame.id, ReplyHead(.overtaken)).append(to: &$0) }
-            return
+            return sendTime(as: frame.id, link, &turn)
         }
         let execution = shard.pointee.execute(
             frame,
@@ -83,6 +83,13 @@ struct PeerRequestServer {
         case .pending: break
         case .elsewhere(let hint): redirect(frame.id, slice: slice, hint: hint, link, routes, &turn)
         }
+    }
+
+    /// Sends this node's steady time. With the id of a write, that also returns the write.
+    @inline(never)
+    private func sendTime(as id: UInt64, _ link: UInt32, _ turn: inout Turn) {
+        let response = ResponseFrame(id: id, ReplyHead(.overtaken, number: turn.context.steadyMilliseconds))
+        turn.send(to: .link(link)) { response.append(to: &$0) }
     }
 
     /// Serves a read that comes because the primary is silent.

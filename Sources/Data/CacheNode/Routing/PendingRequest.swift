@@ -31,7 +31,7 @@ struct PendingRequest<Tag> {
     /// How often a primary has responded `overtaken`.
     private var refusalCount: UInt8 = 0
     /// It has waited before it reached the router, so `since` understates its age.
-    private var isOverdue = false
+    private var hasWaited = false
     /// Whether its value can be fetched again. A read that expires its item cannot be repeated.
     let isRepeatable: Bool
     /// The length of the value that it carries, or that it is known to return; 0 for a read that was never deferred.
@@ -144,17 +144,19 @@ struct PendingRequest<Tag> {
 
     /// Writes into the frame of an abandonable write from when its client may have given up. It has just been seen waiting.
     @inline(__always)
-    mutating func setAbandonableTime(_ now: Now) {
-        let waited = min(isOverdue ? .max : now.instant.milliseconds(since: since), AbandonedWrite.overdueMilliseconds)
-        let time = now.unixMilliseconds &+ AbandonedWrite.overdueMilliseconds &- waited
+    mutating func setAbandonableTime(at primary: PeerNumber, _ clocks: inout PrimaryClocks, _ now: Instant) {
+        let waited = min(hasWaited ? .max : now.milliseconds(since: since), AbandonedWrite.overdueMilliseconds)
+        let left =
+            AbandonedWrite.overdueMilliseconds &- waited &+ AbandonedWrite.graceMilliseconds(refusals: refusalCount)
+        let time = max(1, clocks.milliseconds(of: primary, now: now) &+ left)
         bytes.storeBytes(
-            of: (time &+ AbandonedWrite.graceMilliseconds(refusals: refusalCount)).littleEndian,
+            of: (clocks.takeRefresh(of: primary, now: now) ? time | RequestFrame.asksTimeBit : time).littleEndian,
             toByteOffset: RequestFrame.abandonableOffset(inFrame: frame),
             as: UInt64.self
         )
     }
 
-    mutating func markOverdue() { isOverdue = true }
+    mutating func markOverdue() { hasWaited = true }
 
     mutating func countRefusal() { refusalCount = min(refusalCount, .max - 1) + 1 }
 

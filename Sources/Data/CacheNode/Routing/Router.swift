@@ -40,6 +40,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     private var listings: Listings
     private var parked: [UInt64] = []
     private var silent = SilentPeers()
+    private var clocks = PrimaryClocks()
     private var failover = FailoverReads()
     private var windows: TransferWindows
     private var deferredCount = 0
@@ -135,6 +136,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     mutating func connected(to peer: PeerNumber, _ delegate: inout Delegate, _ turn: inout Turn) {
         routes.connect(peer)
+        clocks.connect(peer)
         retry(&delegate, &turn)
     }
 
@@ -507,7 +509,9 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             turn.now.instant
         )
         if request.pointee.isRemembered { request.pointee.sign(after: &lastTicket, turn.now.instant) }
-        if request.pointee.ifAbandoned != .execute { request.pointee.setAbandonableTime(turn.now) }
+        if request.pointee.ifAbandoned != .execute {
+            request.pointee.setAbandonableTime(at: peer, &clocks, turn.now.instant)
+        }
         counters.forwarded += 1
         let frame = request.pointee.frame
         turn.send(to: .peer(peer)) { $0.append(frame) }
@@ -732,6 +736,9 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         }
         if FailoverReads.isAttempt(response.id) {
             return receive(ofReplica: response, from: peer, &delegate, turn.now.instant)
+        }
+        if response.head.status == .overtaken {
+            clocks.receive(response.head.number, from: peer, now: turn.context.latestInstant)
         }
         guard let request = requests[response.id], case .forwarded(let asked) = request.pointee.state,
             asked == peer || request.pointee.isAnswerable
