@@ -113,6 +113,8 @@ import Testing
     @Test func `without a store, sets, gets, multi-gets and flushes are forwarded`() throws {
         let rig = Rig()
         rig.submit(.set, keys: "ac", value: "one")
+        // The first writes on a connection come back with the primary's time.
+        #expect(try rig.exchange().isEmpty)
         #expect(try rig.exchange() == ["0 stored ", "1 stored "])
         rig.submit(.get, keys: "a")
         #expect(try rig.exchange() == ["0 hit one"])
@@ -122,7 +124,7 @@ import Testing
         #expect(try rig.exchange() == ["flush true"])
         rig.submit(.get, keys: "ac")
         #expect(try rig.exchange() == ["0 miss ", "1 miss "])
-        #expect(rig.router.counters.forwarded == 8)
+        #expect(rig.router.counters.forwarded == 10)
         #expect(rig.router.pendingCount == 0)
     }
 

@@ -123,7 +123,7 @@ enum Metrics {
         )
         page.counter(
             "henge_overtaken_writes_total",
-            "Delayed writes that this node returned to the forwarding node, to check that their client is still waiting.",
+            "Possibly delayed writes that this node returned to the forwarding node, to check that their client is still waiting.",
             commands.overtaken
         )
         page.counter(

@@ -126,11 +126,12 @@ package struct ReplicationControl: Sendable {
             breaks: .nothingTwice,
             in: "nodes=3 replicas=1 clients=40; late 20; run 100; reset n1 n2; run 300"
         ),
+        // With the first program, as in `lateWritesRefused`.
         ReplicationControl(
             "earlierLivesUnheard",
             NodeRules(.without(\.ignoresOldGenerations)),
             breaks: .nothingTwice,
-            in: "nodes=3 replicas=1 clients=40; partition n1 | n2 n3; run 2500"
+            in: "nodes=3 replicas=1 program=1 clients=40; partition n1 | n2 n3; run 2500"
         ),
         ReplicationControl(
             "deletesReachCopies",
@@ -142,7 +143,7 @@ package struct ReplicationControl: Sendable {
             "absentDeletesReachCopies",
             NodeRules(.without(\.replicatesAbsentDeletes)),
             breaks: .nothingStale,
-            in: "nodes=3 replicas=1 clients=24 values=32000 memory=1500000; crash n1; run 1000"
+            in: "nodes=3 replicas=1 clients=24 values=32000 memory=1500000 seed=19; crash n1; run 1000"
         ),
         ReplicationControl(
             "learnersDropSurplus",
@@ -162,7 +163,7 @@ package struct ReplicationControl: Sendable {
             NodeRules(.without(\.countsReplicaReplies)),
             breaks: .nothingStale,
             in:
-                "nodes=3 replicas=1 clients=100 snapshots=64 seed=4; late 20; addNode; run 330; cut n1 n4; run 40; crash n1; run 1500"
+                "nodes=3 replicas=1 clients=100 snapshots=64 seed=30; late 20; addNode; run 330; cut n1 n4; run 40; crash n1; run 1500"
         ),
         ReplicationControl(
             "readersAreAwaited",
@@ -192,7 +193,7 @@ package struct ReplicationControl: Sendable {
             "failoverReadsCompareReplicas",
             NodeRules(.without(\.failoverReadsCompareReplicas)),
             breaks: .nothingStale,
-            in: "nodes=4 replicas=2 clients=100 readers=20 keys=24; cut n1 n2; run 60; crash n1; run 1500"
+            in: "nodes=4 replicas=2 clients=100 readers=20 keys=24 seed=10; cut n1 n2; run 60; crash n1; run 1500"
         ),
         ReplicationControl(
             "writesAwaitReads",
@@ -253,7 +254,7 @@ package struct ReplicationControl: Sendable {
             "recordedDrop",
             NodeRules(slices: .without(\.awaitsRecordedDrop)),
             breaks: .nothingStale,
-            in: "nodes=3 replicas=1 clients=40; late 20; cut n1 n2; cut n2 n1; run 230; crash n1; run 1500"
+            in: "nodes=3 replicas=1 clients=40 seed=12; late 20; cut n1 n2; cut n2 n1; run 230; crash n1; run 1500"
         ),
         ReplicationControl(
             "expiredLeases",

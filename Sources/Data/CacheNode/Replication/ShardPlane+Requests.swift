@@ -106,7 +106,7 @@ extension ShardPlane {
         guard change != .none else {
             return answer(outcome, frame, slice, hash: hash, origin: origin, &turn)
         }
-        lastWrites.note(local, turn.context)
+        noteWrite(local, turn.context)
         let isNoted = frame.ticket != 0 && (frame.isCarriedOutOnce || outcome.isWin)
         let request = isNoted ? CarriedOut(ticket: frame.ticket, outcome.head) : nil
         if let request { requests.note(RequestMemory.Entry(slice: slice, request: request, at: now.instant)) }
@@ -300,7 +300,7 @@ extension ShardPlane {
             return .elsewhere
         }
         turn.usedLease = true
-        lastWrites.note(local, turn.context)
+        noteWrite(local, turn.context)
         if exptime == 0, isFlushedEverywhere(slice) { return .done }
         store.settle(slice: slice, now: turn.now)
         let version = stamp(slice, turn.now)

@@ -207,7 +207,7 @@ extension ShardPlane {
             store.settle(slice: slice, now: turn.now)
             state.pointee.servingSince = turn.now.instant
             // The previous primary may have taken writes until now.
-            lastWrites.note(slice - slices.lowerBound, turn.context)
+            noteWrite(slice - slices.lowerBound, turn.context)
             readers.serve(slice, now: turn.now.instant)
             refreshReaders(slice, &turn)
             counters.begun += 1

@@ -61,7 +61,7 @@ package struct ShardPlane: ~Copyable {
     private var drops = DropQueue()
     private(set) var changes: ChangedKeys
     private var lastFlushes: LastFlushes
-    var lastWrites: LastWrites
+    private(set) var lastWrites: LastWrites
     var pulls = PullQueue()
     package var counters = Counters()
 
@@ -195,6 +195,9 @@ package struct ShardPlane: ~Copyable {
     }
 
     // MARK: - Content
+
+    @inline(__always)
+    mutating func noteWrite(_ local: Int, _ context: Context) { lastWrites.note(local, context) }
 
     /// Whether a flush of the slice is done without any work; see `LastFlushes`.
     mutating func isFlushedEverywhere(_ slice: Int) -> Bool {
