@@ -71,6 +71,22 @@ import Testing
         #expect(probe.count == 1)
     }
 
+    @Test(arguments: [true, false])
+    func `a write that began to arrive in a stall stays overdue, and the next one is not`(isClosed: Bool) {
+        let client = TestClient(worker)
+        worker.plane.noteStall(now: worker.now.instant)
+        for part in ["set k 0 0 3\r\n1", "2"] {
+            client.send(part)
+            worker.pass(AbandonmentWatch.suspicionMilliseconds)
+        }
+        probe.isClosed = isClosed
+        let reply = isClosed ? Self.error : "STORED\r\n"
+        #expect(client.ask("3\r\nset k 0 0 1\r\n") == reply)
+        worker.pass(1)
+        probe.isClosed = true
+        #expect(client.ask("4\r\n") == reply)
+    }
+
     @Test func `without a stall no socket is looked at, and a closed client's write is stored`() {
         worker.plane.noteStall(now: worker.now.instant)
         worker.pass(AbandonmentWatch.suspicionMilliseconds)

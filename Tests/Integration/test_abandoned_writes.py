@@ -87,6 +87,22 @@ class AbandonedWriteTest(support.ClusterTest):
     def test_large_writes_that_hide_the_end_of_their_connection(self) -> None:
         self.abandon(self.cluster(), b"o" * 400_000)
 
+    def test_a_write_whose_end_arrives_long_after_the_pause(self) -> None:
+        cluster = self.cluster(1, replicas=0)
+        connection, request = self.connect(cluster), store("k", b"o" * 40_000)
+        connection.settimeout(0.6)
+        pause(cluster)
+        connection.sendall(request[:-100])
+        self.assertRaises(TimeoutError, connection.recv, 1)
+        cluster.resume("n1")
+        self.assertRaises(TimeoutError, connection.recv, 1)
+        # The rest and the end of the connection arrive in one segment, as from the queue of a closed socket.
+        connection.sendall(request[-100:], socket.MSG_MORE)
+        connection.shutdown(socket.SHUT_WR)
+        connection.settimeout(10)
+        self.assertIn(b"overdue", connection.recv(200))
+        self.assertEqual(self.client(cluster, "n1").get_many(["k"]), {})
+
     def test_a_half_closed_client_of_a_paused_node_gets_its_replies(self) -> None:
         cluster = self.cluster(1, replicas=0)
         connection = self.connect(cluster)

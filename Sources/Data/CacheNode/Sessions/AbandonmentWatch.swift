@@ -20,6 +20,8 @@ package struct AbandonmentWatch {
         fileprivate var probedAt = Instant(nanoseconds: 0)
         /// Once set, it holds for all the session's remaining writes.
         fileprivate var isAbandoned = false
+        /// The request at the front of its input began to arrive while the session was suspect.
+        fileprivate var hasOverdueInput = false
 
         /// Input or a request that has been waiting since then moves on. A long pipeline is not overdue while it moves.
         @inline(__always)
@@ -39,7 +41,7 @@ package struct AbandonmentWatch {
     package static let stallMilliseconds: UInt64 = 100
     /// How long a worker with clients may sleep, so that a stall differs from sleep.
     package static let sleepMillisecondsMax: UInt64 = 50
-    /// Enough to read what has waited, and the end of the connection behind a large value.
+    /// Enough to read the start of what has waited.
     static let suspicionMilliseconds: UInt64 = 250
     /// A new connection has stalled if its input has waited this long.
     package static var overdueMilliseconds: UInt64 { AbandonedWrite.overdueMilliseconds }
@@ -61,7 +63,19 @@ package struct AbandonmentWatch {
 
     @inline(__always)
     func endOfSuspicion(_ storage: UnsafeMutablePointer<ClientSession.Storage>) -> Instant {
-        max(suspectUntil, storage.pointee.abandonment.suspectUntil)
+        storage.pointee.abandonment.hasOverdueInput
+            ? .distantFuture : max(suspectUntil, storage.pointee.abandonment.suspectUntil)
+    }
+
+    /// Keeps a session suspect until it has taken a request of which a part has waited. The rest may come much later.
+    ///
+    /// - Parameters:
+    ///   - left: bytes of input that remain.
+    ///   - consumed: bytes that were taken from the front.
+    @inline(__always)
+    func noteInput(left: Int, consumed: Int, of storage: UnsafeMutablePointer<ClientSession.Storage>, now: Instant) {
+        if consumed > 0 { storage.pointee.abandonment.hasOverdueInput = false }
+        if left > 0, isSuspect(storage, now: now) { storage.pointee.abandonment.hasOverdueInput = true }
     }
 
     /// For a write that has been pending since then.

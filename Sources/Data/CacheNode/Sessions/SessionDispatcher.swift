@@ -54,7 +54,9 @@ struct SessionDispatcher: ~Copyable {
         responder.budget.limit(session)
         var wanted = 0
         let consumed = take(bytes, session, wanted: &wanted, &router, &turn)
-        responder.budget.noteInput(left: bytes.count &- consumed, consumed: consumed, wanted: wanted, of: session)
+        let left = bytes.count &- consumed
+        responder.budget.noteInput(left: left, consumed: consumed, wanted: wanted, of: session)
+        responder.abandonment.noteInput(left: left, consumed: consumed, of: session.storage, now: turn.now.instant)
         return consumed
     }
 
