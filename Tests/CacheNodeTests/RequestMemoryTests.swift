@@ -40,4 +40,53 @@ import Testing
             ]
         )
     }
+
+    @Test func `entries of interleaved slices are found until they overflow`() {
+        var memory = RequestMemory(slices: 4..<7, entriesMax: 8)
+        for ticket in 1...UInt64(30) {
+            memory.note(entry(ticket, slice: 4 + Int(ticket % 3), at: ticket))
+            for slice in 4..<7 {
+                let found = (1...ticket).filter { memory.find($0, slice: slice) != nil }
+                #expect(found == (1...ticket).suffix(8).filter { 4 + Int($0 % 3) == slice })
+            }
+        }
+    }
+
+    @Test func `a replaced entry is not in a checkpoint, and its removal does not shorten the known time`() throws {
+        let empty = RequestMemory(slices: 4..<6, entriesMax: 2)
+        var (memory, restored) = (empty, empty)
+        memory.note(entry(1, slice: 4, at: 100))
+        memory.note(entry(2, slice: 5, at: 200))
+        var resync = ByteBuffer()
+        empty.append(4, to: &resync, now: at(300))
+        try resync.array().withUnsafeBytes { bytes in
+            var reader = ByteReader(bytes)
+            try memory.replace(4, from: &reader, now: at(300))
+        }
+        var checkpoint = ByteBuffer()
+        memory.appendCheckpoint(to: &checkpoint, now: at(300))
+        try checkpoint.array().withUnsafeBytes { bytes in
+            var reader = ByteReader(bytes)
+            try restored.restore(from: &reader, now: at(300))
+        }
+        #expect([restored.find(1, slice: 4)?.ticket, restored.find(2, slice: 5)?.ticket] == [nil, 2])
+
+        memory.note(entry(3, slice: 4, at: 400))
+        #expect(memory.find(2, slice: 5) != nil)
+        #expect(memory.knownMilliseconds(of: 5, now: at(1000)) == 1000)
+    }
+
+    @Test func `a checkpoint with a slice of another shard is malformed`() {
+        var memory = RequestMemory(slices: 4..<6, entriesMax: 2)
+        memory.note(entry(1, slice: 4, at: 100))
+        var checkpoint = ByteBuffer()
+        memory.appendCheckpoint(to: &checkpoint, now: at(300))
+        let encoded = checkpoint.array()
+        #expect(throws: MalformedBytes.self) {
+            try encoded.withUnsafeBytes { bytes in
+                var (other, reader) = (RequestMemory(slices: 6..<8, entriesMax: 2), ByteReader(bytes))
+                try other.restore(from: &reader, now: at(300))
+            }
+        }
+    }
 }

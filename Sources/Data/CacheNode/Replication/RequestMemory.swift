@@ -22,8 +22,21 @@ struct RequestMemory: Sendable {
         }
     }
 
+    /// An entry in the list of its slice. A restart resyncs thousands of slices, so none may scan all entries.
+    private struct Link {
+        let entry: Entry
+        /// A resync has replaced the entry. It keeps its room until it is the oldest.
+        var isReplaced = false
+        /// How far back the slice's previous entry is. Beyond the oldest link if there is none.
+        let distance: UInt32
+    }
+
     private let entriesMax: Int
-    private var entries: Deque<Entry>
+    private var links: Deque<Link>
+    /// Links are numbered from 1 in the order of their arrival.
+    private var firstNumber = 1
+    /// For each slice, the number of its newest link, or 0.
+    private var newest: [Int]
     /// Everything after this is known.
     private var knownSince = Instant(nanoseconds: 0)
     /// For each slice, since when its requests have been recorded.
@@ -33,23 +46,41 @@ struct RequestMemory: Sendable {
     init(slices: Range<Int>, entriesMax: Int) {
         self.entriesMax = entriesMax
         // Growing by steps would overshoot by up to a half.
-        entries = Deque(minimumCapacity: entriesMax)
+        links = Deque(minimumCapacity: entriesMax)
+        newest = Array(repeating: 0, count: slices.count)
         recordedSince = Array(repeating: Instant(nanoseconds: 0), count: slices.count)
         firstSlice = slices.lowerBound
     }
 
     mutating func note(_ entry: Entry) {
-        while let first = entries.first,
-            entries.count >= entriesMax || entry.at.milliseconds(since: first.at) >= Self.keptMilliseconds
+        while let first = links.first,
+            links.count >= entriesMax || first.isReplaced
+                || entry.at.milliseconds(since: first.entry.at) >= Self.keptMilliseconds
         {
-            knownSince = max(knownSince, first.at)
-            entries.removeFirst()
+            if !first.isReplaced { knownSince = max(knownSince, first.entry.at) }
+            links.removeFirst()
+            firstNumber += 1
         }
-        entries.append(entry)
+        let number = firstNumber + links.count
+        let previous = exchange(&newest[Int(entry.slice) - firstSlice], with: number)
+        links.append(Link(entry: entry, distance: UInt32(clamping: number - previous)))
     }
 
     func find(_ ticket: UInt64, slice: Int) -> CarriedOut? {
-        entries.last { $0.request.ticket == ticket && $0.slice == slice }?.request
+        var index = newest[slice - firstSlice] - firstNumber
+        while index >= 0, links[index].entry.request.ticket != ticket { index -= Int(links[index].distance) }
+        return index >= 0 ? links[index].entry.request : nil
+    }
+
+    /// The places of a slice's entries in `links`, newest first.
+    private func indices(of slice: Int) -> [Int] {
+        var indices: [Int] = []
+        var index = newest[slice - firstSlice] - firstNumber
+        while index >= 0 {
+            indices.append(index)
+            index -= Int(links[index].distance)
+        }
+        return indices
     }
 
     /// For how long every executed request of the slice has been recorded. An older request may have been forgotten.
@@ -63,7 +94,8 @@ struct RequestMemory: Sendable {
     /// Encodes what is known of a slice, oldest first, for the end of a resync. Times are sent as ages.
     func append(_ slice: Int, to buffer: inout ByteBuffer, now: Instant) {
         buffer.appendInteger(knownMilliseconds(of: slice, now: now))
-        for entry in entries where entry.slice == slice {
+        for index in indices(of: slice).reversed() {
+            let entry = links[index].entry
             buffer.appendInteger(now.milliseconds(since: entry.at))
             entry.request.append(to: &buffer)
         }
@@ -71,7 +103,8 @@ struct RequestMemory: Sendable {
 
     /// The slice's content is another node's from now on, and so is what became of requests. Reads what `append` wrote.
     mutating func replace(_ slice: Int, from reader: inout ByteReader, now: Instant) throws(MalformedBytes) {
-        entries.removeAll { $0.slice == slice }
+        for index in indices(of: slice) { links[index].isReplaced = true }
+        newest[slice - firstSlice] = 0
         restart(slice, at: Self.moment(try reader.integer(), before: now))
         while reader.remaining > 0 { try noteEntry(of: slice, from: &reader, now: now) }
     }
@@ -79,7 +112,8 @@ struct RequestMemory: Sendable {
     /// Encodes all slices. It must come last in its block.
     func appendCheckpoint(to buffer: inout ByteBuffer, now: Instant) {
         for local in recordedSince.indices { buffer.appendInteger(knownMilliseconds(of: firstSlice + local, now: now)) }
-        for entry in entries {
+        for link in links where !link.isReplaced {
+            let entry = link.entry
             buffer.appendInteger(entry.slice)
             buffer.appendInteger(now.milliseconds(since: entry.at))
             entry.request.append(to: &buffer)
@@ -91,6 +125,7 @@ struct RequestMemory: Sendable {
         for local in recordedSince.indices { recordedSince[local] = Self.moment(try reader.integer(), before: now) }
         while reader.remaining > 0 {
             let slice = Int(try reader.integer(UInt16.self))
+            guard newest.indices.contains(slice - firstSlice) else { throw MalformedBytes() }
             try noteEntry(of: slice, from: &reader, now: now)
         }
     }
