@@ -6,6 +6,7 @@ import contextlib
 import datetime
 import os
 import pathlib
+import select
 import socket
 import ssl
 import subprocess
@@ -265,6 +266,22 @@ class TLSTest(Users):
             connection.close()
         reports.append(f"the longest get took {longest[0] * 1e3:.0f} ms during 1,000 handshakes")
         self.assertEqual(len(waiting), 0)
+
+    @support.long
+    def test_tls_handshake_timeout_counts_from_the_last_answer_of_the_node(self) -> None:
+        cluster, (address,) = self.secured(1)
+        late, silent = (self.enterContext(socket.create_connection(address, timeout=30)) for _ in range(2))
+        self.assertFalse(select.select([late, silent], [], [], 5)[0], "closed before the timeout")
+        incoming, outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        session = self.context().wrap_bio(incoming, outgoing, server_hostname="localhost")
+        self.assertRaises(ssl.SSLWantReadError, session.do_handshake)
+        late.sendall(outgoing.read())
+        self.assertEqual(silent.recv(1), b"")
+        incoming.write(late.recv(65536))
+        session.do_handshake()
+        late.sendall(outgoing.read())
+        nodes.poll("the handshake", time.monotonic() + 5, lambda: self.metric(cluster, "henge_tls_handshakes_total"))
+        self.assertEqual(self.metric(cluster, "henge_tls_handshakes_failed_total"), 1)
 
 
 class UnixSocketTest(Users):

@@ -50,6 +50,8 @@ final class ClientConnection: EventHandler {
     /// When the client last said something.
     let activity: OpenConnections.Activity
     let openedAt: Instant
+    /// When its TLS handshake last waited for this node, or `openedAt`. The client's time to log in counts from here.
+    private(set) var loginTimerStart: Instant
     /// The users file does not admit the client any more: it is closed between requests.
     var mustLeave = false
 
@@ -78,6 +80,7 @@ final class ClientConnection: EventHandler {
             isLocal = true
         }
         openedAt = worker.loop.now.instant
+        loginTimerStart = openedAt
         input = .allocate(capacity: 1)
         input.initialize(to: ByteBuffer(capacity: 0))
         activity = OpenConnections.Activity(worker.loop.now.instant, isLocal: isLocal)
@@ -170,6 +173,7 @@ final class ClientConnection: EventHandler {
     private func mayShakeHands(_ tls: TLSConnection, _ worker: Worker) -> Bool {
         if tls.isEstablished { return true }
         guard worker.handshakesLeft > 0 else {
+            loginTimerStart = worker.loop.now.instant
             worker.goOnLater(self)
             return false
         }
@@ -189,6 +193,7 @@ final class ClientConnection: EventHandler {
             into: &buffer.pointee,
             max: TLSConnection.readBytesMax(roomBytes: Self.readBytesMax)
         )
+        if tls.hasOutput, !wasEstablished { loginTimerStart = worker.loop.now.instant }
         if tls.isEstablished, !wasEstablished { worker.shookHands(self, certificate: tls.peerName) }
         return received
     }

@@ -17,6 +17,8 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     static let trimSeconds: UInt64 = 10
     /// How long a client may take to say who it is, where it must, and to shake hands where it speaks TLS.
     static let loginSeconds: UInt64 = 10
+    /// The same including the time that its handshake waits for this node.
+    static let queuedLoginSecondsMax: UInt64 = 60
     /// How many TLS clients go on with their handshake in a turn: each step may take a millisecond, for which all others wait.
     static let handshakesPerTurnMax = 2
     /// Bytes of requests that are gathered before they are executed: what is read stays in the nearest caches.
@@ -620,9 +622,9 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             connection.trimInput(silentSince: before(1))
             connection.trim(silentSince: before(Self.trimSeconds))
             if isTimed { connection.close(silentSince: before(idleSeconds), self) }
-            if connection.isStranger, connection.openedAt.nanoseconds < before(Self.loginSeconds) {
-                close(connection)
-            }
+            guard connection.isStranger else { continue }
+            let isSlow = connection.loginTimerStart.nanoseconds < before(Self.loginSeconds)
+            if isSlow || connection.openedAt.nanoseconds < before(Self.queuedLoginSecondsMax) { close(connection) }
         }
         sweepAt = connections.isEmpty ? .distantFuture : now.advanced(byMilliseconds: Self.sweepMilliseconds)
     }
