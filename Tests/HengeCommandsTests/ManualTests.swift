@@ -59,6 +59,12 @@ import Testing
         }
     }
 
+    @Test func `every command states its name`() {
+        for command in Henge.configuration.subcommands.flatMap({ [$0] + $0.configuration.subcommands }) {
+            #expect(command.configuration.commandName != nil, "\(command)")
+        }
+    }
+
     @Test func `the Markdown pages list every command, exit code, route and setting`() {
         let commands = MarkdownPage.commands.text
         for command in Henge.configuration.subcommands {

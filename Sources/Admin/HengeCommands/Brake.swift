@@ -4,6 +4,7 @@ import ArgumentParser
 /// The brake on removals from the ring.
 struct Brake: ParsableCommand {
     static let configuration = CommandConfiguration(
+        commandName: "brake",
         abstract: "Override the automatic rebalance pause.",
         discussion: """
             A node pauses rebalancing when at least two members, and more than a third of the ring, go down within a \
@@ -16,6 +17,7 @@ struct Brake: ParsableCommand {
     /// Has what the lost members had copied elsewhere now.
     struct Release: ContextCommand {
         static let configuration = CommandConfiguration(
+            commandName: "release",
             abstract: "End the rebalance pause, so that down members are removed from the ring.",
             discussion: """
                 Ends the pause on this node and on every member it can reach. Use it when the down members will not \

@@ -48,6 +48,7 @@ struct Completion: ContextCommand {
     }
 
     static let configuration = CommandConfiguration(
+        commandName: "completion",
         abstract: "Print a shell completion script.",
         discussion: "For bash: source <(henge completion bash). The Debian package installs all three scripts."
     )

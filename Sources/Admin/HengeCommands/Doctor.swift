@@ -4,6 +4,7 @@ import ArgumentParser
 /// Examines the members from one node.
 struct Doctor: ContextCommand {
     static let configuration = CommandConfiguration(
+        commandName: "doctor",
         abstract: "Check connectivity, clocks and settings between members, and suggest fixes.",
         discussion: """
             The contacted node runs these checks against every other member, within one second: UDP in both \

@@ -7,6 +7,7 @@ private import Glibc
 /// Moves everything that a node has elsewhere, and has it leave.
 struct Drain: ContextCommand {
     static let configuration = CommandConfiguration(
+        commandName: "drain",
         abstract: "Move all data off a node, then shut the node down.",
         discussion: "The drain runs in the cluster, so it continues if this command is interrupted or times out."
     )
@@ -149,7 +150,7 @@ struct Drain: ContextCommand {
 
 /// Cancels a drain.
 struct Undrain: ContextCommand {
-    static let configuration = CommandConfiguration(abstract: "Cancel the drain of a node.")
+    static let configuration = CommandConfiguration(commandName: "undrain", abstract: "Cancel the drain of a node.")
 
     @Argument(help: "the node's name or address", completion: .node) var target: String
     @OptionGroup var client: ClientOptions

@@ -4,6 +4,7 @@ import ArgumentParser
 /// Shows what happened, and who did what.
 struct Events: ContextCommand {
     static let configuration = CommandConfiguration(
+        commandName: "events",
         abstract: "Show membership events and the audit log of admin changes, newest last.",
         discussion: """
             Events are those observed by the contacted node. Admin changes include those made through any node, with \

@@ -5,6 +5,7 @@ import ArgumentParser
 /// Drops all items.
 struct Flush: ContextCommand {
     static let configuration = CommandConfiguration(
+        commandName: "flush",
         abstract: "Delete all items in the cluster, or all items of one tenant.",
         discussion: "Shows what will be deleted and asks for confirmation. Pass --yes when not on a terminal."
     )

@@ -5,6 +5,7 @@ import ArgumentParser
 /// Has the cluster forget a member that is down.
 struct Forget: ContextCommand {
     static let configuration = CommandConfiguration(
+        commandName: "forget",
         abstract: "Permanently remove a node that is down from the cluster.",
         discussion: """
             A voter that is down counts toward the quorum until another member replaces it or it is forgotten. Items \

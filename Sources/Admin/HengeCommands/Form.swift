@@ -5,6 +5,7 @@ import ArgumentParser
 /// Has a node that seeks its cluster form one without a majority of its seeds.
 struct Form: ContextCommand {
     static let configuration = CommandConfiguration(
+        commandName: "form",
         abstract: "Force bootstrap a cluster when most seeds or voters are permanently lost.",
         discussion: """
             Use this command for disaster recovery, in two cases. On a node that is waiting for its seeds, most of \

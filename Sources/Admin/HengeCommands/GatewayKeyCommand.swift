@@ -39,6 +39,7 @@ struct GatewayKeyCommand: ParsableCommand {
 
     struct List: ContextCommand {
         static let configuration = CommandConfiguration(
+            commandName: "list",
             abstract: "List the keys' names, ids, tenants and rights, oldest first."
         )
 
@@ -57,6 +58,7 @@ struct GatewayKeyCommand: ParsableCommand {
 
     struct Add: ContextCommand {
         static let configuration = CommandConfiguration(
+            commandName: "add",
             abstract: "Create a key and print it, for a gateway's --gateway-key-file.",
             discussion: "Any number of gateways can share a key. To rotate one, add another with the same name."
         )
@@ -91,7 +93,10 @@ struct GatewayKeyCommand: ParsableCommand {
     }
 
     struct Remove: ContextCommand {
-        static let configuration = CommandConfiguration(abstract: "Revoke a key, or all keys of a name.")
+        static let configuration = CommandConfiguration(
+            commandName: "remove",
+            abstract: "Revoke a key, or all keys of a name."
+        )
 
         @Argument(help: "the key's id, or a name") var key: String
         @OptionGroup var file: FileOptions

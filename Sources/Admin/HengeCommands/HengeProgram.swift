@@ -92,7 +92,7 @@ protocol ContextCommand: ParsableCommand {
     func run(in context: CommandContext) async throws -> ExitStatus
 }
 
-/// The root of the commands.
+/// The root of the commands. Each one states its `commandName`: deriving them from the types adds over 10 ms to every start.
 package struct Henge: ParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "henge",

@@ -18,7 +18,10 @@ struct KeyRingCommand: ParsableCommand {
     )
 
     struct List: ContextCommand {
-        static let configuration = CommandConfiguration(abstract: "List the keys and the members that have them.")
+        static let configuration = CommandConfiguration(
+            commandName: "list",
+            abstract: "List the keys and the members that have them."
+        )
 
         @OptionGroup var client: ClientOptions
         @Option(name: [.customShort("o"), .customLong("output")], help: "table or json") var output = OutputForm.table
@@ -32,6 +35,7 @@ struct KeyRingCommand: ParsableCommand {
 
     struct Generate: ContextCommand {
         static let configuration = CommandConfiguration(
+            commandName: "generate",
             abstract: "Generate and print a new key for --cluster-key-file.",
             discussion: "Does not contact a node. Make the key file readable only by the user that runs the node."
         )
@@ -45,6 +49,7 @@ struct KeyRingCommand: ParsableCommand {
 
     struct Install: ContextCommand {
         static let configuration = CommandConfiguration(
+            commandName: "install",
             abstract: "Add a key to the keyring, so that all nodes can decrypt with it.",
             discussion: "If no file is given, the node generates a new key, which is never displayed."
         )
@@ -64,6 +69,7 @@ struct KeyRingCommand: ParsableCommand {
 
     struct Use: ContextCommand {
         static let configuration = CommandConfiguration(
+            commandName: "use",
             abstract: "Make an installed key the active key, which all nodes encrypt with.",
             discussion: "Refused if any live node does not have the key."
         )
@@ -83,6 +89,7 @@ struct KeyRingCommand: ParsableCommand {
 
     struct Remove: ContextCommand {
         static let configuration = CommandConfiguration(
+            commandName: "remove",
             abstract: "Remove a key from the keyring on all nodes.",
             discussion:
                 """
@@ -106,6 +113,7 @@ struct KeyRingCommand: ParsableCommand {
     /// A whole rotation: a new key, which then replaces the one in use.
     struct Rotate: ContextCommand {
         static let configuration = CommandConfiguration(
+            commandName: "rotate",
             abstract: "Replace the active key with a new one on all nodes.",
             discussion: """
                 Generates and installs a new key, waits until every live node has it, makes it the active key, waits \

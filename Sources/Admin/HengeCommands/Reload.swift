@@ -4,6 +4,7 @@ import ArgumentParser
 /// Has a node read its settings again.
 struct Reload: ContextCommand {
     static let configuration = CommandConfiguration(
+        commandName: "reload",
         abstract: "Reload a node's settings and print the result.",
         discussion: """
             Rereads the settings file and the users, tokens and certificate files. The reload is atomic: if any file \

@@ -5,6 +5,7 @@ import ClusterCore
 /// Replaces the running program of one node or of all, and follows the task.
 struct Restart: ContextCommand {
     static let configuration = CommandConfiguration(
+        commandName: "restart",
         abstract: "Restart a node with the installed program, without closing client connections.",
         discussion: """
             The node first checks that the installed program starts with the current settings file, and refuses (exit \

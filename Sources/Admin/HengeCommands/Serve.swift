@@ -32,12 +32,14 @@ struct Serve: ContextCommand {
 /// Shows settings.
 struct Config: ParsableCommand {
     static let configuration = CommandConfiguration(
+        commandName: "config",
         abstract: "Show, validate and compare settings.",
         subcommands: [Check.self, Print.self, Diff.self, Sample.self]
     )
 
     struct Check: ContextCommand {
         static let configuration = CommandConfiguration(
+            commandName: "check",
             abstract: "Validate a settings file and print every error.",
             discussion: """
                 Exits with 2 if a node with this file would not start on this machine. It reads the key, users, tokens \
@@ -79,6 +81,7 @@ struct Config: ParsableCommand {
 
     struct Print: ContextCommand {
         static let configuration = CommandConfiguration(
+            commandName: "print",
             abstract: "Print the settings that 'henge serve' would use, with the source of each.",
             discussion: """
                 With -n, prints the settings of a running node. For key and password files, only the path is shown, \
@@ -106,6 +109,7 @@ struct Config: ParsableCommand {
 
     struct Diff: ContextCommand {
         static let configuration = CommandConfiguration(
+            commandName: "diff",
             abstract: "Show the settings that differ between members.",
             discussion: """
                 The contacted node collects the settings of the other members. Node names always differ and are \
@@ -144,6 +148,7 @@ struct Config: ParsableCommand {
 
     struct Sample: ContextCommand {
         static let configuration = CommandConfiguration(
+            commandName: "sample",
             abstract: "Print a sample settings file that documents every setting and its default."
         )
 

@@ -13,6 +13,7 @@ struct Status: ContextCommand {
     }
 
     static let configuration = CommandConfiguration(
+        commandName: "status",
         abstract: "Show the cluster's health and members, as seen by one node.",
         discussion: """
             The first line starts with the cluster's health: 'ok'; 'changing' (a planned change is in progress); 'at \

@@ -4,6 +4,7 @@ import ArgumentParser
 /// Shows what the cluster does and did at length.
 struct Tasks: ContextCommand {
     static let configuration = CommandConfiguration(
+        commandName: "tasks",
         abstract: "List the last \(TaskList.tasksMax) tasks, newest last, or show the details of one.",
         discussion: """
             A task is a long-running operation, such as a drain or a restart. It has the same ID on all nodes. Times are UTC.

@@ -35,7 +35,7 @@ struct TokenCommand: ParsableCommand {
     }
 
     struct List: ContextCommand {
-        static let configuration = CommandConfiguration(abstract: "List token names and roles.")
+        static let configuration = CommandConfiguration(commandName: "list", abstract: "List token names and roles.")
 
         @OptionGroup var file: FileOptions
 
@@ -51,6 +51,7 @@ struct TokenCommand: ParsableCommand {
 
     struct Add: ContextCommand {
         static let configuration = CommandConfiguration(
+            commandName: "add",
             abstract: "Create a token and print it.",
             discussion: "The token is shown only once. The file stores only its hash."
         )
@@ -78,7 +79,7 @@ struct TokenCommand: ParsableCommand {
     }
 
     struct Remove: ContextCommand {
-        static let configuration = CommandConfiguration(abstract: "Revoke a token.")
+        static let configuration = CommandConfiguration(commandName: "remove", abstract: "Revoke a token.")
 
         @Argument(help: "the token's name") var name: String
         @OptionGroup var file: FileOptions

@@ -5,6 +5,7 @@ import ArgumentParser
 /// Shows and controls the finalization of a rolling upgrade.
 struct Upgrade: ParsableCommand {
     static let configuration = CommandConfiguration(
+        commandName: "upgrade",
         abstract: "Show the cluster version, and finalize or hold an upgrade.",
         discussion: """
             The cluster version is the set of network and disk formats that the cluster uses. Upgraded nodes keep to \
@@ -20,6 +21,7 @@ struct Upgrade: ParsableCommand {
 
     struct Show: ContextCommand {
         static let configuration = CommandConfiguration(
+            commandName: "show",
             abstract: "Show the version that each member supports, and whether an upgrade is pending."
         )
 
@@ -33,6 +35,7 @@ struct Upgrade: ParsableCommand {
 
     struct Finalize: ContextCommand {
         static let configuration = CommandConfiguration(
+            commandName: "finalize",
             abstract: "Raise the cluster version now. This cannot be undone.",
             discussion: """
                 Skips the waiting time, even if the upgrade is held, and returns when the version has been raised. \
@@ -62,6 +65,7 @@ struct Upgrade: ParsableCommand {
 
     struct Hold: ContextCommand {
         static let configuration = CommandConfiguration(
+            commandName: "hold",
             abstract: "Suspend automatic finalization, so that a rollback stays possible.",
             discussion: """
                 Each upgraded node stores the hold, so it survives restarts. It lasts until you run 'henge upgrade \
@@ -78,7 +82,10 @@ struct Upgrade: ParsableCommand {
     }
 
     struct Resume: ContextCommand {
-        static let configuration = CommandConfiguration(abstract: "End a hold and resume automatic finalization.")
+        static let configuration = CommandConfiguration(
+            commandName: "resume",
+            abstract: "End a hold and resume automatic finalization."
+        )
 
         @OptionGroup var client: ClientOptions
         @Option(name: [.customShort("o"), .customLong("output")], help: "table or json") var output = OutputForm.table

@@ -41,7 +41,7 @@ struct UserCommand: ParsableCommand {
     fileprivate static func count(_ count: Int) -> String { count == 1 ? "1 password" : "\(count) passwords" }
 
     struct List: ContextCommand {
-        static let configuration = CommandConfiguration(abstract: "List the users in the file.")
+        static let configuration = CommandConfiguration(commandName: "list", abstract: "List the users in the file.")
 
         @OptionGroup var file: FileOptions
 
@@ -61,6 +61,7 @@ struct UserCommand: ParsableCommand {
 
     struct Add: ContextCommand {
         static let configuration = CommandConfiguration(
+            commandName: "add",
             abstract: "Add a user, or add another password to an existing user.",
             discussion: """
                 Prompts for the password, or reads it from standard input. While the file contains both the old and \
@@ -134,7 +135,10 @@ struct UserCommand: ParsableCommand {
     }
 
     struct Remove: ContextCommand {
-        static let configuration = CommandConfiguration(abstract: "Remove a user, or only the user's older passwords.")
+        static let configuration = CommandConfiguration(
+            commandName: "remove",
+            abstract: "Remove a user, or only the user's older passwords."
+        )
 
         @Argument(help: "the user name") var name: String
         @OptionGroup var file: FileOptions

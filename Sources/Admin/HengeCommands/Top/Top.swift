@@ -3,6 +3,7 @@ import ArgumentParser
 /// Shows what the cluster does, live.
 struct Top: ContextCommand {
     static let configuration = CommandConfiguration(
+        commandName: "top",
         abstract: "Show a live view of nodes, tasks, events, hot keys and the last hour.",
         discussion: """
             Keys: q quits. 1 shows the overview. 2 to 7, or Tab, show a single list (nodes, tasks, hot keys, prefixes, \
