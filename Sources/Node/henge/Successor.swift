@@ -8,6 +8,10 @@ import SystemdSupport
 
 /// Starts the next process of a hot restart, which finds the manifest as its `Predecessor`.
 struct Successor {
+    /// When the main process exits, systemd sets up the next sandbox, which would compete for the processor with the start
+    /// of the interim process. Waiting as another program ends all threads and closes all sockets at once.
+    private static let exitDelay = Program(path: "/bin/sleep", arguments: ["sleep", "0.1"], environment: [:])
+
     let image: ProcessImage
     let notifier: ServiceNotifier
     let logger: Logger
@@ -32,12 +36,13 @@ struct Successor {
                 _exit(0)
             }
             let (bundle, sender) = try pack(manifest)
-            if isBySystemd, wantsInterim { startInterim(bundle, sender) }
+            let hasInterim = isBySystemd && wantsInterim && startInterim(bundle, sender)
             flushLog()
             if isBySystemd {
                 guard notifier.store(bundle.socket, named: Predecessor.storedName) else {
                     return CommandError(.failed, "cannot pass the connections to systemd; the node will start empty")
                 }
+                if hasInterim { _ = Self.exitDelay.execute(keeping: [], parentDeathSignal: 0) }
                 _exit(0)
             }
             notifier.watchdog()
@@ -53,14 +58,16 @@ struct Successor {
         }
     }
 
-    /// Without an interim process the restart still works, with a longer pause.
-    private func startInterim(_ bundle: DescriptorBundle, _ sender: DescriptorBundle.Sender) {
+    /// Returns whether it runs. Without an interim process the restart still works, with a longer pause.
+    private func startInterim(_ bundle: DescriptorBundle, _ sender: DescriptorBundle.Sender) -> Bool {
         do throws(SystemError) {
-            guard let process = try image.startInterim(passing: bundle, sender) else { return }
-            if !notifier.store(process.descriptor, named: InterimProcess.storedName) { process.kill() }
+            guard let process = try image.startInterim(passing: bundle, sender) else { return false }
+            if notifier.store(process.descriptor, named: InterimProcess.storedName) { return true }
+            process.kill()
         } catch {
             logger.warning("restarting without an interim process", metadata: ["reason": "\(error)"])
         }
+        return false
     }
 
     private func pack(
