@@ -14,13 +14,10 @@ enum FixedLogarithm {
         for _ in 0..<fractionBits {
             // The mantissa has 63 bits behind the point; its square's high word has 62.
             let square = mantissa.multipliedFullWidth(by: mantissa)
-            if square.high >> 63 == 1 {
-                result = result << 1 | 1
-                mantissa = square.high
-            } else {
-                result <<= 1
-                mantissa = square.high << 1 | square.low >> 63
-            }
+            // Without a branch, which would be mispredicted half of the time.
+            let bit = square.high >> 63
+            result = result << 1 | Int64(truncatingIfNeeded: bit)
+            mantissa = square.high &<< (bit ^ 1) | (square.low >> 63) & (bit ^ 1)
         }
         return result
     }

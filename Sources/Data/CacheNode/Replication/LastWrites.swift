@@ -13,6 +13,10 @@ struct LastWrites: ~Copyable {
         times[local] = latest
     }
 
+    /// A store that misses the cache holds up all later stores.
+    @inline(__always)
+    func prefetch(_ local: Int) { times.prefetch(local) }
+
     @inline(__always)
     func wasWritten(_ local: Int, since milliseconds: UInt64) -> Bool {
         latest >= milliseconds && times[local] >= milliseconds

@@ -100,9 +100,11 @@ struct RouteTable: ~Copyable {
 
     private mutating func refreshRoles() {
         let ownRole: SliceRole = reads == nil ? .none : .primary
+        // Local copies, because the compiler reloads properties after every store through a pointer.
+        let (holders, epochs, own, roles, routes) = (topology.holders, topology.epochs, own, roles, routes)
         for slice in 0..<Slice.count {
-            roles[slice] = topology.holders[slice] == own ? ownRole : .none
-            routes[slice] = Route(primary: topology.holders[slice], epoch: topology.epochs[slice])
+            roles[slice] = holders[slice] == own ? ownRole : .none
+            routes[slice] = Route(primary: holders[slice], epoch: epochs[slice])
         }
         hasBeenPrimary = hasBeenPrimary || topology.holders.contains(own)
         guard reads == .nearest else { return }
