@@ -24,6 +24,7 @@ import Testing
             let count = Atomic(0)
             func lock(_ shard: Int) { count.add(1, ordering: .relaxed) }
             func unlock(_ shard: Int) {}
+            func admitWaiters(_ shard: Int) {}
         }
         let locks = Locks()
         let others = Dictionary(uniqueKeysWithValues: (0..<Slice.count).map { ($0, away) })

@@ -23,6 +23,7 @@ final class Locks: ShardLocks {
 
     func lock(_ shard: Int) { locks.lock(shard) }
     func unlock(_ shard: Int) { locks.unlock(shard) }
+    func admitWaiters(_ shard: Int) { locks.admitWaiters(shard) }
 }
 
 /// A worker that holds every slice, and one client of it.

@@ -65,6 +65,27 @@ private struct Counter: @unchecked Sendable {
         #expect(counters.map { $0.value.pointee } == [40_000, 40_000, 40_000])
     }
 
+    @Test func `a thread that keeps taking a lock admits a waiter`() throws {
+        let locks = LockArray(count: 1)
+        let mailbox = Mailbox<Int>()
+        locks.lock(0)
+        let thread = try ThreadHandle(name: "waiter") {
+            locks.lock(0)
+            _ = mailbox.post(1)
+            locks.unlock(0)
+        }
+        for _ in 0..<200 where mailbox.isEmpty {
+            // Stands for a step of work under the lock.
+            usleep(2000)
+            locks.unlock(0)
+            locks.admitWaiters(0)
+            locks.lock(0)
+        }
+        #expect(mailbox.drain() == [1])
+        locks.unlock(0)
+        thread.join()
+    }
+
     @Test func `a sleeping waiter gets the lock`() throws {
         let lock = Lock()
         let mailbox = Mailbox<Int>()

@@ -14,10 +14,9 @@ public import Synchronization
 // pthread mutex 11 to 12 ns, one word with a second exchange 10 to 13 ns.
 //
 // Idea used: a lock is one word, alone on its cache line, 0 for free and 1 for held, and giving it back is a plain
-// store: 5 to 9 ns. Nobody is woken. Whoever finds it held spins for a microsecond or two, then gives up its processor
-// some times, so that a holder that lost its own gets one, and then sleeps for 50 microseconds at a time, so that even
-// a holder of lower priority finishes. That suits a leaf lock held for a microsecond, and nothing that waits while it
-// holds it; the lock is not fair.
+// store: 5 to 9 ns. Nobody is woken. A thread that finds it held spins, and then sleeps for 50 microseconds at a time, so
+// that a preempted holder can finish. It does not call `sched_yield`, which gives up a whole time slice on a busy
+// processor. That suits a leaf lock held for a microsecond. The lock is not fair; see `LockArray.admitWaiters`.
 //
 // Thread sanitizer knows pthread mutexes, who holds them and in which order they are taken, and names them in its
 // reports. So builds with `-DHENGE_TSAN` put one into the same line.
@@ -27,12 +26,11 @@ public import Synchronization
 struct LockLine {
     @usableFromInline static let bytes = 64
 
-    /// How often a waiter looks before it gives up its processor: a microsecond or two.
-    private static let spinsMax = 64
-    /// How often it gives up its processor before it sleeps: a holder without a processor gets one by then, unless the
-    /// waiter has the higher priority.
-    private static let yieldsMax = 64
+    /// How often a waiter looks before it sleeps: 10 to 40 microseconds.
+    private static let spinsMax = 512
     private static let sleepNanoseconds = 50_000
+    /// Covers a scheduler tick, and keeps a lock that always has waiters from stopping the caller.
+    private static let admissionSleepsMax = 40
 
     @usableFromInline let address: UnsafeMutableRawPointer
 
@@ -42,6 +40,8 @@ struct LockLine {
     }
 
     #if HENGE_TSAN
+    func admitWaiters() {}
+
     private var mutex: UnsafeMutablePointer<pthread_mutex_t> {
         address.assumingMemoryBound(to: pthread_mutex_t.self)
     }
@@ -75,13 +75,17 @@ struct LockLine {
         address.assumingMemoryBound(to: Atomic<UInt32>.self)
     }
 
+    /// The number of threads that have stopped spinning and still wait.
+    private var waiters: UnsafeMutablePointer<Atomic<UInt32>> { word + 1 }
+
     func initialize() {
-        address.bindMemory(to: Atomic<UInt32>.self, capacity: 1).initialize(to: Atomic(0))
+        address.bindMemory(to: Atomic<UInt32>.self, capacity: 2).initialize(to: Atomic(0))
+        waiters.initialize(to: Atomic(0))
     }
 
     func destroy() {
         precondition(word.pointee.load(ordering: .relaxed) == 0, "a lock went away while it was held")
-        word.deinitialize(count: 1)
+        word.deinitialize(count: 2)
     }
 
     @inlinable
@@ -102,20 +106,28 @@ struct LockLine {
     @usableFromInline
     @inline(never)
     func wait() {
-        var attempt = 0
-        while true {
-            // Reading leaves the line with its holder; only a free lock is worth an exchange.
-            if word.pointee.load(ordering: .relaxed) == 0, tryLock() { return }
-            attempt += 1
-            if attempt < Self.spinsMax {
-                clinux_spin_hint()
-            } else if attempt < Self.spinsMax + Self.yieldsMax {
-                sched_yield()
-            } else {
-                var pause = timespec(tv_sec: 0, tv_nsec: Self.sleepNanoseconds)
-                nanosleep(&pause, nil)
-            }
+        for _ in 0..<Self.spinsMax {
+            if takeIfFree() { return }
+            clinux_spin_hint()
         }
+        waiters.pointee.add(1, ordering: .relaxed)
+        while !takeIfFree() { Self.sleep() }
+        waiters.pointee.subtract(1, ordering: .relaxed)
+    }
+
+    func admitWaiters() {
+        for _ in 0..<Self.admissionSleepsMax {
+            if waiters.pointee.load(ordering: .relaxed) == 0 || word.pointee.load(ordering: .relaxed) != 0 { return }
+            Self.sleep()
+        }
+    }
+
+    /// Reading leaves the cache line with its holder; only a free lock is worth an exchange.
+    private func takeIfFree() -> Bool { word.pointee.load(ordering: .relaxed) == 0 && tryLock() }
+
+    private static func sleep() {
+        var pause = timespec(tv_sec: 0, tv_nsec: sleepNanoseconds)
+        nanosleep(&pause, nil)
     }
     #endif
 }
@@ -188,4 +200,8 @@ public final class LockArray: @unchecked Sendable {
     /// Takes the lock if it is free; whether it did.
     @inlinable
     public func tryLock(_ index: Int) -> Bool { line(index).tryLock() }
+
+    /// Waits a few milliseconds at most, until a thread that waits for the lock has got it. A thread that takes the lock
+    /// again and again calls it in between, because it would otherwise always be faster than they are.
+    public func admitWaiters(_ index: Int) { line(index).admitWaiters() }
 }

@@ -51,7 +51,13 @@ final class ReplicationLoop: LinkOwner {
     private func advance() -> Instant {
         let port = shared.replication
         port.mailbox.drain(into: &messages)
-        for message in messages { take(message) }
+        // Writes wait while their slice is handed off, so its frames must not wait for the rest of this iteration.
+        deliver()
+        links.flush()
+        for message in messages {
+            take(message)
+            links.flush()
+        }
         messages.removeAll(keepingCapacity: true)
         links.connect(loop.now.instant)
         noteWorkers()
@@ -116,7 +122,7 @@ final class ReplicationLoop: LinkOwner {
         from peer: PeerNumber,
         link: UInt32
     ) throws(MalformedBytes) {
-        guard try shared.shards?.receive(kind, body, from: peer, link: link, &turn) == true else {
+        guard try shared.shards?.receive(kind, body, from: peer, link: link, isBackground: true, &turn) == true else {
             throw MalformedBytes()
         }
         guard turn.hasManyBytes else { return }

@@ -139,11 +139,11 @@ package struct ReplicationPlane: ~Copyable {
         var left: Set<NodeSlot> = []
         while let first = rest.first {
             let index = shards.index(of: first)
-            let slices = rest.prefix { shards.index(of: $0) == index }
+            let slices = rest.prefix(ShardPlane.slicesPerStep).prefix { shards.index(of: $0) == index }
             rest = rest.dropFirst(slices.count)
-            // One hold of the lock, so that no proposal claims the new index with an old view.
-            shards.withShard(index) { shard in
-                shard.noteApplied(table.appliedIndex, logNumber: logNumber)
+            let boundary = rest.first.flatMap { shards.index(of: $0) == index ? $0 : nil }
+            shards.step(index) { shard in
+                shard.noteApplied(table.appliedIndex, logNumber: logNumber, below: boundary)
                 for slice in slices {
                     let view = table.view(of: slice, in: own)
                     if shard.isLeaving(slice, view), let primary = view.row.holder { left.insert(primary) }
@@ -246,10 +246,15 @@ package struct ReplicationPlane: ~Copyable {
         var fresh = ShardSummary()
         fresh.tables = tableCount
         let (progress, areClientsSlow, ring) = (shards.replicaProgress, latency.areClientsSlow, ring)
+        for index in 0..<shards.count {
+            var pass = shards.step(index) { shard in
+                shard.adopt(progress)
+                shard.setClientsSlow(areClientsSlow)
+                return shard.beginTick(late: &late, &turn)
+            }
+            while shards.step(index, { $0.continueTick(&pass, &turn) }) {}
+        }
         shards.withEach { shard in
-            shard.adopt(progress)
-            shard.setClientsSlow(areClientsSlow)
-            shard.advance(late: &late, &turn)
             wantsLease = shard.takeWantsLease() || wantsLease
             isQuiet = isQuiet && shard.isQuiet
             shard.count(topology: ring, copiesWanted: ring.copies, into: &fresh.census)

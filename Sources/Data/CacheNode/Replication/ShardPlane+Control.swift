@@ -22,6 +22,7 @@ extension ShardPlane {
         if let slot { readers.note(slot, isReader: readsCopies && !isStopping) }
         let isNamed = slot != nil || peers.slot(of: peer) != nil
         let isChanged = peers.update(peer, life, slot: slot, isReachable: isReachable, isStopping: isStopping, now: now)
+        if isChanged, isStopping { notePlannedStop(now: now) }
         if isChanged, isNamed || leadsUnownedSlices { schedule.markAllDue() }
     }
 

@@ -149,7 +149,7 @@ extension ShardPlane {
             late: late,
             progressing: progressing,
             hasWaited: waited >= configuration.lateDeadlineMilliseconds,
-            appliedIndex: appliedIndex,
+            appliedIndex: applied[slice].index,
             reachable: reachable,
             stopping: stopping
         )
@@ -222,7 +222,8 @@ extension ShardPlane {
             }
             state.pointee.streams.removeAll()
             counters.handedOver += 1
-        case .propose(let proposal): turn.signals.append(.proposes(proposal, slice: slice, logNumber: logNumber))
+        case .propose(let proposal):
+            turn.signals.append(.proposes(proposal, slice: slice, logNumber: applied[slice].logNumber))
         }
     }
 

@@ -22,6 +22,9 @@ import SliceTable
 // it, teach others, learn, let go) follows from the cluster log, and `SliceKeeper` says it; here it is done.
 
 package struct ShardPlane: ~Copyable {
+    /// How many slices the replication thread works on under one hold of the lock, at one or two microseconds each.
+    static let slicesPerStep = 128
+
     package let slices: Range<Int>
     package let configuration: ReplicationConfiguration
     package var store: Shard
@@ -46,10 +49,7 @@ package struct ShardPlane: ~Copyable {
     private(set) var stamps = VersionStamps()
     /// This node's present life.
     private(set) var life = Life(node: NodeID(high: 0, low: 0), generation: 0)
-    /// The node has applied the log up to here.
-    private(set) var appliedIndex: UInt64 = 0
-    /// Which of the node's logs that index refers to.
-    private(set) var logNumber = 0
+    private(set) var applied = AppliedLog()
     /// Whether the cluster version has pulled resyncs, changed keys and shared evictions.
     private(set) var pullsResyncs = false
     private(set) var areClientsSlow = false
@@ -162,8 +162,10 @@ package struct ShardPlane: ~Copyable {
     var leadsUnownedSlices: Bool { slices.contains { roles.leads($0 - slices.lowerBound) && !placement.isOwner($0) } }
 
     /// The node has applied the log up to here; views follow.
-    package mutating func noteApplied(_ index: UInt64, logNumber: Int = 0) {
-        (appliedIndex, self.logNumber) = (index, logNumber)
+    ///
+    /// - Parameter boundary: the first slice whose view follows only under a later hold of the lock.
+    package mutating func noteApplied(_ index: UInt64, logNumber: Int = 0, below boundary: Int? = nil) {
+        applied.advance(to: AppliedLog.Position(index: index, logNumber: logNumber), below: boundary)
     }
 
     /// Uses the frames of a cluster version from now on.
@@ -262,18 +264,38 @@ package struct ShardPlane: ~Copyable {
 
     /// Deadlines, retries, and housekeeping in bounded steps. `late` gets members for which answers have waited too long.
     package mutating func advance(late: inout Set<PeerNumber>, _ turn: inout Turn) {
-        let now = turn.now.instant
+        var pass = beginTick(late: &late, &turn)
+        while continueTick(&pass, &turn) {}
+    }
+
+    /// The first part of `advance`, for a caller that releases the lock between the parts.
+    mutating func beginTick(late: inout Set<PeerNumber>, _ turn: inout Turn) -> SliceSchedule.Pass {
+        resyncs.advance(to: turn.now.instant)
         advanceReplies(late: &late, &turn)
         if peers.refreshLateness(turn.context) { schedule.markAllDue() }
-        if schedule.beginTick(hasLease: turn.mayServe) {
-            for slice in slices where mayHaveWork(slice) { settle(slice, &turn) }
-        } else {
-            var start = 0
-            while let local = schedule.nextDue(from: start, mayResync: resyncs.hasRoom) {
-                lookAgain(slices.lowerBound + local, &turn)
-                start = local + 1
+        return SliceSchedule.Pass(visitsAll: schedule.beginTick(hasLease: turn.mayServe))
+    }
+
+    /// Visits the next `slicesPerStep` slices. Returns false once the tick is complete.
+    mutating func continueTick(_ pass: inout SliceSchedule.Pass, _ turn: inout Turn) -> Bool {
+        for _ in 0..<Self.slicesPerStep {
+            let next =
+                pass.visitsAll
+                ? (pass.start..<slices.count).first { mayHaveWork(slices.lowerBound + $0) }
+                : schedule.nextDue(from: pass.start, mayResync: resyncs.hasRoom)
+            guard let local = next else {
+                finishTick(&turn)
+                return false
             }
+            let slice = slices.lowerBound + local
+            if pass.visitsAll { settle(slice, &turn) } else { lookAgain(slice, &turn) }
+            pass.start = local + 1
         }
+        return true
+    }
+
+    private mutating func finishTick(_ turn: inout Turn) {
+        let now = turn.now.instant
         if !readers.isEmpty { readers.advance(to: now) }
         drops.advance(&store)
         accesses.send(from: &store, states, peers, &counters, &turn)
@@ -297,6 +319,8 @@ package struct ShardPlane: ~Copyable {
         if roles.leads(local) { return true }
         return accesses.source(local) == .none ? store.row(slice).pointee.count > 0 : configuration.reads == .nearest
     }
+
+    mutating func notePlannedStop(now: Instant) { resyncs.notePlannedStop(now: now) }
 
     /// Gives free resync slots to the slices that wait for one.
     mutating func startResyncs(_ turn: inout Turn) {

@@ -4,11 +4,14 @@ package import PeerProtocol
 extension ShardTable {
     /// Frames about slices, which may come on any link: offers and their answers, entries, acknowledgements, hints.
     /// Returns false for a frame of another family.
+    ///
+    /// - Parameter isBackground: workers that wait for the frame's shard get it afterwards, as in `step`.
     package func receive(
         _ kind: Frame.Kind,
         _ body: UnsafeRawBufferPointer,
         from peer: PeerNumber,
         link: UInt32,
+        isBackground: Bool = false,
         _ turn: inout Turn
     ) throws(MalformedBytes) -> Bool {
         switch kind {
@@ -16,19 +19,19 @@ extension ShardTable {
             let entry = try EntryFrame(body)
             let index = index(of: entry.slice)
             let shard = lock(index)
-            defer { unlock(index) }
+            defer { unlock(index, admitsWaiters: isBackground) }
             try shard.pointee.receive(entry, body: body, from: peer, target: .link(link), &turn)
         case .acknowledgement:
             let acknowledgement = try AcknowledgementFrame(body)
             let index = index(of: acknowledgement.slice)
             let shard = lock(index)
-            defer { unlock(index) }
+            defer { unlock(index, admitsWaiters: isBackground) }
             shard.pointee.receive(acknowledgement, from: peer, &turn)
         case .offer, .learn, .pull, .refusal, .end:
             guard let message = try SliceMessage(kind, body) else { throw MalformedBytes() }
             let index = index(of: message.slice)
             let shard = lock(index)
-            defer { unlock(index) }
+            defer { unlock(index, admitsWaiters: isBackground) }
             shard.pointee.receive(message, from: peer, target: .link(link), &turn)
         case .accesses:
             let frame = try AccessesFrame(body)

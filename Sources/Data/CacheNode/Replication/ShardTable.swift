@@ -5,6 +5,8 @@ package import ClusterCore
 package protocol ShardLocks: AnyObject, Sendable {
     func lock(_ shard: Int)
     func unlock(_ shard: Int)
+    /// Lets the threads go first that wait for this lock, which the caller does not hold.
+    func admitWaiters(_ shard: Int)
 }
 
 /// All shards of a node, at stable addresses.
@@ -107,7 +109,7 @@ package final class ShardTable: @unchecked Sendable {
         let small = StoreConfiguration(memoryBytes: size * MemoryLayout<CacheStore.SliceRow>.stride + 128 << 10)
         let parts = (0..<count).map { index in
             var spare = Shard(slices: (index * size)..<((index + 1) * size), configuration: small)
-            return withShard(index) { $0.checkpoint(exchanging: &spare, &turn) }
+            return step(index) { $0.checkpoint(exchanging: &spare, &turn) }
         }
         return StoreCheckpoint(format: format, origin: origin, parts: parts)
     }
@@ -142,6 +144,11 @@ package final class ShardTable: @unchecked Sendable {
         locks?.unlock(index)
     }
 
+    func unlock(_ index: Int, admitsWaiters: Bool) {
+        unlock(index)
+        if admitsWaiters { locks?.admitWaiters(index) }
+    }
+
     /// Runs `body` on a shard under its lock.
     package func withShard<Result>(_ index: Int, _ body: (inout ShardPlane) -> Result) -> Result {
         let shard = lock(index)
@@ -152,6 +159,13 @@ package final class ShardTable: @unchecked Sendable {
     /// Runs `body` on every shard, one lock at a time.
     package func withEach(_ body: (inout ShardPlane) -> Void) {
         for index in 0..<count { withShard(index, body) }
+    }
+
+    /// `withShard` for one of many steps of background work. Workers that wait for the shard get it afterwards.
+    func step<Result>(_ index: Int, _ body: (inout ShardPlane) -> Result) -> Result {
+        let shard = lock(index)
+        defer { unlock(index, admitsWaiters: true) }
+        return body(&shard.pointee)
     }
 
     /// What a tenant has in all shards.

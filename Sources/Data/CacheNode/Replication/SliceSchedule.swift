@@ -8,6 +8,13 @@ struct SliceSchedule: ~Copyable {
         case place = 2
     }
 
+    /// A tick's progress through the slices.
+    struct Pass {
+        /// Otherwise it visits only the slices that wait for something.
+        let visitsAll: Bool
+        var start = 0
+    }
+
     /// For each slice its `Waiting`, and for how many there is some.
     private var due: SliceColumn<Waiting>
     private var dueCount = 0
