@@ -47,7 +47,12 @@ class FormationTest(ClusterTest):
         cluster.wait_ready()
         reports.append(f"ready {time.monotonic() - started:.2f} s after the last start")
         self.assertLess(time.monotonic() - started, FORMATION_SECONDS)
-        self.assertEqual(cluster.status("n1")["ring"]["slices"]["short"], 0)
+        # Readiness follows the cluster log. The status adds up the members' reports, which arrive later.
+        nodes.poll(
+            "no under-replicated slice",
+            started + FORMATION_SECONDS,
+            lambda: cluster.status("n1")["ring"]["slices"]["short"] == 0,
+        )
 
     def test_status_is_one_object_with_the_promised_names(self) -> None:
         cluster = self.cluster()
