@@ -64,14 +64,22 @@ extension Shard {
     /// leaves.
     mutating func makeRoomInIndex(_ hash: UInt64, now: Now) {
         guard index.needsWork(hash) else { return }
-        if index.needsSegment(hash), segments.freeCount <= Self.reserve { _ = makeFree(1, now: now) }
-        if index.work(hash, segments: &segments) { return }
+        // A split may leave the half of this hash without any slots, and that half then has to grow.
+        while growIndex(hash, now: now) {
+            if !index.isFull(hash) { return }
+        }
         while index.isFull(hash) {
             let position = index.position(hash)
             let page = index.page(at: position)
             if page.pointee.slotCount == 0 { return }
             evictFrom(page, now)
         }
+    }
+
+    /// Runs `HashIndex.work` once, and first frees a segment if that needs one.
+    private mutating func growIndex(_ hash: UInt64, now: Now) -> Bool {
+        if index.needsSegment(hash), segments.freeCount <= Self.reserve { _ = makeFree(1, now: now) }
+        return index.work(hash, segments: &segments)
     }
 
     /// Drops the least read item of a page.
