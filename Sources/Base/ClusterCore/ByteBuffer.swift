@@ -180,7 +180,10 @@ public struct ByteBuffer: ~Copyable {
 
     @usableFromInline
     mutating func grow(_ additional: Int) {
-        reallocate(max(capacity * 2, count + additional))
+        // Budgets count a buffer's bytes, but all of a reused large block is resident. An addition that at least doubles
+        // the bytes keeps the cost of copying linear without any spare room.
+        let isExact = additional >= max(count, BufferMemory.largeBytesMin)
+        reallocate(isExact ? count + additional : max(capacity * 2, count + additional))
     }
 
     @usableFromInline
