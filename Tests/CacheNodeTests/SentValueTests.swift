@@ -47,7 +47,16 @@ import Testing
         let sink = Sink(room: room)
         let client = client(sink)
         let rest = client.ask(request)
-        #expect((sink.calls > 0) == (request != "mg large s\r\n" && request != "mg large\r\n"))
+        let hasValue = request != "mg large s\r\n" && request != "mg large\r\n"
+        #expect((sink.calls > 0) == (hasValue && !request.hasPrefix("get small")))
         #expect(String(decoding: sink.taken, as: UTF8.self) + rest == self.client(nil).ask(request))
+    }
+
+    /// It may come from a replica, whose read permit is checked only at the end of the event-loop iteration.
+    @Test func `an earlier reply does not leave with a large value`() {
+        let sink = Sink(room: .max)
+        let rest = client(sink).ask("get small large\r\n")
+        #expect(sink.calls == 0)
+        #expect(rest.prefix(11) == "VALUE small")
     }
 }

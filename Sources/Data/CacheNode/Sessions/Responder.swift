@@ -124,7 +124,7 @@ struct Responder: ~Copyable, RouterDelegate {
     /// Answers a read with an item whose value is sent from the store. False, and nothing done, where there is no socket.
     @inline(never)
     private func send(_ item: ItemView, _ entry: Submitted, _ caller: Caller, _ now: Now) -> Bool {
-        guard let valueSender else { return false }
+        guard let valueSender, caller._withUnsafeGuaranteedRef({ $0.output.isEmpty }) else { return false }
         caller._withUnsafeGuaranteedRef {
             valueSender.answer(with: item, key: entry.pointee.frame.key, entry.pointee.details.format, $0, now)
         }
