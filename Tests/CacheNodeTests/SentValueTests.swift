@@ -1,10 +1,11 @@
 import CacheStore
 import ClusterCore
+import PeerProtocol
 import Testing
 
 @testable import CacheNode
 
-/// Large values that leave from the store.
+/// Large values that leave from the store or from another node's response.
 @Suite struct SentValueTests {
     /// A socket that takes so many bytes at once.
     private final class Sink: ValueSender {
@@ -36,7 +37,8 @@ import Testing
     ]
 
     private func client(_ sender: Sink?) -> TestClient {
-        let client = TestClient(TestWorker())
+        let client = TestClient(TestWorker(others: [Slice.index(of: KeyHash.hash(Array("far".utf8))): PeerNumber(2)]))
+        client.worker.connect(2)
         client.worker.plane.valueSender = sender
         _ = client.ask("set large 5 0 \(Self.value.utf8.count)\r\n\(Self.value)\r\nset small 0 0 1\r\n1\r\n")
         return client
@@ -50,6 +52,41 @@ import Testing
         let hasValue = request != "mg large s\r\n" && request != "mg large\r\n"
         #expect((sink.calls > 0) == (hasValue && !request.hasPrefix("get small")))
         #expect(String(decoding: sink.taken, as: UTF8.self) + rest == self.client(nil).ask(request))
+    }
+
+    private static let binaryGet: [UInt8] = [0x80, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 3] + repeatElement(0, count: 12)
+
+    /// Each with whether its first reply has the other node's value.
+    private static let forwarded: [(bytes: [UInt8], isSent: Bool)] =
+        [
+            ("get far", true), ("gats 0 far", true), ("get far far", true), ("get far large", true),
+            ("get far large far small", true), ("mg far v k Oabc", true),
+            ("mg far v\r\nmg none v q\r\nmg large v", true),
+            ("get small far", false), ("mg far s", false), ("me far", false),
+        ].map { (Array("\($0)\r\n".utf8), $1) } + [(binaryGet + "far".utf8, true)]
+
+    private func replies(to request: [UInt8], _ sink: Sink?, isReversed: Bool) throws -> [UInt8] {
+        let client = TestClient(client(sink).worker)
+        client.send(request)
+        let responses = try client.worker.takeForwarded().enumerated().map { ($1, Array("\($0)\(Self.value)".utf8)) }
+        for (request, value) in isReversed ? responses.reversed() : responses {
+            client.worker.respond(request, .hit, value, facts: ItemFacts())
+        }
+        #expect(client.worker.plane.requestCount == 0)
+        return (sink?.taken ?? []) + client.session.output.array()
+    }
+
+    /// With 20,021 bytes, the socket stops within the end of a text reply.
+    @Test(arguments: forwarded.indices, [0, 1, 30, 20_021, 1_000_000])
+    func `forwarded values arrive whole and in order however much the socket takes`(_ index: Int, _ room: Int) throws {
+        let request = Self.forwarded[index]
+        let expected = try replies(to: request.bytes, nil, isReversed: false)
+        for isReversed in [false, true] {
+            let sink = Sink(room: room)
+            let isSame = try replies(to: request.bytes, sink, isReversed: isReversed) == expected
+            #expect(isSame)
+            #expect((sink.calls > 0) == request.isSent)
+        }
     }
 
     /// It may come from a replica, whose read permit is checked only at the end of the event-loop iteration.

@@ -117,7 +117,11 @@ struct ReplyQueue: ~Copyable {
     private mutating func releaseHeld() {
         while placeCount > 0, places[0].isDone {
             let first = places[0]
-            output.buffer.append(UnsafeRawBufferPointer(rebasing: held.bytes[first.start..<first.end]))
+            if first.count > Self.heldBytesKept, first.count == held.count, output.isEmpty {
+                swap(&output.buffer, &held)
+            } else {
+                output.buffer.append(UnsafeRawBufferPointer(rebasing: held.bytes[first.start..<first.end]))
+            }
             heldBytes -= first.count
             dropFirst()
         }

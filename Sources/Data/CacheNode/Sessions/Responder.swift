@@ -121,14 +121,15 @@ struct Responder: ~Copyable, RouterDelegate {
         if entry.pointee.details.format.isLast { ResponseWriter.status(.end, to: &buffer) }
     }
 
-    /// Answers a read with an item whose value is sent from the store. False, and nothing done, where there is no socket.
+    /// Answers a read with an item whose value is sent from the store. Returns false if it has to be copied.
     @inline(never)
     private func send(_ item: ItemView, _ entry: Submitted, _ caller: Caller, _ now: Now) -> Bool {
-        guard let valueSender, caller._withUnsafeGuaranteedRef({ $0.output.isEmpty }) else { return false }
-        caller._withUnsafeGuaranteedRef {
-            valueSender.answer(with: item, key: entry.pointee.frame.key, entry.pointee.details.format, $0, now)
+        guard let valueSender else { return false }
+        let format = entry.pointee.details.format
+        let reply = ReplyView(format.style.language == .meta ? .told(item, item.facts(now: now)) : .hit(item))
+        return caller._withUnsafeGuaranteedRef {
+            valueSender.answer(with: reply, key: entry.pointee.frame.key, format, $0)
         }
-        return true
     }
 
     @inline(__always)
@@ -218,7 +219,9 @@ struct Responder: ~Copyable, RouterDelegate {
                 valueBytes: reply.value.count
             )
             if request.pointee.tag.place != nil, !session.isGone { scheduler.equip(session) }
+            let isSent = reply.value.count >= Self.sentBytesMin && send(reply, of: request, to: session)
             session.fill(request.pointee.tag.place) {
+                guard !isSent else { return }
                 request.pointee.tag.format.write(request.pointee.key, reply, timedOut: ending == .unserved, to: &$0)
             }
             budget.settle(session)
@@ -226,6 +229,20 @@ struct Responder: ~Copyable, RouterDelegate {
         }
         request.pointee.tag.session.release()
         if hasRoom { scheduler.resumeStarved() }
+    }
+
+    /// Sends a value directly from another node's response. Returns false if it has to be copied.
+    @inline(never)
+    private func send(
+        _ reply: ReplyView,
+        of request: UnsafeMutablePointer<PendingRequest<OwedReply>>,
+        to session: ClientSession
+    ) -> Bool {
+        // A read that was executed here may depend on a read permit.
+        guard case .forwarded = request.pointee.state, let valueSender, !session.isGone,
+            let place = request.pointee.tag.place, session.storage.pointee.replies.isNext(place)
+        else { return false }
+        return valueSender.answer(with: reply, key: request.pointee.key, request.pointee.tag.format, session)
     }
 
     func abandons(_ request: UnsafeMutablePointer<PendingRequest<OwedReply>>, _ now: Instant) -> Bool {

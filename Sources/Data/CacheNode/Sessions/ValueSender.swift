@@ -3,7 +3,7 @@ import ClusterCore
 import MemcacheProtocol
 import PeerProtocol
 
-// Large values on their way from the store to a client.
+// Large values on their way to a client, from the store or from another node's response.
 //
 // An answer is usually copied into the session's output and sent at the end of the turn. Of 64 KB that copy is a sixteenth of
 // the whole cost. So a large value is sent at once, from where it lies, while the shard's lock keeps it there: the kernel
@@ -26,42 +26,60 @@ package protocol ValueSender: AnyObject {
 }
 
 extension ValueSender {
-    /// Answers a read with an item whose value is sent from the store. The shard must be locked, and no answer may wait.
+    /// Answers a read with a hit. Returns false, and does nothing, if the reply has no value or the output is not empty.
+    ///
+    /// The reply must be due next. The shard of a value in the store must be locked.
     func answer(
-        with item: ItemView,
+        with reply: ReplyView,
         key: UnsafeRawBufferPointer,
         _ format: ReplyFormat,
-        _ session: ClientSession,
-        _ now: Now
-    ) {
-        var shown = item
-        shown.value = ItemValue(elsewhere: item.value.count)
-        let outcome: Outcome = format.style.language == .meta ? .told(shown, item.facts(now: now)) : .hit(shown)
+        _ session: ClientSession
+    ) -> Bool {
         let storage = session.storage
-        format.write(key, ReplyView(outcome), timedOut: false, to: &storage.pointee.replies.output.buffer)
-        guard format.style.language != .meta || format.style.wantsValue else { return }
-        let place = storage.pointee.replies.output.buffer.count - format.bytesBehindValue
+        guard storage.pointee.replies.output.isEmpty, format.showsValue(of: reply) else { return false }
+        var shown = reply
+        shown.value = ItemValue(elsewhere: reply.value.count)
+        format.write(key, shown, timedOut: false, to: &storage.pointee.replies.output.buffer)
         let bytes = storage.pointee.replies.output.buffer.bytes
+        let place = bytes.count - format.bytesBehindValue
         let sent = send(
-            UnsafeRawBufferPointer(rebasing: bytes[storage.pointee.replies.output.sentBytes..<place]),
-            item.value,
+            UnsafeRawBufferPointer(rebasing: bytes[..<place]),
+            reply.value,
             UnsafeRawBufferPointer(rebasing: bytes[place...]),
             to: session
         )
-        if sent == storage.pointee.replies.output.unsentBytes + item.value.count {
+        if sent == bytes.count + reply.value.count {
             storage.pointee.replies.output.removeAll()
-            return
+        } else {
+            storage.pointee.replies.output.buffer.insert(reply.value, at: place, droppingFirst: sent)
         }
-        // The kernel has no more room: the rest waits as any other answer does.
+        return true
+    }
+}
+
+extension ByteBuffer {
+    /// Inserts a value into a reply, and leaves out the first bytes of the result, which have been sent.
+    fileprivate mutating func insert(_ value: ItemValue, at place: Int, droppingFirst sent: Int) {
         let after = Array(bytes[place...])
-        storage.pointee.replies.output.buffer.truncate(to: place)
-        item.value.append(to: &storage.pointee.replies.output.buffer)
-        storage.pointee.replies.output.buffer.append(after)
-        storage.pointee.replies.output.consume(sent)
+        truncate(to: place)
+        removeFirst(min(sent, place))
+        var skipped = max(0, sent - place)
+        func appendRest(_ part: UnsafeRawBufferPointer) {
+            append(UnsafeRawBufferPointer(rebasing: part.dropFirst(skipped)))
+            skipped = max(0, skipped - part.count)
+        }
+        value.forEachPart(appendRest)
+        after.withUnsafeBytes(appendRest)
     }
 }
 
 extension ReplyFormat {
+    fileprivate func showsValue(of reply: ReplyView) -> Bool {
+        guard reply.status == .hit, command.isRead, refusal == nil else { return false }
+        return style.language != .meta
+            || (command == .metaGet && style.wantsValue && reply.head.facts?.isKnown == false)
+    }
+
     /// How many bytes an answer to a read has behind the value.
     fileprivate var bytesBehindValue: Int {
         switch style.language {
