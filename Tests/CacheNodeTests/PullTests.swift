@@ -92,6 +92,39 @@ extension TestCluster {
         #expect(cluster.look(0) { $0.counters.snapshotBytes } < 1000)
     }
 
+    enum EvictionTime: CaseIterable {
+        case beforeEqualOffer, beforeOffer, duringResync, beforeLogEntry
+    }
+
+    @Test(arguments: EvictionTime.allCases)
+    func `a returning replica gets back the read items that it has evicted`(time: EvictionTime) throws {
+        let cluster = try abandoned()
+        let (read, unread, now) = (KeyHash.hash(keys[0]), KeyHash.hash(keys[1]), cluster.now)
+        func evict(at times: EvictionTime...) throws {
+            guard times.contains(time) else { return }
+            for hash in [read, unread] {
+                cluster.change(1) { shard, _ in
+                    var eviction = Eviction(hash: hash, version: 0)
+                    shard.store.visit(hash: hash, now: now) { eviction.version = $0.version }
+                    _ = shard.store.evict(eviction, keepsRead: false, isRecorded: true, now: now)
+                }
+            }
+            cluster.advance(1)
+            try cluster.run()
+        }
+        cluster.request(0, .get, keys[0])
+        if time != .beforeEqualOffer { cluster.request(0, .set, keys[2], "new") }
+        try evict(at: .beforeEqualOffer, .beforeOffer)
+        try offerAgain(cluster)
+        try evict(at: .duringResync)
+        try cluster.pullOnce()
+        try evict(at: .beforeLogEntry)
+        #expect(cluster.recordProposals())
+        #expect(cluster.look(1) { $0.store.hasReadItem(hash: read, now: now) })
+        #expect(cluster.content(0).count == keys.count)
+        #expect(cluster.content(1).count == keys.count - 1)
+    }
+
     @Test func `a flush voids the changed keys`() throws {
         let cluster = try abandoned()
         cluster.request(0, .flush, [])

@@ -1,6 +1,6 @@
 /// An item that was evicted, identified so that a later write of its key is not mistaken for it.
 public struct Eviction: Hashable, Sendable {
-    /// Stands for an item that was read at another node and is missing here. No item has this version.
+    /// Stands for an item that is missing here, and is wanted if it was read at another node. No item has this version.
     public static let unknownVersion: UInt64 = 0
 
     public var hash: UInt64

@@ -38,6 +38,13 @@ extension Shard {
         return isFound
     }
 
+    /// Whether a hash has a live item that was read since its last cleaning.
+    public func hasReadItem(hash: UInt64, now: Now) -> Bool {
+        var isFound = false
+        visit(hash: hash, now: now) { isFound = isFound || (!$0.isTombstone && $0.frequency > 0) }
+        return isFound
+    }
+
     /// Whether evictions are recorded for `takeEvictions`.
     public var recordsEvictions: Bool {
         get { evictionLog.isEnabled }

@@ -11,6 +11,8 @@ import SliceTable
 //
 // Reports are best effort. They remove only the exact version that they name, and a miss is always safe. If one is lost,
 // the next access hint for the item shows the replica that it lacks it, and it reports that.
+//
+// A node that is not in sync yet does not make its primary evict. It only reports what it lacks, once its resync is complete.
 
 extension ShardPlane {
     /// Reports the evictions since the last call.
@@ -30,6 +32,10 @@ extension ShardPlane {
                 accesses.forEachListener(local, states) { note(eviction, for: $0) }
             } else if roles.isInSync(local) {
                 note(eviction, for: accesses.source(local))
+            } else if roles.isComplete(local) {
+                note(Eviction(hash: eviction.hash, version: Eviction.unknownVersion), for: accesses.source(local))
+            } else if placement.isOwner(slices.lowerBound + local), eviction.version != Eviction.unknownVersion {
+                noteMissing(eviction.hash)
             }
         }
         for (peer, items) in batches {
@@ -38,12 +44,21 @@ extension ShardPlane {
                 counters.evictionsDropped += UInt64(items.count)
                 continue
             }
-            counters.evictionsSent += UInt64(items.count)
-            for start in stride(from: 0, to: items.count, by: EvictionsFrame.countMax) {
-                turn.send(to: .peer(peer)) {
-                    EvictionsFrame.append(items[start...].prefix(EvictionsFrame.countMax), to: &$0)
-                }
-            }
+            report(items, to: .peer(peer), &turn)
+        }
+    }
+
+    /// Reports a slice's `MissingItems`. It must follow the acknowledgement that ends the resync, on the same link.
+    @inline(never)
+    mutating func reportMissing(of slice: Int, to target: Turn.Target, _ turn: inout Turn) {
+        let hashes = takeMissing(of: slice).filter { !store.hasItem(hash: $0, now: turn.now) }
+        report(hashes.map { InventoryEntry(hash: $0, version: Eviction.unknownVersion) }, to: target, &turn)
+    }
+
+    private mutating func report(_ items: [InventoryEntry], to target: Turn.Target, _ turn: inout Turn) {
+        counters.evictionsSent += UInt64(items.count)
+        for start in stride(from: 0, to: items.count, by: EvictionsFrame.countMax) {
+            turn.send(to: target) { EvictionsFrame.append(items[start...].prefix(EvictionsFrame.countMax), to: &$0) }
         }
     }
 
@@ -61,7 +76,7 @@ extension ShardPlane {
             }
             guard isReplica || accesses.source(local) == peer else { continue }
             if eviction.version == Eviction.unknownVersion {
-                if isReplica, store.hasItem(hash: eviction.hash, now: turn.now) {
+                if isReplica, store.hasReadItem(hash: eviction.hash, now: turn.now) {
                     restore(eviction.hash, at: peer, &turn)
                 }
                 continue

@@ -203,6 +203,7 @@ extension ShardPlane {
             reordering.replace(&state.pointee.source, with: nil)
             pulls.remove(slice)
             keepItems(of: slice)
+            _ = takeMissing(of: slice)
             // What a delayed flush has taken at an earlier holder is not to be seen again.
             store.settle(slice: slice, now: turn.now)
             state.pointee.servingSince = turn.now.instant
@@ -322,5 +323,6 @@ extension ShardPlane {
                 SliceMessage.learn(slice: slice, stream: offer.stream, inventory: inventory).append(to: &buffer)
             }
         }
+        if isEqual { reportMissing(of: slice, to: target, &turn) }
     }
 }

@@ -165,6 +165,7 @@ extension ShardPlane {
             AcknowledgementFrame(slice: slice, stream: entry.stream, sequence: sequence, position: position)
                 .append(to: &$0)
         }
+        if isComplete, !missing.isEmpty { reportMissing(of: slice, to: target, &turn) }
     }
 
     func refuse(_ slice: Int, _ stream: UInt64, _ target: Turn.Target, _ turn: inout Turn) {

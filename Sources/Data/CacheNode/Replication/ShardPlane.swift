@@ -59,6 +59,7 @@ package struct ShardPlane: ~Copyable {
     var replies: PendingReplies
     var reordering: ReorderBuffer
     private var drops = DropQueue()
+    private(set) var missing = MissingItems()
     private(set) var changes: ChangedKeys
     private var lastFlushes: LastFlushes
     private(set) var lastWrites: LastWrites
@@ -154,6 +155,7 @@ package struct ShardPlane: ~Copyable {
         let before = placement
         placement.follow(own: topology.own, copies: topology.copies, owners: topology.wanted)
         store.recordsEvictions = sharesEvictions
+        missing.keepSlices(where: placement.isOwner)
         if !placement.isEquivalent(to: before, in: slices, peers) || leadsUnownedSlices { schedule.markAllDue() }
     }
 
@@ -171,6 +173,7 @@ package struct ShardPlane: ~Copyable {
     /// Uses the frames of a cluster version from now on.
     package mutating func adopt(_ version: ClusterVersion) {
         pullsResyncs = version > .first
+        if !pullsResyncs { missing = MissingItems() }
         resyncs.totalMax = pullsResyncs ? configuration.pulledResyncsMax : configuration.learnersMax
         store.recordsEvictions = sharesEvictions
         schedule.markAllDue()
@@ -217,6 +220,10 @@ package struct ShardPlane: ~Copyable {
     mutating func dropItems(of slice: Int) { drops.add(slice) }
 
     mutating func keepItems(of slice: Int) { drops.cancel(slice) }
+
+    mutating func noteMissing(_ hash: UInt64) { if !missing.add(hash) { counters.evictionsDropped += 1 } }
+
+    mutating func takeMissing(of slice: Int) -> [UInt64] { missing.take(slice) }
 
     /// Records a write to a slice that was at `mark`.
     @inline(__always)

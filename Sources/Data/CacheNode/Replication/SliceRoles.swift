@@ -32,6 +32,9 @@ struct SliceRoles: ~Copyable {
     /// Whether the log names the node in any way.
     func isEngaged(_ local: Int) -> Bool { roles[local] & (Self.replica | Self.previous) != 0 }
 
+    /// Whether the node follows a stream without a resync.
+    func isComplete(_ local: Int) -> Bool { roles[local] & Self.complete != 0 }
+
     /// Whether the log lists the node, and it follows a stream without a resync.
     func isInSync(_ local: Int) -> Bool { ~roles[local] & (Self.replica | Self.complete) == 0 }
 
