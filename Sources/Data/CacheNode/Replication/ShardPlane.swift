@@ -248,8 +248,7 @@ package struct ShardPlane: ~Copyable {
         if resyncs.update(local, count: state.pointee.streams.resyncCount) { invalidateCensus() }
         let holder = refreshCopy(local)
         let listener = services.epoch(local) > 0 ? AccessReports.listener(of: state.pointee.streams) : holder
-        let source = state.pointee.source?.peer
-        accesses.update(local, listener: listener, source: source, expectsReplicas: expectsReplicas, &store)
+        accesses.update(local, listener: listener, source: state.pointee.source?.peer, &store)
     }
 
     mutating func invalidateCensus() { lastCensus = nil }
