@@ -38,7 +38,7 @@ extension Shard {
         return isFound
     }
 
-    /// Whether a hash has a live item that was read since its last cleaning.
+    /// Whether a hash has a live item that was read recently or is in the main pool.
     public func hasReadItem(hash: UInt64, now: Now) -> Bool {
         var isFound = false
         visit(hash: hash, now: now) { isFound = isFound || (!$0.isTombstone && $0.frequency > 0) }
