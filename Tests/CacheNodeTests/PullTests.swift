@@ -92,6 +92,20 @@ extension TestCluster {
         #expect(cluster.look(0) { $0.counters.snapshotBytes } < 1000)
     }
 
+    @Test(arguments: [false, true])
+    func `a returning replica learns which items were read in its absence`(isWritten: Bool) throws {
+        let cluster = try abandoned()
+        cluster.request(0, .get, keys[0])
+        if isWritten { cluster.request(0, .set, keys[2], "new") }
+        cluster.advance(0)
+        try offerAgain(cluster)
+        _ = try finish(cluster)
+        let read = keys.filter { key in
+            cluster.look(1) { $0.store.hasReadItem(hash: KeyHash.hash(key), now: cluster.now) }
+        }
+        #expect(read == [keys[0]])
+    }
+
     enum EvictionTime: CaseIterable {
         case beforeEqualOffer, beforeOffer, duringResync, beforeLogEntry
     }

@@ -10,8 +10,8 @@ import PeerProtocol
 //
 // Idea. The store notes the hash of an item whenever a read raises its frequency, which has two bits and so changes on
 // a part of the reads only. The clock's turn takes what was noted and tells whoever copies the item's slice; there the
-// frequency rises in the same way. Nothing waits for a hint and none is repeated: one that is lost, late or for
-// somebody else changes what a copy evicts, never what it answers.
+// frequency rises in the same way. Nothing waits for a hint: one that is lost, late, repeated or for somebody else
+// changes what a copy evicts, never what it answers.
 
 /// Sends a shard's reads to the other nodes that have its slices, and applies theirs.
 struct AccessReports: ~Copyable {
@@ -36,11 +36,13 @@ struct AccessReports: ~Copyable {
     private var sources: SliceColumn<UInt32>
     /// When reads that copies were not told of yet are told, however few.
     private var accessesDueAt = Instant(nanoseconds: 0)
+    private var recent: RecentReads
     private let firstSlice: Int
 
     init(slices: Range<Int>) {
         listeners = SliceColumn(repeating: .none, count: slices.count)
         sources = SliceColumn(repeating: 0, count: slices.count)
+        recent = RecentReads(slices: slices)
         firstSlice = slices.lowerBound
     }
 
@@ -73,15 +75,24 @@ struct AccessReports: ~Copyable {
 
     /// Follows from a change of role or streams: whether copies elsewhere have to be told of the slice's reads.
     ///
-    /// - Parameter source: the primary whose stream this node follows.
-    mutating func update(_ local: Int, listener peer: PeerNumber, source: PeerNumber?, _ store: inout Shard) {
+    /// - Parameters:
+    ///   - source: the primary whose stream this node follows.
+    ///   - expectsReplicas: reads are recorded even without a listener, for a replica that returns.
+    mutating func update(
+        _ local: Int,
+        listener peer: PeerNumber,
+        source: PeerNumber?,
+        expectsReplicas: Bool = false,
+        _ store: inout Shard
+    ) {
         sources[local] = source?.value ?? 0
         copiedCount += (peer == .none ? 0 : 1) - (listeners[local] == .none ? 0 : 1)
         listeners[local] = peer
-        guard store.recordsAccesses != (copiedCount > 0) else { return }
+        let records = copiedCount > 0 || expectsReplicas
+        guard store.recordsAccesses != records else { return }
         // A shard without copies elsewhere pays nothing for a read; and what it noted for copies that are gone is
         // nobody's any more.
-        store.recordsAccesses = copiedCount > 0
+        store.recordsAccesses = records
         store.takeAccesses { _ in }
     }
 
@@ -102,6 +113,7 @@ struct AccessReports: ~Copyable {
         var hashes: [UInt64] = []
         store.takeAccesses { hashes = Array($0) }
         for hash in hashes { listeners.prefetch(Slice.index(of: hash) - firstSlice) }
+        for hash in hashes { recent.note(hash) }
         // By peer, in the order in which they come up: a few of them, so that looking through all is fine.
         var batches: [(peer: PeerNumber, hashes: [UInt64])] = []
         func note(_ hash: UInt64, for peer: PeerNumber) {
@@ -113,6 +125,19 @@ struct AccessReports: ~Copyable {
         }
         for hash in hashes { forEachListener(Slice.index(of: hash) - firstSlice, states) { note(hash, for: $0) } }
         for batch in batches { Self.tell(batch.peer, batch.hashes, peers, &counters, &turn) }
+    }
+
+    /// Sends a slice's recent hints again, to a replica whose resync has just ended.
+    @inline(never)
+    func repeatHints(
+        of slice: Int,
+        to peer: PeerNumber,
+        _ peers: PeerDirectory,
+        _ counters: inout ShardPlane.Counters,
+        _ turn: inout Turn
+    ) {
+        let hashes = recent.hashes(of: slice)
+        if !hashes.isEmpty { Self.tell(peer, hashes, peers, &counters, &turn) }
     }
 
     private static func tell(

@@ -83,6 +83,9 @@ extension ShardPlane {
             position: position,
             state.pointee.view
         )
+        if isFirst, pullsResyncs, !state.pointee.view.row.copies.contains(state.pointee.streams.all[index].copy) {
+            accesses.repeatHints(of: slice, to: peer, peers, &counters, &turn)
+        }
         complete(slice, by: state.pointee.streams.all[index].copy, &turn)
         if isFirst || (!state.pointee.view.isHolder && state.pointee.answers.isEmpty) {
             settle(slice, &turn)

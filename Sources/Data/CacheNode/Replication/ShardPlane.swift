@@ -248,7 +248,8 @@ package struct ShardPlane: ~Copyable {
         if resyncs.update(local, count: state.pointee.streams.resyncCount) { invalidateCensus() }
         let holder = refreshCopy(local)
         let listener = services.epoch(local) > 0 ? AccessReports.listener(of: state.pointee.streams) : holder
-        accesses.update(local, listener: listener, source: state.pointee.source?.peer, &store)
+        let source = state.pointee.source?.peer
+        accesses.update(local, listener: listener, source: source, expectsReplicas: expectsReplicas, &store)
     }
 
     mutating func invalidateCensus() { lastCensus = nil }
