@@ -32,6 +32,8 @@ package struct ClusterRules: RuleSet {
     package var detectsPauses = true
     /// A voter counts a node's silence only while it runs itself and is in touch with a quorum.
     package var discountsVoterPauses = true
+    /// A non-voter pulls the log from another voter as soon as its source misses a ping.
+    package var replacesSilentLogSource = true
     /// Leases allow for clock slewing, not only for crystal drift.
     package var allowsForSlewing = true
     /// A write that is retried after its slice restarted empty gets an error.

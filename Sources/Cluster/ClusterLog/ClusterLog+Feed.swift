@@ -45,6 +45,16 @@ extension ClusterLog {
         }
     }
 
+    /// Pulls from a voter that has just answered a ping, if the present source is silent or no longer votes.
+    ///
+    /// A silent source may be about to be fenced, and the failover needs this node to apply that entry. A removed voter never
+    /// learns that its removal is committed, so a node that kept waiting for it would lose its lease.
+    mutating func replaceFailedSource(with voter: NodeID, among voters: VoterLists, _ now: Instant) {
+        guard let source = feed.source, feed.incoming == nil else { return }
+        let isSilent = configuration.clusterRules.replacesSilentLogSource && isOverdue(source, now)
+        if isSilent || !voters.contains(source) { (feed.source, feed.nextPull) = (voter, now) }
+    }
+
     /// Whom to ask while no voter has answered: those that may be voters, else members, which can name them.
     private var strangers: [NodeID] {
         let known = (appliedVoters.all + feed.hearsay).filter { $0 != id }

@@ -718,12 +718,13 @@ package struct ClusterLog: ~Copyable, Sendable {
         noteContact(voter, now)
         leaderByHearsay = pong.leader ?? leaderByHearsay
         if pong.leader != nil { leaderKnownAt = now }
-        // A voter that is being removed never learns that its removal is committed, and answers no more pings. A node
-        // that kept waiting for it would lose its lease.
-        if let source = feed.source, feed.incoming == nil, !pong.voters.contains(source), pong.voters.contains(voter) {
-            feed.source = voter
-            feed.nextPull = now
-        }
+        if pong.voters.contains(voter) { replaceFailedSource(with: voter, among: pong.voters, now) }
+    }
+
+    /// Whether a voter has left a ping unanswered.
+    func isOverdue(_ voter: NodeID, _ now: Instant) -> Bool {
+        guard let contact = contacts.first(where: { $0.voter == voter }) else { return true }
+        return now.milliseconds(since: contact.heard) >= configuration.leases.overdueMilliseconds
     }
 
     func isInContact(with voter: NodeID) -> Bool { contacts.contains { $0.voter == voter } }

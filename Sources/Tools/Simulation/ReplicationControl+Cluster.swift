@@ -112,6 +112,12 @@ extension ReplicationControl {
             like: "all nodes pause"
         ),
         ReplicationControl(
+            "silentLogSource",
+            NodeRules(cluster: .without(\.replacesSilentLogSource)),
+            breaks: .promptReads,
+            like: "reads during a failover with two replicas"
+        ),
+        ReplicationControl(
             "slewAllowance",
             NodeRules(cluster: .without(\.allowsForSlewing)),
             breaks: .oneHolder,
