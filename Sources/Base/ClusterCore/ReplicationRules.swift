@@ -54,6 +54,10 @@ package struct ReplicationRules: RuleSet {
     package var resyncsWithinWindow = true
     /// The nodes that have a slice report their evictions to each other.
     package var sharesEvictions = true
+    /// When its resync ends, a replica reports the items that it has evicted meanwhile.
+    package var reportsMissingItems = true
+    /// When a replica's resync ends, its primary repeats the recent access hints.
+    package var repeatsAccessHints = true
     /// A drain ends only when other nodes have all of the node's slices.
     package var drainsCompletely = true
     /// The ring orders its members by id, not by when this node met them.

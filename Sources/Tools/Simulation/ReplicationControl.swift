@@ -239,6 +239,20 @@ package struct ReplicationControl: Sendable {
             in: "nodes=3 replicas=1 clients=40 keys=4000 values=4000 memory=1500000; run 3000; compareReplicas"
         ),
         ReplicationControl(
+            "missingItemsAreReported",
+            NodeRules(.without(\.reportsMissingItems)),
+            breaks: .equalReplicas,
+            in: "nodes=3 replicas=1 clients=40 keys=4000 values=4000 memory=1500000; run 2000; pause n1; run 1600; "
+                + "stopWrites; resume n1; settle 60000; compareReadItems"
+        ),
+        ReplicationControl(
+            "accessHintsAreRepeated",
+            NodeRules(.without(\.repeatsAccessHints)),
+            breaks: .equalReplicas,
+            in: "nodes=3 replicas=1 clients=40 keys=8000; run 1000; stopWrites; run 100; pause n1; run 2000; "
+                + "resume n1; settle 60000; compareFrequencies"
+        ),
+        ReplicationControl(
             "drainHandsOver",
             NodeRules(.without(\.drainsCompletely)),
             breaks: .fullDrain,

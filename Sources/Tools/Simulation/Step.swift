@@ -69,6 +69,8 @@ extension Scenario.Step {
         case .bearLoad(let milliseconds): "bearLoad \(milliseconds)"
         case .watchResync(let milliseconds): "watchResync \(milliseconds)"
         case .compareReplicas: "compareReplicas"
+        case .compareReadItems: "compareReadItems"
+        case .compareFrequencies: "compareFrequencies"
         case .slowDisk(let milliseconds, let nodes): "slowDisk \(milliseconds) \(names(nodes))"
         case .setClock(let node, let error): "setClock \(name(node)) \(error)"
         case .slewClock(let node, let thousandths): "slewClock \(name(node)) \(thousandths)"
@@ -145,6 +147,8 @@ extension Scenario.Step {
         case "bearLoad": self = .bearLoad(try words.number("a time"))
         case "watchResync": self = .watchResync(try words.number("a time"))
         case "compareReplicas": self = .compareReplicas
+        case "compareReadItems": self = .compareReadItems
+        case "compareFrequencies": self = .compareFrequencies
         case "slowDisk": self = .slowDisk(try words.number("a time"), try words.nodes())
         case "setClock":
             let limit = MachineClock.errorMillisecondsMax
@@ -185,8 +189,8 @@ extension Scenario.Step {
         case .run, .settle, .addNode, .heal, .flushAll, .flushOther, .flushLater, .loss, .lossOfAll, .slow, .late,
             .beginStrict,
             .endStrict, .beginTimes, .endTimes, .startAll, .removeClones, .allowSecondCluster, .awaitService,
-            .keepLeases, .awaitVersion, .awaitReplicas, .bearLoad, .watchResync, .compareReplicas, .saveOnStop,
-            .endReadTimes, .stopWrites, .restartGateways, .pauseGateways:
+            .keepLeases, .awaitVersion, .awaitReplicas, .bearLoad, .watchResync, .compareReplicas, .compareReadItems,
+            .compareFrequencies, .saveOnStop, .endReadTimes, .stopWrites, .restartGateways, .pauseGateways:
             []
         }
     }

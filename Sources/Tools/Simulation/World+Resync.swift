@@ -27,7 +27,8 @@ extension World {
     }
 
     /// Lets the clients pause. Fails if the replicas lack more than a hundredth of their primaries' items then.
-    func compareReplicas() {
+    /// Items below the given read frequencies are ignored.
+    func compareReplicas(primaryFrequencyMin: Int = 0, replicaFrequencyMin: Int = 0) {
         finishWorkload()
         run(milliseconds: 500)
         var (total, missing) = (0, 0)
@@ -37,12 +38,12 @@ extension World {
                 shard.holdings { slice, _ in served.append((slice, shard.copies(of: slice) ?? [])) }
             }
             for (slice, replicas) in served {
-                let items = hashes(of: slice, at: process)
+                let items = hashes(of: slice, at: process, frequencyMin: primaryFrequencyMin)
                 for replica in replicas {
                     let id = process.control.topology.peer(replica)?.life.node
                     guard let other = runningMembers.first(where: { $0.node.id == id }) else { continue }
                     total += items.count
-                    missing += items.subtracting(hashes(of: slice, at: other)).count
+                    missing += items.subtracting(hashes(of: slice, at: other, frequencyMin: replicaFrequencyMin)).count
                 }
             }
         }
@@ -51,11 +52,11 @@ extension World {
         startWorkload()
     }
 
-    private func hashes(of slice: Int, at process: Process) -> Set<UInt64> {
+    private func hashes(of slice: Int, at process: Process, frequencyMin: Int) -> Set<UInt64> {
         var hashes: Set<UInt64> = []
         process.shards.withShard(process.shards.index(of: slice)) { shard in
             _ = shard.store.scan(slice: slice, from: 0, now: now(process)) { item in
-                if !item.isTombstone { hashes.insert(item.hash) }
+                if !item.isTombstone, item.frequency >= frequencyMin { hashes.insert(item.hash) }
                 return true
             }
         }

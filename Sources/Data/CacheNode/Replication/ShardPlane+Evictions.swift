@@ -32,6 +32,8 @@ extension ShardPlane {
                 accesses.forEachListener(local, states) { note(eviction, for: $0) }
             } else if roles.isInSync(local) {
                 note(eviction, for: accesses.source(local))
+            } else if !configuration.rules.reportsMissingItems {
+                continue
             } else if roles.isComplete(local) {
                 note(Eviction(hash: eviction.hash, version: Eviction.unknownVersion), for: accesses.source(local))
             } else if placement.isOwner(slices.lowerBound + local), eviction.version != Eviction.unknownVersion {

@@ -83,7 +83,9 @@ extension ShardPlane {
             position: position,
             state.pointee.view
         )
-        if isFirst, pullsResyncs, !state.pointee.view.row.copies.contains(state.pointee.streams.all[index].copy) {
+        if isFirst, pullsResyncs, configuration.rules.repeatsAccessHints,
+            !state.pointee.view.row.copies.contains(state.pointee.streams.all[index].copy)
+        {
             accesses.repeatHints(of: slice, to: peer, peers, &counters, &turn)
         }
         complete(slice, by: state.pointee.streams.all[index].copy, &turn)
