@@ -147,7 +147,7 @@ import Testing
         }
     }
 
-    @Test(arguments: stride(from: 2000, to: 2500, by: 70))
+    @Test(arguments: Array(stride(from: 2000, to: 2500, by: 70)))
     func `a non-voter learns at once that the voter it pulled from is fenced`(start: Int) throws {
         let nodes = try Nodes(voters: 3, others: 1)
         nodes.pass(start)
