@@ -1,6 +1,7 @@
-import CacheStore
 import ClusterCore
 import Testing
+
+@testable import CacheStore
 
 @Suite struct CompactionTests {
     @Test(arguments: [false, true])
@@ -31,5 +32,50 @@ import Testing
         for number in removed { put(number) }
         let kept = Double(shard.statistics.items) / Double(count)
         #expect(isPreferred ? kept > 0.99 : kept < 0.9, "kept \(kept)")
+    }
+
+    /// Writes `k0`, `k1` and so on until the first eviction, and returns the numbers of those that are left.
+    private func fill(_ bench: inout Bench, value: String) -> Range<Int> {
+        var count = 0
+        while bench.shard.statistics.evictions == 0 {
+            _ = bench.run(Request(.set, "k\(count)", value))
+            count += 1
+        }
+        return Int(bench.shard.statistics.evictions)..<count
+    }
+
+    private func remove(_ number: Int, _ bench: inout Bench) {
+        let hash = Array("k\(number)".utf8).withUnsafeBytes { bench.shard.hash($0) }
+        bench.shard.remove(hash: hash)
+    }
+
+    /// On a node of a cluster, evictions at other nodes leave segments with only the read items.
+    @Test func `a flood of large values spares read items that compaction has brought together`() {
+        var bench = Bench(configuration: StoreConfiguration(memoryBytes: 32 << 20))
+        let numbers = fill(&bench, value: String(repeating: "v", count: 1000))
+        let read = numbers.filter { $0 % 5 == 0 }
+        for number in read { _ = bench.value("k\(number)") }
+        for number in numbers where number % 5 != 0 { remove(number, &bench) }
+        let large = String(repeating: "v", count: 500_000)
+        // Overwriting the first values frees the segments between those of the read items.
+        for number in Array(0..<45) + Array(0..<150) { _ = bench.run(Request(.set, "large\(number)", large)) }
+        let lost = read.count { bench.value("k\($0)") == nil }
+        #expect(lost == 0)
+    }
+
+    @Test(arguments: [8, 12, 24])
+    func `a long compaction does not make the next eviction take read items`(segments: Int) {
+        var bench = Bench(configuration: StoreConfiguration(memoryBytes: 32 << 20))
+        let numbers = fill(&bench, value: String(repeating: "v", count: 60))
+        let read = numbers.prefix(10_000).filter { $0 % 10 == 0 }
+        for number in read { _ = bench.value("k\(number)") }
+        let inSegment = numbers.count / bench.shard.segments.small.count
+        for number in numbers.dropFirst(20_000).prefix(segments * inSegment) where number % 14 == 0 {
+            remove(number, &bench)
+        }
+        bench.shard.prefersCompaction = true
+        _ = bench.run(Request(.set, "large", String(repeating: "v", count: 500_000)))
+        let lost = read.count { bench.value("k\($0)") == nil }
+        #expect(lost == 0)
     }
 }

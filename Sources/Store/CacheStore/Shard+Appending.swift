@@ -109,17 +109,17 @@ extension Shard {
         let wanted = count + (segments.count < 32 ? 1 : Self.reserve)
         // Beyond this even the dropping of items does not help.
         let hopeless = Self.cleanedInVainMax + segments.count * layout.segmentBytes / Record.headerBytes
-        var inVain = 0
+        var (inVain, examined) = (0, 0)
         var best = segments.freeCount
         while segments.freeCount < wanted {
             // Where all items were read, moving them wins nothing: then they go without a look.
-            let weight = cleanSome(isForced: inVain >= Self.cleanedInVainMax, now: now)
+            let weight = cleanSome(examined: &examined, now: now)
             if weight == 0, !shrinkIndex(), !dropOldestTombstones(now: now) { return false }
             inVain += weight
             // What moves takes a segment before its own becomes free: that is none won.
             if segments.freeCount > best {
                 best = segments.freeCount
-                inVain = 0
+                (inVain, examined) = (0, 0)
             }
             if inVain > hopeless { return false }
         }

@@ -7,7 +7,7 @@ struct Cleaning {
     enum Purpose: UInt8 {
         /// Its time has come: what was touched since moves on.
         case expired
-        /// It is thin: what lives moves on as it is.
+        /// It is sparse: live items move, and keep their frequency.
         case compact
         /// S3-FIFO: what was read moves to main, the rest leaves.
         case evict
@@ -42,9 +42,15 @@ extension Shard {
     }
 
     /// Cleans a batch of records; returns what they weigh, and 0 where there is nothing to clean.
-    mutating func cleanSome(isForced: Bool, now: Now) -> Int {
+    ///
+    /// - Parameter examined: the weight of the records considered for eviction so far. From `cleanedInVainMax` on, read items
+    ///   are evicted too. Compaction does not add to it, because it does not show that unread items are scarce.
+    mutating func cleanSome(examined: inout Int, now: Now) -> Int {
         if cleaning == nil { cleaning = nextCleaning(now) }
-        return cleaning == nil ? 0 : cleanBatch(isForced: isForced, limit: .max, now: now)
+        guard let purpose = cleaning?.purpose else { return 0 }
+        let weight = cleanBatch(isForced: examined >= Self.cleanedInVainMax, limit: .max, now: now)
+        if purpose == .evict { examined += weight }
+        return weight
     }
 
     /// Which segment to clean: one that is expired, one that is thin, or the oldest of the pool that has too much.
@@ -185,11 +191,12 @@ extension Shard {
         }
         let isMain = Slot.isMain(slot.pointee)
         let frequency = Slot.frequency(slot.pointee)
+        let isRead = frequency >= (isMain ? 1 : configuration.promotionHits)
         switch purpose {
         case .expired, .compact:
-            if move(work, expiry: record.expiry, to: isMain ? .main : .small, slot, frequency, now) { return }
+            // Left in the small pool, read items would form runs that are too long for one write to promote.
+            if move(work, expiry: record.expiry, to: isMain || isRead ? .main : .small, slot, frequency, now) { return }
         case .evict:
-            let isRead = frequency >= (isMain ? 1 : configuration.promotionHits)
             if isRead, !isForced, move(work, expiry: record.expiry, to: .main, slot, isMain ? frequency - 1 : 0, now) {
                 return
             }
@@ -211,18 +218,16 @@ extension Shard {
             return
         }
         let isMain = Slot.isMain(slot.pointee)
-        var pool: Slot.Kind = isMain ? .main : .small
+        let isRead = Slot.frequency(slot.pointee) >= (isMain ? 1 : configuration.promotionHits)
         if purpose == .evict {
             // The head's account is settled when the head's own segment is cleaned.
             let isMainSegment = segments.rows[Int(segments.segment(of: work.location))].role == .main
-            let isRead = Slot.frequency(slot.pointee) >= (isMain ? 1 : configuration.promotionHits)
             guard !isForced, isRead || isMain && !isMainSegment else {
                 evict(slot, work.hash, now)
                 return
             }
-            pool = .main
         }
-        guard let location = moveBytes(work, expiry: head.expiry, to: pool, now) else {
+        guard let location = moveBytes(work, expiry: head.expiry, to: isMain || isRead ? .main : .small, now) else {
             evict(slot, work.hash, now)
             return
         }
