@@ -243,7 +243,7 @@ package struct ReplicationControl: Sendable {
             NodeRules(.without(\.reportsMissingItems)),
             breaks: .equalReplicas,
             in: "nodes=3 replicas=1 clients=40 keys=4000 values=4000 memory=1500000; run 2000; pause n1; run 1600; "
-                + "stopWrites; resume n1; settle 60000; compareReadItems"
+                + "stopWrites; resume n1; settle 60000; compareReadItems n1"
         ),
         ReplicationControl(
             "accessHintsAreRepeated",

@@ -116,9 +116,10 @@ package struct Scenario: Sendable {
         case watchResync(UInt64)
         /// The replicas have nearly all items that their primaries have.
         case compareReplicas
-        /// The replicas have nearly all items that were read at their primaries.
-        case compareReadItems
-        /// Nearly all of those count as read at the replicas too.
+        /// The node's replicas have nearly all items that were read at their primaries. The reverse need not hold after
+        /// an absence: the node may still have items that the others evicted meanwhile.
+        case compareReadItems(Int)
+        /// Nearly all items that were read at their primaries count as read at the replicas too.
         case compareFrequencies
         /// Of the running members, exactly these have been fenced since their process started.
         case expectFenced([Int])
@@ -356,7 +357,7 @@ extension Scenario {
         case .bearLoad(let milliseconds): world.bearLoad(milliseconds: milliseconds)
         case .watchResync(let milliseconds): world.watchResync(milliseconds: milliseconds)
         case .compareReplicas: world.compareReplicas()
-        case .compareReadItems: world.compareReplicas(primaryFrequencyMin: 1)
+        case .compareReadItems(let index): world.compareReplicas(at: index, primaryFrequencyMin: 1)
         case .compareFrequencies: world.compareReplicas(primaryFrequencyMin: 1, replicaFrequencyMin: 1)
         case .expectFenced(let indices): world.expectFenced(indices)
         case .expectContinued(let index): world.expectContinued(index)

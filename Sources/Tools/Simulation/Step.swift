@@ -69,7 +69,7 @@ extension Scenario.Step {
         case .bearLoad(let milliseconds): "bearLoad \(milliseconds)"
         case .watchResync(let milliseconds): "watchResync \(milliseconds)"
         case .compareReplicas: "compareReplicas"
-        case .compareReadItems: "compareReadItems"
+        case .compareReadItems(let node): "compareReadItems \(name(node))"
         case .compareFrequencies: "compareFrequencies"
         case .slowDisk(let milliseconds, let nodes): "slowDisk \(milliseconds) \(names(nodes))"
         case .setClock(let node, let error): "setClock \(name(node)) \(error)"
@@ -147,7 +147,7 @@ extension Scenario.Step {
         case "bearLoad": self = .bearLoad(try words.number("a time"))
         case "watchResync": self = .watchResync(try words.number("a time"))
         case "compareReplicas": self = .compareReplicas
-        case "compareReadItems": self = .compareReadItems
+        case "compareReadItems": self = .compareReadItems(try words.node())
         case "compareFrequencies": self = .compareFrequencies
         case "slowDisk": self = .slowDisk(try words.number("a time"), try words.nodes())
         case "setClock":
@@ -176,6 +176,7 @@ extension Scenario.Step {
             .drain(let node), .undrain(let node), .form(let node), .releaseBrake(let node), .stop(let node),
             .awaitEnd(let node, _), .wipe(let node), .backUp(let node), .restore(let node), .clone(let node),
             .replaceMachine(let node), .freeze(let node), .expectNoLease(let node), .expectContinued(let node),
+            .compareReadItems(let node),
             .finalize(let node), .holdUpgrade(let node), .resumeUpgrade(let node), .setClock(let node, _),
             .slewClock(let node, _), .install(let node, _), .restart(let node), .awaitSuccessor(let node, _),
             .loseSavedStore(let node):
@@ -189,7 +190,7 @@ extension Scenario.Step {
         case .run, .settle, .addNode, .heal, .flushAll, .flushOther, .flushLater, .loss, .lossOfAll, .slow, .late,
             .beginStrict,
             .endStrict, .beginTimes, .endTimes, .startAll, .removeClones, .allowSecondCluster, .awaitService,
-            .keepLeases, .awaitVersion, .awaitReplicas, .bearLoad, .watchResync, .compareReplicas, .compareReadItems,
+            .keepLeases, .awaitVersion, .awaitReplicas, .bearLoad, .watchResync, .compareReplicas,
             .compareFrequencies, .saveOnStop, .endReadTimes, .stopWrites, .restartGateways, .pauseGateways:
             []
         }

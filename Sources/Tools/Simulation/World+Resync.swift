@@ -27,8 +27,8 @@ extension World {
     }
 
     /// Lets the clients pause. Fails if the replicas lack more than a hundredth of their primaries' items then.
-    /// Items below the given read frequencies are ignored.
-    func compareReplicas(primaryFrequencyMin: Int = 0, replicaFrequencyMin: Int = 0) {
+    /// Items below the given read frequencies are ignored. With `index`, only that node's replicas count.
+    func compareReplicas(at index: Int? = nil, primaryFrequencyMin: Int = 0, replicaFrequencyMin: Int = 0) {
         finishWorkload()
         run(milliseconds: 500)
         var (total, missing) = (0, 0)
@@ -42,6 +42,7 @@ extension World {
                 for replica in replicas {
                     let id = process.control.topology.peer(replica)?.life.node
                     guard let other = runningMembers.first(where: { $0.node.id == id }) else { continue }
+                    guard index == nil || other.node.index == index else { continue }
                     total += items.count
                     missing += items.subtracting(hashes(of: slice, at: other, frequencyMin: replicaFrequencyMin)).count
                 }
