@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import json
+import os
 import pathlib
 import subprocess
 import tempfile
+import threading
+import time
 import unittest
 
 import skips
@@ -14,6 +17,7 @@ from documents import TOP
 from harness import bench, bench_overload, bench_trial
 from harness.bench_cases import OVERLOAD
 from harness.bench_figures import Figure
+from harness.bench_servers import run_seconds
 from harness.full_cache import MISSING, Census
 from harness.nodes import ClusterError
 
@@ -30,6 +34,18 @@ class OverloadCasesTest(unittest.TestCase):
     def test_a_missing_item_is_a_figure_and_a_changed_one_is_a_failure(self) -> None:
         self.assertEqual(bench_trial.survival(Census([1, 2]), Census([1, MISSING])).lost, 1)
         self.assertRaises(ClusterError, bench_trial.survival, Census([1, 2]), Census([1, 3]))
+
+    def test_cpu_time_includes_threads_that_have_exited(self) -> None:
+        def spin() -> None:
+            while time.thread_time() < 0.05:
+                pass
+
+        before = run_seconds(os.getpid())
+        for _ in range(4):
+            thread = threading.Thread(target=spin)
+            thread.start()
+            thread.join()
+        self.assertGreaterEqual(run_seconds(os.getpid()) - before, 0.2)
 
     @support.long
     def test_the_cases_that_the_smoke_run_leaves_out_work_with_encryption(self) -> None:

@@ -6,6 +6,7 @@ Every process is ended by its pid when its context ends, and by the kernel when 
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import dataclasses
 import os
 import pathlib
@@ -442,9 +443,11 @@ def resident_bytes(pid: int) -> int:
 
 
 def run_seconds(pid: int) -> float:
-    """How long a process has run on any core, over all threads that it has."""
-    tasks = pathlib.Path(f"/proc/{pid}/task")
-    return sum(int((task / "schedstat").read_text().split()[0]) for task in tasks.iterdir()) / 1e9
+    """The CPU time of a process, including its threads that have exited."""
+    clock = ctypes.c_int()
+    if error := ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock)):
+        raise ClusterError(f"cannot read the CPU time of process {pid}: {os.strerror(error)}")
+    return time.clock_gettime(clock.value)
 
 
 def statistics(address: str) -> dict[str, str]:

@@ -166,7 +166,7 @@ package final class LoadRun {
         var times: [UInt64] = []
         for process in processes {
             guard let time = ProcessTime.nanoseconds(of: process) else {
-                throw LoadError("cannot read the CPU time of process \(process) from /proc: is it still running?")
+                throw LoadError("cannot read the CPU time of process \(process): is it still running?")
             }
             times.append(time)
         }
