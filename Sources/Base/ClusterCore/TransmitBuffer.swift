@@ -67,8 +67,8 @@ public struct TransmitBuffer: ~Copyable {
 public struct BufferPool: ~Copyable {
     /// Room of a new buffer, in bytes.
     public static let bufferBytes = 16 * 1024
-    /// The largest buffer that is kept, in bytes.
-    public static let bufferBytesMax = 1024 * 1024
+    /// The largest buffer that is kept, in bytes. Larger ones go to the cache that all threads share.
+    public static let bufferBytesMax = 256 * 1024
     /// The most bytes of unused buffers that any pool keeps; more go back to the allocator.
     public static let idleBytesMax = 8 * 1024 * 1024
     /// Buffers that nobody uses, at most.
