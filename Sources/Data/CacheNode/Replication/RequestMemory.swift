@@ -1,3 +1,4 @@
+import CacheStore
 import ClusterCore
 import DequeModule
 import PeerProtocol
@@ -50,6 +51,12 @@ struct RequestMemory: Sendable {
         newest = Array(repeating: 0, count: slices.count)
         recordedSince = Array(repeating: Instant(nanoseconds: 0), count: slices.count)
         firstSlice = slices.lowerBound
+    }
+
+    /// Prefetches what `note` reads of a slice.
+    @inline(__always)
+    func prefetch(_ local: Int) {
+        newest.withUnsafeBufferPointer { if let start = $0.baseAddress { Prefetch.read(start + local) } }
     }
 
     mutating func note(_ entry: Entry) {

@@ -24,6 +24,7 @@ extension ShardPlane {
         }
         guard isWrite else { return }
         services.prefetchAnswerer(local)
+        requests.prefetch(local)
         Prefetch.read(whole: states + local)
     }
 
