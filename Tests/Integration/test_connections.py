@@ -12,6 +12,7 @@ import time
 
 import skips
 from harness import nodes
+from harness.bench_servers import run_seconds
 from harness.nodes import Cluster, Node
 from support import ClusterTest
 
@@ -83,8 +84,7 @@ def resident_bytes(node: Node) -> int:
 
 def processor_seconds(node: Node) -> float:
     assert node.process is not None
-    tasks = pathlib.Path(f"/proc/{node.process.pid}/task").iterdir()
-    return sum(int(task.joinpath("schedstat").read_text().split()[0]) for task in tasks) / 1e9
+    return run_seconds(node.process.pid)
 
 
 class ConnectionTest(ClusterTest):
