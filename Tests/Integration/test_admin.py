@@ -12,7 +12,7 @@ import tempfile
 import time
 
 import support
-from harness import nodes, ports
+from harness import clocks, nodes, ports
 from support import ClusterTest
 from test_tls import Authority
 
@@ -153,6 +153,25 @@ class AdminTest(ClusterTest):
             self.assertEqual(code, 5, said)
             self.assertIn("certificate verify failed", said)
         self.assertEqual(status("-n", node.admin_address)[0], 5)
+
+    def test_a_command_keeps_its_exit_code_while_its_tls_connection_is_still_closing(self) -> None:
+        directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="henge-admin-")))
+        authority = Authority(directory, "authority")
+        certificate = str(authority.sign("henge", into="admin.pem"))
+        arguments = ("--admin-tls-certificate", certificate, "--admin-tls-key", certificate)
+        cluster = self.cluster(1, start=False, seeds=False, arguments=arguments)
+        cluster.start_all()
+        self.assertEqual(cluster.run("status", "--wait", "--timeout", "30s", via="n1").returncode, 0)
+        library = clocks.build(directory, pathlib.Path(__file__).resolve().with_name("slow_close.c"))
+        port = cluster.nodes[0].admin_address.rpartition(":")[2]
+        command = [support.henge, "reload", "-n", f"https://127.0.0.1:{port}", "--ca", str(authority.certificate)]
+        pauses = 0
+        for lock in range(1, 15):
+            variables = {"LD_PRELOAD": str(library), "PAUSE_AT_LOCK": str(lock), "HENGE_TOKEN": "henge_guess"}
+            done = subprocess.run(command, env={**os.environ, **variables}, capture_output=True, text=True, timeout=30)
+            self.assertEqual(done.returncode, REFUSED, f"lock {lock}: {done.stderr}")
+            pauses += "paused" in done.stderr
+        self.assertGreater(pauses, 0)
 
     def test_a_key_that_everybody_can_read_is_refused(self) -> None:
         with tempfile.TemporaryDirectory(prefix="henge-admin-") as directory:

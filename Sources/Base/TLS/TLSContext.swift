@@ -70,7 +70,7 @@ package final class TLSContext: @unchecked Sendable {
 
     /// Reads certificate and key. Throws what is wrong with them, and in which file.
     package init(_ identity: TLSIdentity) throws(TLSError) {
-        guard let context = SSL_CTX_new(TLS_server_method()) else { throw .last("cannot initialize TLS") }
+        let context = try Self.makeContext(TLS_server_method())
         do throws(TLSError) {
             expiresAt = try Self.prepare(context, identity)
         } catch {
@@ -83,8 +83,7 @@ package final class TLSContext: @unchecked Sendable {
 
     /// For whoever connects and trusts anybody: a load generator.
     package init() throws(TLSError) {
-        guard let context = SSL_CTX_new(TLS_client_method()) else { throw .last("cannot initialize TLS") }
-        self.context = context
+        context = try Self.makeContext(TLS_client_method())
         isServer = false
         expiresAt = 0
     }
@@ -93,8 +92,7 @@ package final class TLSContext: @unchecked Sendable {
     ///
     /// - Parameter authority: a PEM file with them; nil: those that this system trusts.
     package init(authority: String?) throws(TLSError) {
-        guard let context = SSL_CTX_new(TLS_client_method()) else { throw .last("cannot initialize TLS") }
-        self.context = context
+        context = try Self.makeContext(TLS_client_method())
         isServer = false
         expiresAt = 0
         ERR_clear_error()
@@ -108,6 +106,15 @@ package final class TLSContext: @unchecked Sendable {
     }
 
     deinit { SSL_CTX_free(context) }
+
+    /// Every use of OpenSSL starts here.
+    private static func makeContext(_ method: OpaquePointer?) throws(TLSError) -> OpaquePointer {
+        // By default `exit` frees OpenSSL's global state, which crashes any thread that is still closing a connection.
+        guard OPENSSL_init_ssl(UInt64(OPENSSL_INIT_NO_ATEXIT), nil) == 1, let context = SSL_CTX_new(method) else {
+            throw .last("cannot initialize TLS")
+        }
+        return context
+    }
 
     private static func prepare(_ context: OpaquePointer, _ identity: TLSIdentity) throws(TLSError) -> Int64 {
         ERR_clear_error()
