@@ -59,4 +59,19 @@ import Testing
         sent.append(peers.takeReportChange())
         #expect(sent == [true, false, true, true])
     }
+
+    @Test func `unsettled slices count as reported from one sent report until the next`() {
+        var peers = PeerTable.sample(members: 2)
+        var report = NodeReport()
+        report.primaries = 2
+        var reported: [Bool] = []
+        for settled: UInt32 in [1, 2] {
+            report.settled = settled
+            peers.note(report, of: PeerTable.ownIndex)
+            reported.append(peers.hasReportedUnsettled)
+            _ = peers.takeReportChange()
+            reported.append(peers.hasReportedUnsettled)
+        }
+        #expect(reported == [false, true, true, false])
+    }
 }

@@ -26,7 +26,7 @@ struct Restart: ContextCommand {
 
     /// How long the task may be out of sight before the command gives up.
     private static let silenceSecondsMax = 15
-    private static let pollMilliseconds = 100
+    private static let pollMilliseconds = 50
 
     func validate() throws {
         guard [target != nil, all, dryRun].count(where: \.self) <= 1 else {

@@ -44,7 +44,7 @@ package struct ControlConfiguration: Sendable {
     package var quietTickMilliseconds: UInt64 = 60
     /// A turn that comes so much too late was a pause of the process.
     package var stallMilliseconds: UInt64 = 150
-    /// How often at most a node tells the others of itself.
+    /// The interval between the regular reports that a node sends to the others.
     package var reportMilliseconds: UInt64 = 200
     /// How long the members of a new cluster must stand still before one of them begins its log.
     package var foundMilliseconds: UInt64 = 50

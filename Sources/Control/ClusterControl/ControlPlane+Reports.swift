@@ -13,6 +13,12 @@ extension ControlPlane {
         for index in peers.others { tellReport(to: index, &turn) }
     }
 
+    /// Reports the end of a rebalance at once, because restarts and `status --wait` wait for it.
+    mutating func reportIfSettled(_ turn: inout Turn) {
+        let census = replication.summary.census
+        if peers.hasReportedUnsettled, census.settled == census.held { tellNews(&turn) }
+    }
+
     func tellReport(to index: Int, _ turn: inout Turn) {
         guard peers[index].isControlConnected, !peers[index].isGone else { return }
         turn.send(.report(peers.own.report), to: PeerNumber(UInt32(index)))

@@ -264,6 +264,7 @@ package struct ControlPlane: ~Copyable {
         advanceRecovery(&call)
         advanceProfile(&call)
         noteSeeking(&call)
+        reportIfSettled(&call.turn)
         advanceLifecycle(&call)
         requests.expire(now: call.now.instant, peers: peers)
     }

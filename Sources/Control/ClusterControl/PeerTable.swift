@@ -184,4 +184,7 @@ struct PeerTable: RandomAccessCollection, Sendable {
         sentReport = own.report
         return true
     }
+
+    /// Whether the last report that was sent had moving or under-replicated slices.
+    var hasReportedUnsettled: Bool { sentReport.map { $0.settled < $0.primaries } ?? false }
 }

@@ -20,6 +20,8 @@ final class RestartTasks: Sendable {
 
     private static let checking = "checking the new program"
     private static let pollMilliseconds = 50
+    /// For what this node is about to finish.
+    private static let shortPollMilliseconds = 10
     /// How long a node may take to be in sync again, and how long it may be silent, before its restart has failed.
     private static let syncSecondsMax = 600
     private static let silenceSecondsMax = 15
@@ -130,8 +132,10 @@ final class RestartTasks: Sendable {
             do throws(CommandError) {
                 let reply = try await restart.check(node, mayLoseItems: request.isForced)
                 update(id) { $0.step = "handing off slices" }
-                // Whoever waits for the preflight must get the answer from this process.
-                if !isBySystemd { try? await Task.sleep(for: .milliseconds(2 * Self.pollMilliseconds)) }
+                // Whoever waits for the preflight must get the answer from this process. A handoff leaves time for that.
+                if !isBySystemd, await !willHandOff() {
+                    try? await Task.sleep(for: .milliseconds(2 * Self.pollMilliseconds))
+                }
                 try await restart.begin(
                     node,
                     reply,
@@ -147,11 +151,18 @@ final class RestartTasks: Sendable {
         return task
     }
 
+    /// Whether replicas will take this node's slices. It then forwards requests for at least 100 ms before it is replaced.
+    private func willHandOff() async -> Bool {
+        guard let snapshot = await node.snapshot(), snapshot.replicas > 0, snapshot.ringSize > 1 else { return false }
+        return await trouble() == nil
+    }
+
     /// Polls a node's task until it has ended or `isEnough` says so. It counts as failed if the node is silent for long.
     private func follow(_ first: TaskReport, until isEnough: (TaskReport) -> Bool) async -> TaskReport {
         var (task, lastSeen) = (first, ContinuousClock.now)
         while task.state == .running, !isEnough(task) {
-            try? await Task.sleep(for: .milliseconds(task.node == name ? 10 : Self.pollMilliseconds))
+            let interval = task.node == name ? Self.shortPollMilliseconds : Self.pollMilliseconds
+            try? await Task.sleep(for: .milliseconds(interval))
             if let newer = await reports(of: task.node).first(where: { $0.id == first.id }) {
                 (task, lastSeen) = (newer, .now)
             } else if lastSeen.duration(to: .now) > .seconds(Self.silenceSecondsMax) {
@@ -178,8 +189,9 @@ final class RestartTasks: Sendable {
             // Slices of a member that is down stay under-replicated, whatever this node does.
             let isWhole = snapshot.members.allSatisfy(\.record.isLiving)
             if snapshot.isReady, hasItsSlices, !isWhole || snapshot.settled >= Slice.count { return nil }
+            let interval = snapshot.isReady && hasItsSlices ? Self.shortPollMilliseconds : Self.pollMilliseconds
             guard ContinuousClock.now < deadline,
-                (try? await Task.sleep(for: .milliseconds(Self.pollMilliseconds))) != nil
+                (try? await Task.sleep(for: .milliseconds(interval))) != nil
             else { return "is not in sync after \(Self.syncSecondsMax) s; run 'henge status'" }
         }
     }
