@@ -49,8 +49,11 @@ import Testing
         #expect(cluster.look(0) { !$0.store.recordsAccesses && $0.store.recordedAccessCount == 0 })
     }
 
-    @Test func `a read just before a handoff counts at the new primary`() throws {
-        let cluster = try TestCluster.inSync(2)
+    @Test(arguments: [false, true])
+    func `a read just before a handoff counts at the new primary`(isOff: Bool) throws {
+        var configuration = ReplicationConfiguration()
+        configuration.rules = isOff ? .without(\.sendsHintsBeforeHandoff) : .all
+        let cluster = try TestCluster.inSync(2, configuration: configuration)
         for key in keys[..<2] { cluster.request(0, .set, key, "a") }
         try cluster.run()
         // The first hint begins the interval in which the second one waits.
@@ -59,7 +62,7 @@ import Testing
         cluster.request(0, .get, keys[1])
         try cluster.settle([1, 0])
         #expect(cluster.serves(1))
-        #expect(frequency(cluster, 1, keys[1]) == 1)
+        #expect(frequency(cluster, 1, keys[1]) == (isOff ? 0 : 1))
     }
 
     @Test func `every copy hears of a read, and counts it once`() throws {

@@ -9,8 +9,12 @@ import Testing
     private let cluster: TestCluster
     private let key = Keys.all[0]
 
-    init() throws {
-        cluster = try TestCluster.pulling()
+    init() throws { try self.init(rules: .all) }
+
+    private init(rules: ReplicationRules) throws {
+        var configuration = ReplicationConfiguration()
+        configuration.rules = rules
+        cluster = try TestCluster.pulling(configuration)
         cluster.request(0, .set, key, "value")
         try cluster.run()
     }
@@ -51,6 +55,14 @@ import Testing
         evict(at: 1)
         try cluster.run()
         #expect(cluster.content(0).isEmpty && cluster.content(1).isEmpty)
+    }
+
+    @Test func `a primary that does not overrule its replica loses a read item`() throws {
+        let suite = try Self(rules: .without(\.overrulesEvictions))
+        suite.cluster.request(0, .get, key)
+        suite.evict(at: 1)
+        try suite.cluster.run()
+        #expect(suite.cluster.content(0).isEmpty && suite.cluster.content(1).isEmpty)
     }
 
     @Test func `a read repairs a replica whose report was lost`() throws {

@@ -54,6 +54,12 @@ package struct ReplicationRules: RuleSet {
     package var resyncsWithinWindow = true
     /// The nodes that have a slice report their evictions to each other.
     package var sharesEvictions = true
+    /// A primary keeps an item that clients read although a replica has evicted it, and sends it again.
+    package var overrulesEvictions = true
+    /// A replica reports an item that it lacks when it gets an access hint for it.
+    package var reportsHintedItems = true
+    /// A primary sends its pending access hints before a handoff.
+    package var sendsHintsBeforeHandoff = true
     /// When its resync ends, a replica reports the items that it has evicted meanwhile.
     package var reportsMissingItems = true
     /// When a replica's resync ends, its primary repeats the recent access hints.

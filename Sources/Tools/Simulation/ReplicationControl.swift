@@ -245,6 +245,14 @@ package struct ReplicationControl: Sendable {
             in: "nodes=3 replicas=1 clients=40 keys=4000 values=4000 memory=1500000; run 2000; pause n1; run 1600; "
                 + "stopWrites; resume n1; settle 60000; compareReadItems n1"
         ),
+        // The returning node evicts unread items to make room, and clients read them only after its resync.
+        ReplicationControl(
+            "hintedItemsAreReported",
+            NodeRules(.without(\.reportsHintedItems)),
+            breaks: .equalReplicas,
+            in: "nodes=3 replicas=1 clients=40 keys=4000 values=4000 memory=1500000; run 2000; pause n1; run 1600; "
+                + "stopWrites; resume n1; settle 60000; run 2000; compareReadItems n1"
+        ),
         ReplicationControl(
             "accessHintsAreRepeated",
             NodeRules(.without(\.repeatsAccessHints)),

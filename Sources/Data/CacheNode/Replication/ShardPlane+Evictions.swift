@@ -27,6 +27,7 @@ extension ShardPlane {
             }
         }
         for eviction in store.takeEvictions() {
+            if eviction.version == Eviction.unknownVersion, !configuration.rules.reportsHintedItems { continue }
             let local = Slice.index(of: eviction.hash) - slices.lowerBound
             if services.epoch(local) > 0 {
                 accesses.forEachListener(local, states) { note(eviction, for: $0) }
@@ -83,7 +84,8 @@ extension ShardPlane {
                 }
                 continue
             }
-            switch store.evict(eviction, keepsRead: isReplica, isRecorded: hasOthers, now: turn.now) {
+            let keepsRead = isReplica && configuration.rules.overrulesEvictions
+            switch store.evict(eviction, keepsRead: keepsRead, isRecorded: hasOthers, now: turn.now) {
             case .absent: break
             case .evicted: counters.evictionsFollowed += 1
             case .kept: restore(eviction.hash, at: peer, &turn)

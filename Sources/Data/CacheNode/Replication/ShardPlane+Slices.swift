@@ -213,7 +213,7 @@ extension ShardPlane {
             refreshReaders(slice, &turn)
             counters.begun += 1
         case .release(let heir, let epoch):
-            sendAccessesNow(&turn)
+            if configuration.rules.sendsHintsBeforeHandoff { sendAccessesNow(&turn) }
             if let stream = state.pointee.streams.flowing(to: heir) {
                 let marks = marks(of: slice)
                 emit(slice, stream: stream, kind: .handOver, &turn) {
