@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import pathlib
 import socket
 import time
 
@@ -16,17 +15,6 @@ ABANDONED = "henge_abandoned_writes_total"
 
 def store(key: str, value: bytes, suffix: str = "") -> bytes:
     return f"set {key} 0 0 {len(value)}{suffix}\r\n".encode() + value + b"\r\n"
-
-
-def pause(cluster: Cluster) -> None:
-    """Returns once every thread of n1 has stopped; the signal takes a moment to reach them."""
-    cluster.pause("n1")
-    tasks = pathlib.Path(f"/proc/{cluster.node('n1').process.pid}/task")
-
-    def has_stopped() -> bool:
-        return all("State:\tT" in (task / "status").read_text() for task in tasks.iterdir())
-
-    poll("n1 has stopped", time.monotonic() + 10, has_stopped)
 
 
 class AbandonedWriteTest(support.ClusterTest):
@@ -47,7 +35,7 @@ class AbandonedWriteTest(support.ClusterTest):
         """Leaves a write of each key in the sockets of the paused n1, and overwrites or deletes the keys through n2."""
         connections = [self.connect(cluster) for _ in KEYS] if is_accepted else []
         before = cluster.metrics("n1")[ABANDONED]
-        pause(cluster)
+        cluster.pause("n1")
         connections = connections or [self.connect(cluster, is_accepted=False) for _ in KEYS]
         for connection, key in zip(connections, KEYS, strict=True):
             connection.sendall(store(key, value))
@@ -91,7 +79,7 @@ class AbandonedWriteTest(support.ClusterTest):
         cluster = self.cluster(1, replicas=0)
         connection, request = self.connect(cluster), store("k", b"o" * 40_000)
         connection.settimeout(0.6)
-        pause(cluster)
+        cluster.pause("n1")
         connection.sendall(request[:-100])
         self.assertRaises(TimeoutError, connection.recv, 1)
         cluster.resume("n1")
@@ -106,7 +94,7 @@ class AbandonedWriteTest(support.ClusterTest):
     def test_a_half_closed_client_of_a_paused_node_gets_its_replies(self) -> None:
         cluster = self.cluster(1, replicas=0)
         connection = self.connect(cluster)
-        pause(cluster)
+        cluster.pause("n1")
         connection.sendall(store("k", b"old") + b"get k\r\n")
         connection.shutdown(socket.SHUT_WR)
         connection.settimeout(0.2)

@@ -108,6 +108,12 @@ def poll(what: str, deadline: float, check: Callable[[], Any], interval: float =
         time.sleep(interval)
 
 
+def is_stopped(pid: int) -> bool:
+    """Whether no thread of the process can run: each is stopped or has ended."""
+    threads = pathlib.Path(f"/proc/{pid}/task").iterdir()
+    return all((thread / "stat").read_text().rpartition(")")[2].split()[0] in "TtZX" for thread in threads)
+
+
 class Cluster:
     """`count` nodes n1, n2, … A context: leaving it ends every process and removes what it made."""
 
@@ -232,7 +238,11 @@ class Cluster:
         process.send_signal(number)
 
     def pause(self, name: str) -> None:
+        """SIGSTOP, and all threads have stopped when this returns. On a busy machine they run on for a while."""
         self.signal(name, signal.SIGSTOP)
+        process = self.node(name).process
+        assert process is not None
+        poll(f"the pause of {name}", time.monotonic() + 10, lambda: is_stopped(process.pid), interval=0.001)
 
     def resume(self, name: str) -> None:
         self.signal(name, signal.SIGCONT)
