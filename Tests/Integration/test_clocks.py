@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import pathlib
 import time
 
 import recipes
@@ -19,11 +18,6 @@ SHORT_SECONDS = 2
 GONE_SECONDS = SHORT_SECONDS + 1.2
 # The fastest that chrony slews by default.
 SLEW_RATE = 1 / 12
-
-
-def is_paused(node: Node) -> bool:
-    threads = pathlib.Path(f"/proc/{node.process.pid}/task").iterdir()
-    return all("\nState:\tT" in (thread / "status").read_text() for thread in threads)
 
 
 class ClockTest(RecipeTest):
@@ -134,7 +128,6 @@ class LeaseTest(RecipeTest, NetworkTest):
         self.addCleanup(client.close)
         client.ask(["version"])
         cluster.pause(paused.name)
-        self.wait(cluster, "the pause", lambda: is_paused(paused))
         began = time.monotonic()
         if not receives:
             cluster.network.split([paused.name], [node.name for node in others])

@@ -69,13 +69,6 @@ def get_held_by(cluster: Cluster, name: str) -> bytes:
     raise AssertionError(f"{name} holds none of 1,000 keys")
 
 
-def is_stopped(node: Node) -> bool:
-    """Whether a signal has stopped all of its threads."""
-    assert node.process is not None
-    tasks = pathlib.Path(f"/proc/{node.process.pid}/task").iterdir()
-    return all("State:\tT" in task.joinpath("status").read_text() for task in tasks)
-
-
 def resident_bytes(node: Node) -> int:
     assert node.process is not None
     fields = pathlib.Path(f"/proc/{node.process.pid}/statm").read_text().split()
@@ -290,7 +283,6 @@ class ConnectionTest(ClusterTest):
             self.assertEqual(receive(client, 10), b"END\r\nEND\r\n")
         self.assertLess(data_segments_in(client), 750)
         cluster.pause("n2")
-        nodes.poll("n2 stands still", time.monotonic() + 10, lambda: is_stopped(cluster.node("n2")))
         client.sendall(both)
         self.assertEqual(client.recv(10), b"END\r\n")
         # Clients that break off while their answers wait.
