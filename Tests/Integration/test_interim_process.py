@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import pathlib
 import time
 
 import support
 import test_units
-from harness import load, nodes
+from harness import clocks, load, nodes
 from harness.checker import Checker
 from machines import Wire, start_three_nodes, wait_for_three_nodes
 from test_users import Talk
@@ -104,6 +105,41 @@ class InterimProcessTest(test_units.Units):
         self.inside("systemctl", "stop", "henge")
         self.wait_for_no_process()
         self.assertNotIn("restart failed", self.inside("journalctl", "-u", "henge", "-o", "cat"))
+
+    def resume_during_start(self, process):
+        """Lets an interim process continue once the next main process has found the data directory in use."""
+        nodes.poll(
+            "a start that finds the data directory in use",
+            time.monotonic() + 20,
+            lambda: "is in use" in self.inside("journalctl", "-u", "henge", "-o", "cat"),
+        )
+        self.inside("kill", "-CONT", process)
+        self.wait_for("henge", "running")
+
+    def test_a_start_waits_for_the_interim_process_of_a_stopped_unit(self):
+        process = self.interim(self.start("Environment=HENGE_STORE_SAVE_ON_STOP=true"))
+        self.inside("kill", "-STOP", process)
+        self.inside("systemctl", "stop", "henge")
+        (self.root / "run/hold").unlink()
+        self.inside("systemctl", "start", "--no-block", "henge")
+        self.resume_during_start(process)
+        self.assert_only_the_main_process_has("new")
+
+    def kill_before_storing(self, name):
+        library = clocks.build(self.root / "usr/lib", pathlib.Path(__file__).resolve().with_name("kill_at_store.c"))
+        # The delay keeps the interim process running until the next main process has started.
+        self.start(f"Environment=LD_PRELOAD=/usr/lib/{library.name} KILL_AT_STORE={name} HENGE_STOP_DELAY=3s")
+        self.assertEqual(self.inside("systemctl", "restart", "henge"), "")
+        self.assertIn("is in use", self.inside("journalctl", "-u", "henge", "-o", "cat"))
+        self.assert_only_the_main_process_has(None)
+
+    @support.long
+    def test_a_kill_before_systemd_knows_the_interim_process_means_an_empty_start(self):
+        self.kill_before_storing("interim")
+
+    @support.long
+    def test_a_kill_before_systemd_has_the_bundle_means_an_empty_start(self):
+        self.kill_before_storing("bundle")
 
     @support.long
     def test_a_second_restart_replaces_the_waiting_main_process(self):

@@ -17,6 +17,7 @@ import Sealing
 struct DataDirectory {
     /// How often a node restarts itself with a new id without serving in between.
     static let restartsMax = 3
+    private static let lockPollMicroseconds: UInt32 = 10_000
 
     let identity: IdentityFile
     let log: LogFile
@@ -28,13 +29,20 @@ struct DataDirectory {
     let lastLife: Life?
 
     /// Locks the directory and stores the node's next generation. Every error has exit code 2.
-    init(opening path: String, after manifest: RestartManifest?, logger: Logger) throws(CommandError) {
+    ///
+    /// - Parameter waitMilliseconds: how long to wait for another process to release the directory.
+    init(
+        opening path: String,
+        after manifest: RestartManifest?,
+        waitMilliseconds: UInt64,
+        logger: Logger
+    ) throws(CommandError) {
         do throws(SystemError) {
             try WholeFile.makeDirectory(path, mode: 0o700)
         } catch {
             throw CommandError(.usage, "\(error); choose another with --data-dir")
         }
-        lock = try Self.lock(path, inherited: manifest?.lock)
+        lock = try Self.lock(path, inherited: manifest?.lock, waitMilliseconds: waitMilliseconds, logger: logger)
         let stored = try IdentityFile.read(in: path)
         let contents = try LogFile.read(in: path, wasRead: manifest?.flags != nil)
         keyRing = stored?.hasCopiedKeyRing == true ? nil : try KeyRingFile.load(from: path)
@@ -126,7 +134,12 @@ struct DataDirectory {
     /// Held until the process ends: two processes with one directory would be two nodes with one id.
     ///
     /// - Parameter inherited: the lock of the previous process, which may be that of another directory.
-    private static func lock(_ directory: String, inherited: Int32?) throws(CommandError) -> Int32 {
+    private static func lock(
+        _ directory: String,
+        inherited: Int32?,
+        waitMilliseconds: UInt64,
+        logger: Logger
+    ) throws(CommandError) -> Int32 {
         let path = directory + "/lock"
         if let inherited {
             var (held, present) = (stat(), stat())
@@ -138,7 +151,16 @@ struct DataDirectory {
         guard descriptor >= 0 else {
             throw CommandError(.usage, "cannot write \(path): \(String(cString: strerror(errno)))")
         }
-        guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
+        func tryLock() -> Bool { flock(descriptor, LOCK_EX | LOCK_NB) == 0 }
+        if waitMilliseconds > 0, !tryLock() {
+            logger.notice(
+                "the data directory is in use; waiting for the previous process to exit",
+                metadata: ["data-dir": "\(directory)", "timeout-milliseconds": "\(waitMilliseconds)"]
+            )
+            let deadline = SystemClock.monotonic().advanced(byMilliseconds: waitMilliseconds)
+            while !tryLock(), SystemClock.monotonic() < deadline { usleep(lockPollMicroseconds) }
+        }
+        guard tryLock() else {
             close(descriptor)
             throw CommandError(
                 .usage,

@@ -19,7 +19,7 @@ final class InterimProcess: Sendable {
     /// After this long it restarts, even if it is not ready or no main process waits.
     private static let serviceMillisecondsMax: UInt64 = 5000
     /// After this long the next main process kills it, as systemd would after the unit's `TimeoutStopSec=`.
-    private static let lifetimeMillisecondsMax: UInt64 = 30_000
+    static let lifetimeMillisecondsMax: UInt64 = 30_000
     private static let pollMilliseconds: Int32 = 20
 
     let sender: DescriptorBundle.Sender

@@ -19,8 +19,18 @@ final class NodeFiles: NodeStorage {
     private let logDisk = DispatchQueue(label: "henge.log")
 
     /// Locks the directory and stores the node's next generation. Every error has exit code 2.
-    init(opening directory: String, after manifest: RestartManifest?, logger: Logger) throws(CommandError) {
-        data = try DataDirectory(opening: directory, after: manifest, logger: logger)
+    init(
+        opening directory: String,
+        after manifest: RestartManifest?,
+        waitMilliseconds: UInt64,
+        logger: Logger
+    ) throws(CommandError) {
+        data = try DataDirectory(
+            opening: directory,
+            after: manifest,
+            waitMilliseconds: waitMilliseconds,
+            logger: logger
+        )
         self.directory = directory
         self.logger = logger
     }

@@ -26,10 +26,16 @@ struct Predecessor {
     init(_ image: ProcessImage) {
         bundle = image.bundle ?? ServiceNotifier.storedDescriptor(named: Self.storedName).map { .init(socket: $0) }
         isInterim = image.interim != nil
-        guard let bundle else { return }
         if let descriptor = ServiceNotifier.storedDescriptor(named: InterimProcess.storedName) {
-            hasKilledInterim = !InterimProcess.waitForExit(of: ProcessHandle(descriptor: descriptor), bundle)
+            if let bundle {
+                hasKilledInterim = !InterimProcess.waitForExit(of: ProcessHandle(descriptor: descriptor), bundle)
+            } else {
+                // The main process died before it stored the bundle, so the interim process stops by itself.
+                close(descriptor)
+                ServiceNotifier().removeStoredDescriptor(named: InterimProcess.storedName)
+            }
         }
+        guard let bundle else { return }
         _ = Descriptors.raiseLimit(to: 1 << 20)
         var descriptors: [Int32] = []
         do {

@@ -35,6 +35,9 @@ struct ProcessImage: Sendable {
             isFromSystemd ? [] : Descriptors.open().filter { $0 != socket && fcntl($0, F_GETFD) == 0 }
     }
 
+    /// Whether the unit lets an interim process outlive its main process.
+    var allowsInterim: Bool { program.environment[InterimProcess.permissionVariable] == "1" }
+
     /// Executes the installed program with the same arguments and environment. Returns only if that fails.
     ///
     /// - Parameter isFallback: execute the running program instead.
@@ -54,7 +57,7 @@ struct ProcessImage: Sendable {
         passing bundle: DescriptorBundle,
         _ sender: DescriptorBundle.Sender
     ) throws(SystemError) -> ProcessHandle? {
-        guard program.environment[InterimProcess.permissionVariable] == "1" else { return nil }
+        guard allowsInterim else { return nil }
         var next = program
         next.environment[Self.bundleVariable] = String(bundle.socket)
         next.environment[Self.senderVariable] = String(sender.socket)

@@ -39,7 +39,13 @@ enum Server {
         var logger = Logger(label: "henge")
         logger[metadataKey: "node"] = "\(settings.name)"
 
-        let files = try NodeFiles(opening: settings.dataDirectory, after: manifest, logger: logger)
+        // After a stop or a kill during a restart, systemd does not wait for the interim process to exit.
+        let files = try NodeFiles(
+            opening: settings.dataDirectory,
+            after: manifest,
+            waitMilliseconds: image.allowsInterim ? InterimProcess.lifetimeMillisecondsMax : 0,
+            logger: logger
+        )
         let keyRing = try ClusterSecurity.keyRing(stored: files.keyRingAtStart, settings, logger)
         if let keyRing, files.keyRingAtStart == nil { try files.createKeyRing(keyRing) }
         let reduced = settings.isWitness ? settings.reducedToWitness : settings
