@@ -21,9 +21,13 @@ import Testing
     private let worker: TestWorker
     private let slice = Slice.index(of: KeyHash.hash(Array("far".utf8)))
 
+    init() { self.init(rules: .all) }
+
     /// Node 2 is the primary of the key `far`, and is not connected yet.
-    init() {
-        worker = TestWorker(others: [slice: PeerNumber(2)])
+    private init(rules: ReplicationRules) {
+        var configuration = DataPlaneConfiguration()
+        configuration.rules = rules
+        worker = TestWorker(others: [slice: PeerNumber(2)], configuration: configuration)
         worker.plane.closureProbe = probe
     }
 
@@ -87,6 +91,16 @@ import Testing
         #expect(client.ask("4\r\n") == reply)
     }
 
+    @Test func `a closed client's write is stored if it ceases to be overdue while it arrives`() {
+        let suite = Self(rules: .without(\.keepsPartialWritesOverdue))
+        let client = TestClient(suite.worker)
+        suite.worker.plane.noteStall(now: suite.worker.now.instant)
+        client.send("set k 0 0 3\r\n12")
+        suite.worker.pass(AbandonmentWatch.suspicionMilliseconds)
+        suite.probe.isClosed = true
+        #expect(client.ask("3\r\n") == "STORED\r\n")
+    }
+
     @Test func `without a stall no socket is looked at, and a closed client's write is stored`() {
         worker.plane.noteStall(now: worker.now.instant)
         worker.pass(AbandonmentWatch.suspicionMilliseconds)
@@ -143,11 +157,13 @@ import Testing
         #expect(try worker.takeForwarded().map(\.abandonableAt) == [9000])
     }
 
-    @Test func `a write that has waited for a stalled worker is forwarded as overdue`() throws {
-        worker.connect(2)
-        worker.plane.noteStall(now: worker.now.instant)
-        report(time: 9000)
-        #expect(try forwardWrite().abandonableAt == 9000)
+    @Test(arguments: [false, true])
+    func `a write that has waited for a stalled worker is forwarded as overdue`(isOff: Bool) throws {
+        let suite = Self(rules: isOff ? .without(\.forwardsWritesAsOverdue) : .all)
+        suite.worker.connect(2)
+        suite.worker.plane.noteStall(now: suite.worker.now.instant)
+        suite.report(time: 9000)
+        #expect(try suite.forwardWrite().abandonableAt == (isOff ? 9075 : 9000))
     }
 
     @Test func `a write's deadline is a lower bound of the primary's time, whatever the cluster time is`() throws {

@@ -34,6 +34,8 @@ package struct ClusterRules: RuleSet {
     package var discountsVoterPauses = true
     /// A non-voter pulls the log from another voter as soon as its source misses a ping.
     package var replacesSilentLogSource = true
+    /// A draining voter does not count voters that have just left or stopped towards the remaining quorum.
+    package var discountsDepartedVoters = true
     /// Leases allow for clock slewing, not only for crystal drift.
     package var allowsForSlewing = true
     /// A write that is retried after its slice restarted empty gets an error.

@@ -12,6 +12,10 @@ package struct ReplicationRules: RuleSet {
     package var executesOnce = true
     /// An overdue write whose client has closed the connection stores no value.
     package var dropsAbandonedWrites = true
+    /// A write that began to arrive during a stall is overdue, however late its last part arrives.
+    package var keepsPartialWritesOverdue = true
+    /// A write that is overdue when it reaches the router is forwarded without a new time allowance.
+    package var forwardsWritesAsOverdue = true
     /// A forwarded write is returned to its coordinator if the slice has been written since it became overdue.
     package var refusesOvertakenWrites = true
     /// Requests of a node's earlier generation are not read after those of a later one.

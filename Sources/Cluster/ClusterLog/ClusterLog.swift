@@ -300,9 +300,10 @@ package struct ClusterLog: ~Copyable, Sendable {
     /// they do. Where nobody can take its place, waiting is in vain.
     package var hasVoteToPassOn: Bool {
         func stays(_ voter: NodeID) -> Bool {
+            guard voter != id, isInContact(with: voter) else { return false }
             // A voter that has just left or stopped is still among the contacts.
-            voter != id && isInContact(with: voter)
-                && members.contains { $0.life.node == voter && !$0.isGone && !$0.isDown }
+            return members.contains { $0.life.node == voter && !$0.isGone && !$0.isDown }
+                || !configuration.clusterRules.discountsDepartedVoters
         }
         return isVoter && !hasItsVoters && !raft.newestVoters.isQuorum(stays)
     }

@@ -118,6 +118,13 @@ extension ReplicationControl {
             like: "reads during a failover with two replicas"
         ),
         ReplicationControl(
+            "departedVoters",
+            NodeRules(cluster: .without(\.discountsDepartedVoters)),
+            breaks: .survival,
+            in: "nodes=8 replicas=1 seeds=3 orderedIDs=true clients=2; run 8000; drain n1; awaitEnd n1 60000; "
+                + "drain n2; awaitEnd n2 60000; drain n3; awaitEnd n3 60000; settle 60000"
+        ),
+        ReplicationControl(
             "slewAllowance",
             NodeRules(cluster: .without(\.allowsForSlewing)),
             breaks: .oneHolder,

@@ -54,8 +54,10 @@ struct ReplicationControls: ParsableCommand {
     /// rule nothing may break. Which load it is changes with whatever changes a time.
     private func check(_ control: ReplicationControl) throws -> Bool {
         let schedule = try Schedule(control.story)
+        var otherFailure: String?
         for seed in schedule.seed..<(schedule.seed + ReplicationControl.loadCount) {
             let without = schedule.scenario.run(seed: seed, rules: control.rules)
+            otherFailure = otherFailure ?? without.failures.first.map { "seed \(seed) fails otherwise: \($0)" }
             guard let failure = without.failures.first(where: { control.invariant.isBroken(by: $0) }) else { continue }
             let with = schedule.scenario.run(seed: seed)
             let text = with.failures.first.map { "broken with the rule too: \($0)" } ?? failure
@@ -63,6 +65,7 @@ struct ReplicationControls: ParsableCommand {
             return with.failures.isEmpty
         }
         report(control, false, "holds without the rule, with each of \(ReplicationControl.loadCount) loads")
+        if let otherFailure { print("     \(otherFailure)") }
         return false
     }
 

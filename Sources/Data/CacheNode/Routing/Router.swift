@@ -352,7 +352,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             since: now,
             deadline: now.advanced(byMilliseconds: patience)
         )
-        if now < suspension.overdueUntil { request.markOverdue() }
+        if now < suspension.overdueUntil, configuration.rules.forwardsWritesAsOverdue { request.markOverdue() }
         if frame.value.count > configuration.buffers.smallBytes, !isQueued {
             let primary = routes.primary(of: request.slice)
             request.occupyWindow(of: primary)

@@ -47,11 +47,15 @@ package struct AbandonmentWatch {
     package static var overdueMilliseconds: UInt64 { AbandonedWrite.overdueMilliseconds }
 
     private let isEnabled: Bool
+    private let keepsPartialWritesOverdue: Bool
     private var suspectUntil = Instant(nanoseconds: 0)
     /// Nil where there are no sockets. It outlives the data plane.
     unowned(unsafe) var probe: (any ClosureProbe)?
 
-    init(_ rules: ReplicationRules) { isEnabled = rules.dropsAbandonedWrites }
+    init(_ rules: ReplicationRules) {
+        isEnabled = rules.dropsAbandonedWrites
+        keepsPartialWritesOverdue = rules.keepsPartialWritesOverdue
+    }
 
     /// Makes all sessions suspect.
     mutating func noteStall(now: Instant) { suspectUntil = now.advanced(byMilliseconds: Self.suspicionMilliseconds) }
@@ -75,7 +79,9 @@ package struct AbandonmentWatch {
     @inline(__always)
     func noteInput(left: Int, consumed: Int, of storage: UnsafeMutablePointer<ClientSession.Storage>, now: Instant) {
         if consumed > 0 { storage.pointee.abandonment.hasOverdueInput = false }
-        if left > 0, isSuspect(storage, now: now) { storage.pointee.abandonment.hasOverdueInput = true }
+        if left > 0, isSuspect(storage, now: now), keepsPartialWritesOverdue {
+            storage.pointee.abandonment.hasOverdueInput = true
+        }
     }
 
     /// For a write that has been pending since then.
