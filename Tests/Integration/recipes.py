@@ -8,7 +8,6 @@ from __future__ import annotations
 import concurrent.futures
 import contextlib
 import itertools
-import json
 import pathlib
 import shutil
 import socket
@@ -17,7 +16,7 @@ from collections.abc import Callable, Iterable, Iterator
 
 import support
 from harness import clocks, nodes
-from harness.nodes import Cluster, Node
+from harness.nodes import Cluster, Node, placement
 
 SERVICE_SECONDS = 5.0
 KEYS = [f"key:{index}" for index in range(600)]
@@ -96,10 +95,6 @@ def is_ready(node: Node) -> bool:
         return nodes.http_get(node.admin, "/readyz")[0] == 200
     except OSError:
         return False
-
-
-def placement(node: Node, key: str) -> dict:
-    return json.loads(nodes.http_get(node.admin, f"/v1/ring?key={key}")[1])["placement"]
 
 
 def keys_of(primary: Node, count: int) -> list[str]:

@@ -285,7 +285,7 @@ class SecondClusterTest(RecipeTest, NetworkTest):
         self.write(younger[0], "younger", overwritten + added)
         self.delete(younger[0], deleted)
         written = overwritten + deleted + added
-        emptied = {recipes.placement(older[0], key)["slice"] for key in written}
+        emptied = {nodes.placement(older[0], key)["slice"] for key in written}
         cluster.network.heal()
         healed = time.monotonic()
         # Only reads until the clusters have merged: a write would empty another slice.
@@ -298,5 +298,5 @@ class SecondClusterTest(RecipeTest, NetworkTest):
         self.assert_service(cluster, "two clusters meet", since=healed)
         for node in cluster.nodes:
             self.assertEqual(recipes.read(node, written), {})
-            self.assertLessEqual({recipes.placement(node, key)["slice"] for key in self.lost(node)}, emptied)
+            self.assertLessEqual({nodes.placement(node, key)["slice"] for key in self.lost(node)}, emptied)
         self.assertEqual(len({cluster.status(node.name)["clusterId"] for node in cluster.nodes}), 1)

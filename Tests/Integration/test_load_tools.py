@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import pathlib
+import time
 import unittest
 
 import support
@@ -11,8 +12,9 @@ from harness import workload
 from harness.cluster_watch import covered_seconds
 from harness.full_cache import MISSING, RECENT_EVERY, Census, FullCache, Survival
 from harness.generator import Generator
-from harness.large_reads import Gets, LargeReads
+from harness.large_reads import Gets, LargeReads, balanced_keys
 from harness.memory_watch import MIB, MemoryWatch
+from harness.nodes import poll
 from support import ClusterTest
 
 
@@ -34,6 +36,21 @@ class MeasuresTest(unittest.TestCase):
         with MemoryWatch(lambda: {"tests": os.getpid()}).running() as memory:
             self.assertEqual(len(b"x" * (64 * MIB)), 64 * MIB)
         self.assertGreater(memory.peak_bytes, memory.current_bytes + 48 * MIB)
+
+
+class BalancedKeysTest(ClusterTest):
+    def test_each_node_stores_equally_many_of_the_balanced_keys(self) -> None:
+        cluster = self.cluster(3, replicas=0)
+        cluster.wait_settled()
+        connection = self.session(cluster).connections["n1"]
+        for key in balanced_keys(cluster, 50):
+            connection.set(key, b"value")
+
+        def counts():
+            found = [cluster.metrics(node.name)["memcached_current_items"] for node in cluster.nodes]
+            return found if sum(found) == 48 else None
+
+        self.assertEqual(poll("48 items", time.monotonic() + 10, counts), [16, 16, 16])
 
 
 class OneNodeTest(ClusterTest):

@@ -49,7 +49,8 @@ def loki(bench: Bench) -> list[Figure]:
     # Pinned, like all cases that compare processor time.
     with trial(bench, pin=True) as ours, Nutcracker(bench.numbers, megabytes=megabytes, arguments=("-I", "2m")) as peer:
         ours.cache().fill(ours.cluster.clients(), 1.2)
-        reads = LargeReads(gets, ours.cluster.node("n1").client, ours.memory_bytes)
+        balanced = functools.partial(large_reads.balanced_keys, ours.cluster)
+        reads = LargeReads(gets, ours.cluster.node("n1").client, ours.memory_bytes, balanced)
         with ours.observed() as seen, reads.sent():
             delivery = _read(reads)
         peer_reads = LargeReads(gets, (HOST, int(peer.addresses[0].rpartition(":")[2])), ours.memory_bytes)

@@ -7,14 +7,15 @@ import dataclasses
 import functools
 import itertools
 import socket
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from . import load, workload
 from .checker import Checker
-from .nodes import ClusterError
+from .nodes import Cluster, ClusterError, placement
 
 # A connection that delivers nothing for this long has failed.
 SILENCE_SECONDS = 60.0
+CANDIDATE_KEYS = 1000
 
 
 @dataclasses.dataclass(frozen=True)
@@ -47,12 +48,40 @@ class Delivery:
     errors: list[str] = dataclasses.field(default_factory=list)
 
 
+def numbered_keys(count: int) -> list[str]:
+    return [f"large:{index}" for index in range(count)]
+
+
+def balanced_keys(cluster: Cluster, count: int) -> list[str]:
+    """About `count` keys, equally many for each running node as their primary. The cluster must be settled.
+
+    A forwarded value costs much more than a local one, so the share of local keys must not be left to chance.
+    """
+    names = list(cluster.clients())
+    missing = dict.fromkeys(names, max(1, count // len(names)))
+    keys = []
+    for key in numbered_keys(CANDIDATE_KEYS):
+        primary = placement(cluster.node(names[0]), key)["holder"]
+        if missing.get(primary):
+            missing[primary] -= 1
+            keys.append(key)
+        if not any(missing.values()):
+            return keys
+    raise ClusterError(f"some nodes are the primary of too few of {CANDIDATE_KEYS} keys; missing: {missing}")
+
+
 class LargeReads:
     """Stores up to 50 values, which take at most a quarter of `memory_bytes`. The gets repeat their keys."""
 
-    def __init__(self, gets: Gets, address: tuple[str, int], memory_bytes: int):
+    def __init__(
+        self,
+        gets: Gets,
+        address: tuple[str, int],
+        memory_bytes: int,
+        choose_keys: Callable[[int], list[str]] = numbered_keys,
+    ):
         self._gets, self._address = gets, address
-        keys = [f"large:{index}" for index in range(max(1, min(50, memory_bytes // 4 // gets.value_bytes)))]
+        keys = choose_keys(max(1, min(50, memory_bytes // 4 // gets.value_bytes)))
         self._requests = [
             [key.encode() for key in itertools.islice(itertools.cycle(keys), client, client + gets.keys)]
             for client in range(gets.clients)

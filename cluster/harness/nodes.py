@@ -77,6 +77,11 @@ def http_get(address: tuple[str, int], path: str, timeout: float = 2.0) -> tuple
             return refused.code, refused.read().decode()
 
 
+def placement(node: Node, key: str) -> dict[str, Any]:
+    """The slice of a key and the nodes that store it, as `node` sees them."""
+    return json.loads(http_get(node.admin, f"/v1/ring?key={key}")[1])["placement"]
+
+
 def size_bytes(text: str) -> int:
     """The bytes of a size such as 200M or 2G, as `--memory` reads it."""
     match = re.fullmatch(r"([1-9]\d*)([MG])", text)
