@@ -7,7 +7,8 @@ import Testing
 @testable import NodeRuntime
 
 @Suite struct SealedConnectionTests {
-    @Test func `a backlog is encrypted piece by piece, and arrives whole`() throws {
+    @Test(arguments: [(500_000, 200_000), (1_600_000, 530_000), (8_000_000, 530_000)])
+    func `a backlog is encrypted piece by piece, and arrives whole`(bytes: Int, encryptedLimit: Int) throws {
         var ends: [Int32] = [0, 0]
         try #require(socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue), 0, &ends) == 0)
         defer { ends.forEach(Socket.close) }
@@ -22,7 +23,7 @@ import Testing
         var nothing = TransmitBuffer()
         var arrived = ByteBuffer()
         var answers = ByteBuffer()
-        for number in 0..<UInt64(200_000) { backlog.buffer.appendInteger(number) }
+        for number in 0..<UInt64(bytes / 8) { backlog.buffer.appendInteger(number) }
         let expected = backlog.array()
 
         var (blocked, encryptedMax) = (0, 0)
@@ -35,6 +36,6 @@ import Testing
         }
         let isWhole = arrived.array() == expected
         #expect(isWhole)
-        #expect(blocked > 0 && encryptedMax < 2 * SealedConnection.pieceBytes)
+        #expect(blocked > 0 && encryptedMax < encryptedLimit)
     }
 }

@@ -29,7 +29,7 @@ package struct BufferLimits: Hashable, Sendable {
         smallBytes = min(16 << 10, workerBytes / 64)
         tinyBytes = smallBytes / 64
         clientBytes = workerBytes / 2
-        sessionBytes = min(2 << 20, workerBytes / 16)
+        sessionBytes = min(1 << 20, workerBytes / 16)
         windowBytes = workerBytes / 16
         responseBacklogBytes = workerBytes / 16
         entryBacklogBytes = workerBytes / 4

@@ -34,6 +34,8 @@ protocol LinkOwner: AnyObject {
 final class Link: EventHandler {
     /// Bytes taken from the kernel at once.
     static let readBytesMax = 256 * 1024
+    /// The same within one large frame, whose bytes need no parsing.
+    static let frameReadBytesMax = 512 * 1024
 
     let number: UInt32
     let peer: PeerNumber
@@ -112,11 +114,12 @@ final class Link: EventHandler {
         let shared = table.input
         shared.pointee.plain.removeAll()
         // The middle of a large frame is read in place. A read may complete an encrypted record that began before it.
+        let inPlaceBytes = partial.pointee.missingBytes - LinkSealer.recordBytesMax - 1
         let received =
-            if partial.pointee.missingBytes > Self.readBytesMax + LinkSealer.recordBytesMax {
-                receive(into: &partial.pointee.buffer)
+            if inPlaceBytes >= Self.readBytesMax {
+                receive(into: &partial.pointee.buffer, max: min(inPlaceBytes, Self.frameReadBytesMax))
             } else {
-                receive(into: &shared.pointee.plain)
+                receive(into: &shared.pointee.plain, max: Self.readBytesMax)
             }
         switch received {
         case .bytes:
@@ -127,11 +130,11 @@ final class Link: EventHandler {
         }
     }
 
-    private func receive(into buffer: inout ByteBuffer) -> Received {
-        guard let seal else { return Socket.receive(descriptor, into: &buffer, max: Self.readBytesMax) }
+    private func receive(into buffer: inout ByteBuffer, max: Int) -> Received {
+        guard let seal else { return Socket.receive(descriptor, into: &buffer, max: max) }
         do throws(LinkSealingError) {
             let room = table.input
-            return try seal.receive(descriptor, through: &room.pointee.sealed, into: &buffer, max: Self.readBytesMax)
+            return try seal.receive(descriptor, through: &room.pointee.sealed, into: &buffer, max: max)
         } catch {
             table.owner.shared.refused(error.cause, at: endpoint)
             return .closed

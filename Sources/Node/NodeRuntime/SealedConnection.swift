@@ -4,8 +4,12 @@ import Sealing
 
 /// A connection between nodes that share a cluster key: what is read and written is sealed on the way.
 final class SealedConnection {
-    /// How much is encrypted before it is written. A small piece is still in the processor's cache when the kernel copies it.
-    static let pieceBytes = 2 * LinkSealer.recordBytesMax
+    /// How much of a buffer is encrypted before it is written: about a third, from two to eight records.
+    ///
+    /// Larger pieces save system calls, but a blocked connection keeps one piece in addition to the buffer.
+    static func pieceBytes(of bufferBytes: Int) -> Int {
+        min(max(bufferBytes / 3 / LinkSealer.recordBytesMax + 1, 2), 8) * LinkSealer.recordBytesMax
+    }
 
     private var sealer: LinkSealer
     /// The sealer's, which is copied whenever it is asked.
@@ -71,7 +75,7 @@ final class SealedConnection {
         max: Int
     ) throws(LinkSealingError) -> Received {
         room.removeAll()
-        _ = room.reserve(max + Self.pieceBytes)
+        _ = room.reserve(max + 2 * LinkSealer.recordBytesMax)
         room.append(input.bytes)
         let received = Socket.receive(descriptor, into: &room, max: max)
         guard case .bytes = received else { return received }
@@ -86,11 +90,12 @@ final class SealedConnection {
     func send(_ descriptor: Int32, from plain: inout TransmitBuffer, compacts: Bool = true) -> Sent {
         if !isEstablished { isEstablished = sealer.isEstablished }
         let waiting = plain.unsent.prefix(isEstablished ? .max : 0)
+        let pieceBytes = Self.pieceBytes(of: plain.buffer.count)
         var taken = 0
         var sent = Sent.all
         repeat {
             if output.isEmpty {
-                let piece = UnsafeRawBufferPointer(rebasing: waiting.dropFirst(taken).prefix(Self.pieceBytes))
+                let piece = UnsafeRawBufferPointer(rebasing: waiting.dropFirst(taken).prefix(pieceBytes))
                 sealer.seal(piece, into: &output.buffer)
                 taken += piece.count
             }
