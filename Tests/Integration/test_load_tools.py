@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import os
 import pathlib
+import subprocess
+import sys
 import time
 import unittest
 
 import support
+from documents import TOP
 from harness import workload
 from harness.cluster_watch import covered_seconds
 from harness.full_cache import MISSING, RECENT_EVERY, Census, FullCache, Survival
@@ -16,6 +19,17 @@ from harness.large_reads import Gets, LargeReads, balanced_keys
 from harness.memory_watch import MIB, MemoryWatch
 from harness.nodes import poll
 from support import ClusterTest
+
+
+class SetupTest(unittest.TestCase):
+    def test_a_missing_client_library_is_reported_with_the_remedy(self) -> None:
+        for tool in ("bench", "chaos"):
+            with self.subTest(tool):
+                # -S hides the installed libraries.
+                command = [sys.executable, "-ES", "-m", f"harness.{tool}", "--help"]
+                done = subprocess.run(command, cwd=TOP / "cluster", capture_output=True, text=True, timeout=60)
+                self.assertEqual(done.returncode, 2, done.stderr)
+                self.assertEqual(done.stderr, "the Python library pylibmc is not installed; run ops/setup bench\n")
 
 
 class MeasuresTest(unittest.TestCase):

@@ -8,11 +8,17 @@ was an error line. Everything else is an answer.
 from __future__ import annotations
 
 import socket
+import sys
 from typing import Any
 
-import pylibmc
-import pymemcache.client.base
-import pymemcache.exceptions
+try:
+    import pylibmc
+    import pymemcache.client.base
+    import pymemcache.exceptions
+except ModuleNotFoundError as missing:
+    print(f"the Python library {missing.name} is not installed; run ops/setup bench", file=sys.stderr)
+    # Not Python's 1, with which cluster/chaos reports a stale value.
+    sys.exit(2)
 
 CONNECT_SECONDS = 1.0
 # Longer than the longest pause that a single failure may cause (DESIGN, promise P6), so a late answer is a fault.
