@@ -189,8 +189,17 @@ class PartitionTest(RecipeTest, NetworkTest):
         self.write(writer, "new", overwritten)
         cluster.network.heal()
         healed = time.monotonic()
+        # The split brain lasts until gossip reaches the other side. Before that, a new value does not show a merge: the
+        # idle node forwards reads of the slices that it has not taken over yet.
+        self.wait(cluster, "contact", lambda: cluster.member(writer.name, via=idle.name)["liveness"] == "alive")
+
+        def has_merged() -> bool:
+            hits = recipes.try_read(idle, KEYS[:300])
+            self.assert_not_stale(idle, hits)
+            return len(hits) == len(overwritten)
+
         # Only reads until the sides have merged: the idle side must take no write.
-        self.wait(cluster, "new values on the idle side", lambda: "new" in recipes.try_read(idle, overwritten).values())
+        self.wait(cluster, "new values on the idle side", has_merged)
         self.assert_service(cluster, "split pair", since=healed)
         self.assert_nothing_lost(cluster)
 
