@@ -9,6 +9,7 @@ import subprocess
 import tempfile
 import unittest
 
+import jobs
 import skips
 from harness import namespaces
 
@@ -47,6 +48,11 @@ class Machine:
         """All that a command printed, whatever came of it."""
         done = self.run(*command)
         return (done.stdout + done.stderr).strip()
+
+    def process_ids(self) -> list[int]:
+        """Of its systemd and the main processes of its units, as this process sees them."""
+        children = pathlib.Path(f"/proc/{self.pid}/task/{self.pid}/children").read_text()
+        return [self.pid, *map(int, children.split())]
 
     def close(self) -> None:
         self._boot("end")
@@ -99,5 +105,6 @@ def clean_debian(directory: pathlib.Path, packages: list[str]) -> pathlib.Path:
     root = directory / "debian"
     sources = [str(path) for path in pathlib.Path("/etc/apt/sources.list.d").glob("debian.sources")]
     command = ["mmdebstrap", "--quiet", "--variant=minbase", f"--include={','.join(['systemd-sysv', 'dbus', *packages])}"]
-    subprocess.run([*command, "bookworm", str(root), *(sources or ["/etc/apt/sources.list"])], check=True)
+    with jobs.machine_network():
+        subprocess.run([*command, "bookworm", str(root), *(sources or ["/etc/apt/sources.list"])], check=True)
     return root

@@ -2,48 +2,73 @@
 
 from __future__ import annotations
 
+import collections
 import contextlib
+import dataclasses
 import os
 import pathlib
 import subprocess
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from harness import nodes
 from harness.ports import text_of
+from stalls import ProcessIds, StallMonitor
+from support import reports
 from test_clients import CLIENTS, GO, JAR, PYTHON
 
 # The others have no login of their own.
 WITH_LOGIN = ("dalli", "rails", "django", "pylibmc", "php-persistent", "php-per-request", "spymemcached")
 
 
-def commands(built: pathlib.Path) -> dict[str, list[str]]:
-    for command in (
-        ["/usr/bin/javac", "-d", built, "-cp", JAR, CLIENTS / "Steady.java"],
-        ["/usr/bin/go", "build", "-o", built / "steady", CLIENTS / "steady.go"],
+@dataclasses.dataclass
+class Outcome:
+    """It is filled in when the programs have ended."""
+
+    # By program, the first lines that are neither an accepted timeout nor its number of cycles.
+    faults: dict[str, list[str]] = dataclasses.field(default_factory=dict)
+
+
+def commands(built: pathlib.Path, only: str) -> dict[str, list[str]]:
+    """Of the libraries with `only` in their name."""
+    for name, command in (
+        ("spymemcached", ["/usr/bin/javac", "-d", built, "-cp", JAR, CLIENTS / "Steady.java"]),
+        ("gomemcache", ["/usr/bin/go", "build", "-o", built / "steady", CLIENTS / "steady.go"]),
     ):
-        subprocess.run(command, env={**os.environ, **GO}, check=True)
+        if only in name:
+            subprocess.run(command, env={**os.environ, **GO}, check=True)
     python, ruby = [PYTHON, str(CLIENTS / "steady.py")], ["/usr/bin/ruby", str(CLIENTS / "steady.rb")]
     php = ["/usr/bin/php", str(CLIENTS / "steady.php")]
-    return {
+    known = {
         **dict.fromkeys(("dalli", "rails"), ruby),
         **dict.fromkeys(("python-memcached", "pymemcache", "django", "pylibmc"), python),
         **dict.fromkeys(("php-persistent", "php-per-request"), php),
         "gomemcache": [str(built / "steady")],
         "spymemcached": ["/usr/bin/java", "-XX:TieredStopAtLevel=1", "-cp", f"{built}:{JAR}", "Steady"],
     }
+    return {name: command for name, command in known.items() if only in name}
 
 
 @contextlib.contextmanager
-def running(addresses: list[tuple[str, int]], login: tuple[str, str] | None = None) -> Iterator[dict[str, list[str]]]:
-    """Runs every library with the first address and with all. The result gets each one's lines since `ready`."""
+def running(
+    addresses: list[tuple[str, int]],
+    servers: ProcessIds,
+    *,
+    login: tuple[str, str] | None = None,
+    allowed_timeouts: Collection[str] = (),
+    only: str = "",
+) -> Iterator[Outcome]:
+    """Runs every library with the first address and with all.
+
+    A timeout is a fault unless its kind is allowed, or the host stalled the `servers` or gomemcache during that call.
+    """
     environment = {**os.environ, **({"MEMCACHE_USERNAME": login[0], "MEMCACHE_PASSWORD": login[1]} if login else {})}
-    lines: dict[str, list[str]] = {}
+    outcome, lines = Outcome(), {}
     with contextlib.ExitStack() as stack:
         directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="henge-steady-")))
         programs = {}
-        for name, command in commands(directory).items():
+        for name, command in commands(directory, only).items():
             for count in sorted({1, len(addresses)}) if not login or name in WITH_LOGIN else ():
                 log = directory / f"{name} with {count} of {len(addresses)} addresses"
                 with open(log, "wb") as output, open(f"{log}.errors", "wb") as errors:
@@ -62,14 +87,40 @@ def running(addresses: list[tuple[str, int]], login: tuple[str, str] | None = No
         nodes.poll("all libraries", time.monotonic() + 120, lambda: all(map(is_ready, programs)))
         # Calls can time out while twenty programs start.
         skipped = {log: len(log.read_text().splitlines()) for log in programs}
-        yield lines
-        for program in programs.values():
-            program.stdin.close()
-        for log, program in programs.items():
-            program.wait(30)
-            lines[log.name] = log.read_text().splitlines()[skipped[log] :]
+        # The other libraries have timeouts too long for their own stalls to matter.
+        impatient = [program.pid for log, program in programs.items() if log.name.startswith("gomemcache")]
+        with StallMonitor(lambda: [*servers(), *impatient]).running() as monitor:
+            yield outcome
+            for program in programs.values():
+                program.stdin.close()
+            for log, program in programs.items():
+                program.wait(30)
+                lines[log.name] = log.read_text().splitlines()[skipped[log] :]
+    outcome.faults = _faults(lines, monitor, allowed_timeouts)
 
 
-def faults(lines: dict[str, list[str]]) -> dict[str, list[str]]:
-    """The first lines of the programs that printed anything but their number of cycles."""
-    return {name: said[:3] for name, said in lines.items() if len(said) != 1 or not said[0].startswith("cycles")}
+def _faults(lines: dict[str, list[str]], monitor: StallMonitor, allowed: Collection[str]) -> dict[str, list[str]]:
+    """Also reports the timeouts that are no faults."""
+    counts: collections.Counter[str] = collections.Counter()
+    faults = {}
+    for name, said in lines.items():
+        left = []
+        for line in said:
+            if not line.startswith("TIMEOUT "):
+                left.append(line)
+                continue
+            _, began, ended, kind, *_ = line.split()
+            call = float(began), float(ended)
+            if kind.removesuffix(":") in allowed:
+                counts["allowed"] += 1
+            elif monitor.excuses(*call):
+                counts["excused"] += 1
+            else:
+                left.append(f"{line}; the host stalled for only {monitor.stalled_seconds(*call) * 1000:.0f} ms")
+        if len(left) != 1 or not left[0].startswith("cycles"):
+            faults[name] = left[:3]
+    reports.append(
+        f"{len(lines)} programs: {counts['excused']} timeouts excused by stalls of the host"
+        + (f", {counts['allowed']} allowed" if allowed else "")
+    )
+    return faults

@@ -157,6 +157,7 @@ class GatewayTest(Gateways):
         self.assert_no_trace(1000)
 
     @support.long
+    @support.quiet
     def test_libraries_at_their_defaults_do_not_notice_the_loss_of_any_node(self) -> None:
         cluster = self.cluster(4)
         gateway = self.gateway(cluster)
@@ -167,8 +168,13 @@ class GatewayTest(Gateways):
             cluster.kill(name)
             shutil.rmtree(cluster.node(name).data)
 
+        def servers() -> list[int]:
+            return [gateway.pid, *cluster.process_ids().values()]
+
+        # The timeouts of gomemcache and Dalli are below the time that a write can wait; see docs/clients.md. Dalli
+        # repeats the call, which must then succeed.
         with (
-            steady.running([gateway.client]) as lines,
+            steady.running([gateway.client], servers, allowed_timeouts=("write", "repeated")) as libraries,
             load.Load({"g1": gateway.client}, keys, checker, seed=support.seed, threads=1, pause=0.005) as running,
         ):
             for name in cluster.clients():
@@ -179,15 +185,7 @@ class GatewayTest(Gateways):
                     cluster.wait_ready(timeout=120)
                     cluster.wait_settled(timeout=120)
         self.report(running.counts, checker, "load")
-        # The timeouts of these are below the time that a write can wait; see docs/clients.md. Dalli logs its first
-        # timeout and repeats the call, which must then succeed.
-        retry = "failed (count: 0) Timeout::Error"
-        for library, words in (("gomemcache", "FAILED write: read tcp"), ("dalli", retry), ("rails", retry)):
-            name = f"{library} with 1 of 1 addresses"
-            timeouts = [line for line in lines[name] if words in line and "timeout" in line]
-            support.reports.append(f"{len(timeouts)} timeouts of {library}")
-            lines[name] = [line for line in lines[name] if line not in timeouts]
-        self.assertFalse(steady.faults(lines))
+        self.assertFalse(libraries.faults)
         self.assertEqual((running.counts.errors, running.counts.moved), (0, 0), running.trouble)
         self.assert_true_to(checker, cluster)
 

@@ -21,7 +21,7 @@ import test_users
 from harness import load, nodes, ports
 from harness.nodes import Cluster
 from harness.periodic import periodically
-from support import BOTH, ClusterTest, reports
+from support import BOTH, ClusterTest
 from test_tls import Authority, SecuredTalk
 from test_users import PASSWORD, Talk, is_closed
 
@@ -319,21 +319,22 @@ class LibrariesThroughRestartsTest(HotRestarts):
         checker, keys = self.filled(cluster, 5_000)
         login = ("shop", PASSWORD) if with_login else None
         with (
-            steady.running([node.client for node in cluster.nodes], login) as lines,
+            steady.running(list(cluster.clients().values()), cluster.process_ids().values, login=login) as libraries,
             load.Load(self.addresses(cluster), keys, checker, seed=support.seed, threads=2, pause=0.002) as running,
         ):
             for number in range(100):
                 self.restart(cluster, via=cluster.nodes[number % 3].name)
-        reports.append(f"{len(lines)} programs, 100 restarts")
         self.report(running.counts, checker, "load")
-        self.assertFalse(steady.faults(lines))
+        self.assertFalse(libraries.faults)
         self.assertEqual((running.counts.errors, running.counts.moved), (0, 0), running.trouble)
         self.assert_true_to(checker, cluster)
 
     @support.long
+    @support.quiet
     def test_libraries_at_their_defaults_do_not_notice_100_restarts(self) -> None:
         self.assert_unnoticed(with_login=False)
 
     @support.long
+    @support.quiet
     def test_libraries_that_log_in_do_not_notice_100_restarts(self) -> None:
         self.assert_unnoticed(with_login=True)

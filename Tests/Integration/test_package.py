@@ -130,15 +130,16 @@ class PackageTest(ClusterTest):
             self.assertEqual((shown.returncode, shown.stderr), (0, ""), page.name)
 
     @support.long
+    @support.quiet
     def test_libraries_at_their_defaults_do_not_notice_installations(self) -> None:
         (machine,) = self.machines("served")
         self.addCleanup(Wire([machine]).close)
         shutil.copy(self.packages[0], machine.root / "root/henge.deb")
         self.shell(machine, "apt-get install -y ./henge.deb")
-        with steady.running(list(start_three_nodes(machine).values())) as lines:
+        with steady.running(list(start_three_nodes(machine).values()), machine.process_ids) as libraries:
             for _ in range(34):
                 self.shell(machine, "dpkg --install henge.deb")
-        self.assertFalse(steady.faults(lines))
+        self.assertFalse(libraries.faults)
         self.assertEqual(machine.said("journalctl", "-u", "henge@*", "-o", "cat").count("took over"), 3 * 34)
 
     def test_package_is_installed_and_upgraded_and_leaves_nothing(self) -> None:

@@ -131,13 +131,14 @@ class UnitsTest(Units):
         nodes.poll("a write", time.monotonic() + 30, lambda: talk.set("key", "new") == "STORED")
 
     @support.long
+    @support.quiet
     def test_libraries_at_their_defaults_do_not_notice_restarts_of_the_unit(self) -> None:
         self.addCleanup(Wire([self.machine]).close)
         addresses = start_three_nodes(self.machine)
-        with steady.running(list(addresses.values())) as lines:
+        with steady.running(list(addresses.values()), self.machine.process_ids) as libraries:
             for number in range(100):
                 self.restart_unit(f"n{number % 3 + 1}")
-        self.assertFalse(steady.faults(lines))
+        self.assertFalse(libraries.faults)
 
     @support.long
     def test_a_thousand_connections_survive_restarts_of_the_unit(self) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import collections
 import contextlib
 import dataclasses
 import socket
@@ -21,15 +22,27 @@ class Reads:
     # Of each multi-get.
     seconds: list[float] = dataclasses.field(default_factory=list)
     misses: int = 0
+    # The number of answered multi-gets of each reader.
+    by_reader: collections.Counter[str] = dataclasses.field(default_factory=collections.Counter)
 
     def wait_for(self, more: int) -> None:
         wanted = len(self.seconds) + more
         poll(f"{more} more reads", time.monotonic() + 60, lambda: len(self.seconds) >= wanted)
 
+    def wait_for_each(self, more: int) -> None:
+        """Unlike `wait_for`, this does not return while one reader is blocked."""
+        wanted = {reader: count + more for reader, count in self.by_reader.items()}
+        poll(
+            f"{more} more reads of each reader",
+            time.monotonic() + 60,
+            lambda: all(self.by_reader[reader] >= count for reader, count in wanted.items()),
+        )
+
 
 class _Reader:
     def __init__(self, connection: socket.socket, prefix: str, reads: Reads):
-        self._connection, self._reads = connection, reads
+        self._connection, self._prefix, self._reads = connection, prefix, reads
+        reads.by_reader[prefix] = 0
         keys = [f"{prefix}:{index}" for index in range(KEYS)]
         self._request = f"get {' '.join(keys)}\r\n".encode()
         for key in keys:
@@ -41,6 +54,7 @@ class _Reader:
         reply = self._ask(self._request, b"END\r\n")
         self._reads.seconds.append(time.monotonic() - began)
         self._reads.misses += KEYS - reply.count(b"VALUE")
+        self._reads.by_reader[self._prefix] += 1
 
     def _ask(self, request: bytes, end: bytes) -> bytes:
         self._connection.sendall(request)

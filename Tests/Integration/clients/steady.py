@@ -5,6 +5,9 @@
 It prints `ready` after its first cycle, a line that begins with `FAILED` for each fault, and at the end `cycles N`. A
 cycle reads the value that the cycle before wrote, writes the next one, deletes the old one, and reads that again. Where
 MEMCACHE_USERNAME and MEMCACHE_PASSWORD are in the environment, it logs in. The programs in other languages do the same.
+
+gomemcache and Dalli have timeouts of a second or less. Their programs print `TIMEOUT BEGAN ENDED KIND: TEXT` for one,
+with Unix times. KIND is `read`, `write`, or `repeated` if the library repeats the call by itself.
 """
 
 from __future__ import annotations

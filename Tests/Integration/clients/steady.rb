@@ -17,7 +17,12 @@ else
   set = cache.method(:set)
 end
 # Dalli reconnects and repeats a call by itself, and only logs that.
-Dalli.logger = Logger.new($stdout, level: Logger::WARN, formatter: ->(_, _, _, text) { "FAILED #{text}\n" })
+timeout = Dalli::Protocol::Binary::DEFAULTS.fetch(:socket_timeout)
+formatter = lambda do |_, time, _, text|
+  is_timeout = text.include?('failed (count: 0) Timeout::Error')
+  "#{is_timeout ? "TIMEOUT #{time.to_f - timeout} #{time.to_f} repeated:" : 'FAILED'} #{text}\n"
+end
+Dalli.logger = Logger.new($stdout, level: Logger::WARN, formatter: formatter)
 $stdout.sync = true
 
 prefix = "steady:#{Process.pid}:"
