@@ -14,6 +14,7 @@ import skips
 from harness import namespaces
 
 BOOT = pathlib.Path(__file__).resolve().parent / "boot-systemd.sh"
+BOOT_TIMED_OUT = 2
 # Where machines reach each other, and this process them.
 NETWORK = "10.0.0."
 
@@ -28,8 +29,11 @@ class Machine:
             raise unittest.SkipTest("this needs systemd installed")
         self.name = name
         self.directory = pathlib.Path(tempfile.mkdtemp(prefix=f"henge-{name}-"))
-        if self._boot("start", str(root)).returncode:
+        if code := self._boot("start", str(root)).returncode:
             said = (self.directory / "log").read_text()[-300:]
+            if code == BOOT_TIMED_OUT:
+                self.close()
+                raise TimeoutError(f"systemd did not finish its start: {said}")
             shutil.rmtree(self.directory, ignore_errors=True)
             raise skips.forced(f"no systemd starts here: {said}")
         # As this process sees its files.

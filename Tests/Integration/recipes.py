@@ -1,6 +1,7 @@
 """What the tests of operator faults share: a pipelined client, the acknowledged values, and the check for service.
 
-Each measured recovery is reported as one line: `service: FAULT: 1.23 s (limit 5 s)`.
+Each measured recovery is reported as one line: `service: FAULT: 1.23 s (limit 5 s)`. Stalls of the host extend
+the limits; see `stalls.TimeLimit`.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ from collections.abc import Callable, Iterable, Iterator
 import support
 from harness import clocks, nodes
 from harness.nodes import Cluster, Node, placement
+from stalls import TimeLimit
 
 SERVICE_SECONDS = 5.0
 KEYS = [f"key:{index}" for index in range(600)]
@@ -234,14 +236,14 @@ class RecipeTest(support.ClusterTest):
     ) -> None:
         """Within `limit` seconds of the fault's end (now, or `since`), the nodes (all that run, or `on`) are ready and
         serve as one cluster. None of them returns a stale value meanwhile."""
-        since = since or time.monotonic()
-        targets = on or running(cluster)
-        while (problem := self._probe(cluster, targets, PROBE_SECONDS)) and time.monotonic() < since + limit:
+        targets, time_limit = on or running(cluster), TimeLimit(limit, cluster.process_ids().values, since)
+        while (problem := self._probe(cluster, targets, PROBE_SECONDS)) and not time_limit.is_over():
             time.sleep(0.05)
-        took = time.monotonic() - since
+        took = time_limit.elapsed
         support.reports.append(f"service: {fault}: {'none after ' if problem else ''}{took:.2f} s (limit {limit:g} s)")
-        if problem or took > limit:
-            self.fail(f"no service within {limit:g} s: {problem or 'it came too late'}\n{self.logs(cluster)}")
+        with self._with_logs(cluster):
+            self.assertIsNone(problem, f"no service within {limit:g} s")
+            time_limit.assert_kept("service")
         for node in targets:
             self.lost(node)
 
@@ -262,9 +264,14 @@ class RecipeTest(support.ClusterTest):
             time.sleep(0.05)
 
     def wait(self, cluster: Cluster, what: str, check: Callable[[], object], seconds: float = SERVICE_SECONDS) -> None:
+        with self._with_logs(cluster):
+            TimeLimit(seconds, cluster.process_ids().values).wait(what, check)
+
+    @contextlib.contextmanager
+    def _with_logs(self, cluster: Cluster) -> Iterator[None]:
         try:
-            nodes.poll(what, time.monotonic() + seconds, check, 0.02)
-        except nodes.ClusterError as problem:
+            yield
+        except AssertionError as problem:
             raise self.failureException(f"{problem}\n{self.logs(cluster)}") from None
 
     def logs(self, cluster: Cluster) -> str:

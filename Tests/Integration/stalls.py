@@ -121,5 +121,5 @@ class TimeLimit:
             except (OSError, ValueError, KeyError) as raised:
                 problem = f" (last: {raised!r})"
             if self.is_over():
-                self.assert_kept(f"no {what}{problem}")
+                self.assert_kept(f"waited in vain for {what}{problem}")
             time.sleep(0.05)

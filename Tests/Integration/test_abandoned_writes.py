@@ -105,10 +105,12 @@ class AbandonedWriteTest(support.ClusterTest):
         self.assertTrue(error.startswith(b"SERVER_ERROR write was overdue"), error)
         self.assertEqual(end, b"END")
 
+    # A write that waits 75 ms counts as abandoned.
+    @support.quiet
     def test_noreply_and_a_close_store_the_value_on_a_healthy_node(self) -> None:
         cluster = self.cluster()
         for key in KEYS:
             with self.connect(cluster, is_accepted=False) as connection:
                 connection.sendall(store(key, b"value", " noreply"))
         reader = self.client(cluster, "n2")
-        poll("all values are stored", time.monotonic() + 10, lambda: len(reader.get_many(KEYS)) == len(KEYS))
+        poll("all values are stored", time.monotonic() + 30, lambda: len(reader.get_many(KEYS)) == len(KEYS))

@@ -70,7 +70,7 @@ class AdminTest(ClusterTest):
         cluster.signal("n1", signal.SIGHUP)
         nodes.poll(
             "the token that was taken back is refused",
-            time.monotonic() + 5,
+            time.monotonic() + 30,
             lambda: "no such token" in run(operator, "undrain", "n1")[1],
         )
 

@@ -47,7 +47,9 @@ class OverloadCasesTest(unittest.TestCase):
             thread.join()
         self.assertGreaterEqual(run_seconds(os.getpid()) - before, 0.2)
 
+    # A flood saturates the cores.
     @support.long
+    @support.quiet
     def test_the_cases_that_the_smoke_run_leaves_out_work_with_encryption(self) -> None:
         names = [name for name in OVERLOAD if name not in bench.SMOKE_OVERLOAD]
         results = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "results.json")

@@ -210,10 +210,14 @@ class RunTest(unittest.TestCase):
         self.assertRegex(done.stdout, re.compile(rf"^seed +{support.seed}$", re.M))
         self.assertIn(str(first_faults(support.seed)[0]), (output / "timeline.html").read_text())
 
+    # A flood saturates the cores.
     @support.long
+    @support.quiet
     def test_a_minute_of_chaos_returns_no_stale_value(self) -> None:
         self.chaos("--minutes", "1")
 
+    # A flood saturates the cores.
     @support.long
+    @support.quiet
     def test_the_same_series_runs_against_the_proxy(self) -> None:
         self.chaos("--minutes", "0.3", "--against", "proxy")

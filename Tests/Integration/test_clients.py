@@ -276,6 +276,8 @@ class ClientsTest(ClusterTest):
         self.addCleanup(program.close)
         return program
 
+    # Twenty programs saturate the cores.
+    @support.quiet
     def test_every_library_writes_through_one_node_and_reads_through_another(self) -> None:
         table = Table()
         try:

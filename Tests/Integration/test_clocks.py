@@ -34,7 +34,9 @@ class ClockTest(RecipeTest):
         self.assertEqual(recipes.ask(node, [f"flush_all {SHORT_SECONDS}"]), ["OK"])
         return time.monotonic()
 
+    # The items must be read before they expire.
     @support.long
+    @support.quiet
     def test_a_delayed_flush_removes_what_was_written_while_a_clock_was_a_year_ahead(self) -> None:
         cluster = self.cluster()
         n1, n2, _ = cluster.nodes
@@ -101,11 +103,15 @@ class ClockTest(RecipeTest):
         self.stop(cluster, n2)
         self.assert_gone(cluster, SHORT_KEYS, written)
 
+    # The items must be read before they expire.
     @support.long
+    @support.quiet
     def test_expiry_is_unchanged_by_a_node_that_starts_a_year_ahead(self) -> None:
         self.start_with_offset(YEAR, "start a year ahead")
 
+    # The items must be read before they expire.
     @support.long
+    @support.quiet
     def test_expiry_is_unchanged_by_a_node_that_starts_a_year_behind(self) -> None:
         self.start_with_offset(-YEAR, "start a year behind")
 

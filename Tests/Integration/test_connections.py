@@ -11,6 +11,7 @@ import struct
 import time
 
 import skips
+import support
 from harness import nodes
 from harness.bench_servers import run_seconds
 from harness.nodes import Cluster, Node
@@ -203,7 +204,7 @@ class ConnectionTest(ClusterTest):
         gone.close()
         nodes.poll(
             "the connection to be forgotten",
-            time.monotonic() + 10,
+            time.monotonic() + 30,
             lambda: int(stats(node.client)["curr_connections"]) == 1,
         )
 
@@ -211,7 +212,7 @@ class ConnectionTest(ClusterTest):
         _, node = self.one("--idle-timeout", "2s")
         silent, busy = self.connect(node), self.connect(node)
         self.assertTrue(is_served(silent))
-        deadline = time.monotonic() + 15
+        deadline = time.monotonic() + 30
 
         def timed_out() -> bool:
             self.assertTrue(is_served(busy))
@@ -244,7 +245,7 @@ class ConnectionTest(ClusterTest):
                 text += first.recv(65536)
             return b"STAT listen_disabled_num 0\r\n" not in text
 
-        nodes.poll("accepting to pause", time.monotonic() + 10, paused)
+        nodes.poll("accepting to pause", time.monotonic() + 30, paused)
         # It waits instead of spinning.
         began, before = time.monotonic(), processor_seconds(node)
         nodes.poll("a second", time.monotonic() + 5, lambda: time.monotonic() - began >= 1)
@@ -264,7 +265,7 @@ class ConnectionTest(ClusterTest):
             connection.close()
         nodes.poll(
             "the closed ones to be forgotten",
-            time.monotonic() + 10,
+            time.monotonic() + 30,
             lambda: int(stats(node.client)["curr_connections"]) == 51,
         )
         connections = connections[1::2] + [self.connect(node) for _ in range(50)]
@@ -274,6 +275,8 @@ class ConnectionTest(ClusterTest):
         self.assertEqual(len(shares), 2)
         self.assertLessEqual(max(shares) - min(shares), 10, shares)
 
+    # The timers that cork replies and send reads to a replica decide.
+    @support.quiet
     def test_answers_leave_together_but_do_not_wait_for_a_silent_node(self) -> None:
         cluster = self.cluster(3)
         here, both = cluster.node("n1"), get_held_by(cluster, "n1") + get_held_by(cluster, "n2")

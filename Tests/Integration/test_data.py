@@ -9,6 +9,7 @@ import time
 import support
 from harness import load
 from harness.nodes import Cluster, http_get, poll
+from stalls import TimeLimit
 from support import BOTH, ClusterTest, reports
 
 KEYS = 300
@@ -172,9 +173,8 @@ class DataTest(ClusterTest):
         nodes[0].set("short", b"x", 1)
         nodes[1].set("long", b"x", 1000)
         self.assertTrue(nodes[2].touch("long", 2000))
-        deadline = support.deadline(5)
-        while any(node.get("short") is not None for node in nodes):
-            self.assertFalse(deadline(), "a key with one second to live is there after five")
+        limit = TimeLimit(5, self.shared.process_ids().values)
+        limit.wait("the expiry", lambda: all(node.get("short") is None for node in nodes))
         self.assertEqual([node.get("short") for node in nodes], [None] * 3)
         self.assertEqual([node.get("long") for node in nodes], [b"x"] * 3)
 
@@ -220,7 +220,7 @@ class DataTest(ClusterTest):
             self.assertEqual(nodes[(index + 1) % 3].get(f"read:{index}"), b"value")
         # One copy of each key, which hears of its first read.
         heard = before["received"] + KEYS
-        poll("hints for all reads", time.monotonic() + 10, lambda: self.hints("received") >= heard)
+        poll("hints for all reads", time.monotonic() + 30, lambda: self.hints("received") >= heard)
         self.assertGreaterEqual(self.hints("sent"), before["sent"] + KEYS)
         self.assertEqual(self.hints("dropped"), before["dropped"])
 

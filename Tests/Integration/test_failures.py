@@ -12,6 +12,7 @@ from harness import load
 from harness.checker import Checker
 from harness.nodes import http_get
 from harness.pace import Pace
+from stalls import TimeLimit
 from support import BOTH, ClusterTest, reports
 
 PAUSE_SECONDS = 10.0
@@ -61,16 +62,14 @@ class FailureTest(ClusterTest):
         session = self.session(cluster, "n1")
 
         cluster.pause("n3")
-        stopped = time.monotonic()
+        limit = TimeLimit(PAUSE_SECONDS, cluster.process_ids().values)
         for key in deleted:
             load.delete(checker, session, key)
-        took = time.monotonic() - stopped
+        took = limit.elapsed
+        limit.assert_kept("the deletes")
         for key in replaced:
-            if time.monotonic() - stopped > PAUSE_SECONDS - 2:
-                break
             load.write(checker, session, key, 200)
         self.report(session.counts, checker, f"writes through n1, the deletes in {took:.1f} s")
-        self.assertLess(took, PAUSE_SECONDS, "the deletes did not end while n3 was stopped")
 
         # Readers of n3 ask while it is still stopped: the first thing that it does when it wakes is to answer them.
         ending = threading.Event()
@@ -86,12 +85,11 @@ class FailureTest(ClusterTest):
                 rounds[name] += 1
                 ending.wait(0.5)
 
-        remaining = stopped + PAUSE_SECONDS - 2 - time.monotonic()
-        ending.wait(max(0.0, remaining))
+        ending.wait(max(0.0, PAUSE_SECONDS - 2 - limit.elapsed))
         threads = [threading.Thread(target=watch, args=(name,), daemon=True) for name in readers]
         for thread in threads:
             thread.start()
-        ending.wait(max(0.0, stopped + PAUSE_SECONDS - time.monotonic()))
+        ending.wait(2)
         cluster.resume("n3")
         ending.wait(WATCH_SECONDS)
         ending.set()
@@ -119,7 +117,9 @@ class FailureTest(ClusterTest):
                 survivors = self.addresses(cluster, *(node.name for node in cluster.nodes if node.name != victim))
                 own, copied = self.slices(cluster, victim)
                 with Pace(survivors, own) as waits, Pace(survivors, copied) as goes_on:
-                    time.sleep(0.5)
+                    waits.wait_started()
+                    goes_on.wait_started()
+                    time.sleep(0.2)
                     begin(victim)
                     time.sleep(GONE_SECONDS)
                 for slices, pace in (("its own", waits), ("others'", goes_on)):

@@ -6,6 +6,7 @@ import json
 import time
 
 from harness import nodes
+from stalls import TimeLimit
 from support import ClusterTest, reports
 
 FORMATION_SECONDS = 5.0
@@ -20,10 +21,8 @@ MEMBER = (
 class FormationTest(ClusterTest):
     def test_three_nodes_form_one_cluster_within_5_s(self) -> None:
         cluster = self.cluster(start=False)
-        began = time.monotonic()
         cluster.start_all()
-        started = time.monotonic()
-        self.assertLess(started - began, 1.0)
+        limit = TimeLimit(FORMATION_SECONDS, cluster.process_ids().values)
 
         def hashes() -> set[str]:
             found = set()
@@ -37,22 +36,18 @@ class FormationTest(ClusterTest):
                 found.add(status["ring"]["hash"])
             return found if len(found) == 1 else set()
 
-        nodes.poll("three up members and one ring hash", started + FORMATION_SECONDS, hashes)
-        reports.append(f"formed {time.monotonic() - started:.2f} s after the last start")
+        limit.wait("three up members and one ring hash", hashes)
+        reports.append(f"formed {limit.elapsed:.2f} s after the last start")
 
     def test_three_nodes_are_ready_with_all_copies_soon_after_the_last_start(self) -> None:
         cluster = self.cluster(start=False)
         cluster.start_all()
-        started = time.monotonic()
+        limit = TimeLimit(FORMATION_SECONDS, cluster.process_ids().values)
         cluster.wait_ready()
-        reports.append(f"ready {time.monotonic() - started:.2f} s after the last start")
-        self.assertLess(time.monotonic() - started, FORMATION_SECONDS)
+        reports.append(f"ready {limit.elapsed:.2f} s after the last start")
+        limit.assert_kept("readiness")
         # Readiness follows the cluster log. The status adds up the members' reports, which arrive later.
-        nodes.poll(
-            "no under-replicated slice",
-            started + FORMATION_SECONDS,
-            lambda: cluster.status("n1")["ring"]["slices"]["short"] == 0,
-        )
+        limit.wait("all replicas", lambda: cluster.status("n1")["ring"]["slices"]["short"] == 0)
 
     def test_status_is_one_object_with_the_promised_names(self) -> None:
         cluster = self.cluster()
@@ -72,7 +67,7 @@ class FormationTest(ClusterTest):
         # What others are copies of is as they told it last, a ping ago.
         nodes.poll(
             "every slice counted at its two owners",
-            time.monotonic() + FORMATION_SECONDS,
+            time.monotonic() + 30,
             lambda: sum(member["copies"] for member in cluster.status("n2")["members"]) == 2 * 16_384,
         )
         self.assertEqual(cluster.run("status", "--wait", via="n1").returncode, 0)

@@ -133,8 +133,12 @@ class GatewayTest(Gateways):
     def assert_no_trace(self, count: int) -> None:
         cluster = self.cluster()
 
+        def count_events(name: str) -> int:
+            """Without a node's notes of its own pauses, which a busy host causes."""
+            return sum(event["type"] != "stalled" for event in cluster.events(name))
+
         def traces() -> list[object]:
-            return [(cluster.metrics(name)["henge_log_index"], len(cluster.events(name))) for name in cluster.clients()]
+            return [(cluster.metrics(name)["henge_log_index"], count_events(name)) for name in cluster.clients()]
 
         def is_quiet() -> bool:
             seen.append(traces())

@@ -85,6 +85,8 @@ class GatewayOverloadTest(ClusterTest):
         self.assertEqual(len(delivery.errors), self.gateway.metrics()["henge_stalled_clients_total"])
         self.assertGreater(delivery.delivered, 0)
 
+    # A flood saturates the cores.
+    @support.quiet
     def test_a_flood_of_large_writes_causes_no_error(self) -> None:
         with (
             self.within_memory_and_unfenced(),

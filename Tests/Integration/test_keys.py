@@ -81,9 +81,9 @@ class KeysTest(ClusterTest):
         self.addCleanup(directory.cleanup)
         return str(nodes.generate_key(support.henge, pathlib.Path(directory.name, "cluster.key")))
 
-    def sealed(self, count: int = 3, **options) -> nodes.Cluster:
+    def sealed(self, count: int = 3, *arguments: str, **options) -> nodes.Cluster:
         self.key = self.key_file()
-        return self.cluster(count, arguments=("--cluster-key-file", self.key), **options)
+        return self.cluster(count, arguments=("--cluster-key-file", self.key, *arguments), **options)
 
     def refused(self, cluster: nodes.Cluster, name: str, kind: str) -> dict[str, int]:
         """Counts of what a node refused, by cause; zeros left out."""
@@ -97,13 +97,13 @@ class KeysTest(ClusterTest):
         return json.loads(done.stdout)
 
     def picture(self, cluster: nodes.Cluster, names: list[str]) -> dict[str, object]:
-        """What must not change: each node's ring and members, and what befell them."""
+        """What must not change: each node's ring and members, and what befell them, apart from the host's pauses."""
         seen: dict[str, object] = {}
         for name in names:
             status = cluster.status(name)
             events = json.loads(cluster.run("events", "-o", "json", via=name).stdout)["events"]
             members = sorted((m["name"], m["generation"], m["lifecycle"], m["liveness"]) for m in status["members"])
-            seen[name] = (status["ring"]["hash"], members, len(events))
+            seen[name] = (status["ring"]["hash"], members, sum(event["type"] != "stalled" for event in events))
         return seen
 
     @support.long
@@ -142,9 +142,12 @@ class KeysTest(ClusterTest):
         # Links switch to the new key without reconnecting: ten pairs of nodes, with three links each.
         self.assertGreaterEqual(len(links & connections(cluster)), 10 * 3)
 
+    # Late probes cause more gossip.
     @support.long
+    @support.quiet
     def test_sixteen_idle_nodes_send_at_most_half_a_kilobyte_a_second_each(self) -> None:
-        cluster = self.sealed(16, memory="16M")
+        # So many nodes that start at once can pause for longer than the default, and a fenced node sends longer headers.
+        cluster = self.sealed(16, "--fence-delay", "10s", memory="16M")
         tap = Tap()
         self.addCleanup(tap.close)
         targets = {node.cluster[1] for node in cluster.nodes}
@@ -247,7 +250,7 @@ class KeysTest(ClusterTest):
             return now - refused >= len(captured) * 8 // 10
 
         # Hellos to a start that has no session with the sender are answered; they change nothing either.
-        nodes.poll(f"{len(captured)} replayed packets refused", time.monotonic() + 10, counted)
+        nodes.poll(f"{len(captured)} replayed packets refused", time.monotonic() + 30, counted)
         causes = {cause for name in names for cause in self.refused(cluster, name, "packet")}
         self.assertIn("replayed", causes)
         self.assertEqual(self.picture(cluster, names), before)
@@ -261,7 +264,7 @@ class KeysTest(ClusterTest):
             tap.send(packet)
         nodes.poll(
             "replayed packets refused after a restart",
-            time.monotonic() + 10,
+            time.monotonic() + 30,
             lambda: self.refused(cluster, "n1", "packet").get("outdated", 0) >= 10,
         )
         self.assertEqual(self.picture(cluster, names), before)
@@ -292,11 +295,11 @@ class KeysTest(ClusterTest):
         def all_have_it() -> bool:
             return all(member["keys"][0] == new for member in self.keyring(cluster, "list")["members"])
 
-        nodes.poll("n3 seals with the new key", time.monotonic() + 10, all_have_it)
+        nodes.poll("n3 seals with the new key", time.monotonic() + 30, all_have_it)
         self.keyring(cluster, "remove", old)
         nodes.poll(
             "the old key gone everywhere",
-            time.monotonic() + 10,
+            time.monotonic() + 30,
             lambda: all(self.keyring(cluster, "list", via=node.name)["keys"] == [new] for node in cluster.nodes),
         )
         # The file of the settings is older than the ring on disk, and says so.

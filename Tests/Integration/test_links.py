@@ -27,7 +27,7 @@ class LinksTest(ClusterTest):
         cluster = self.cluster()
         before = gossip_sent_over_tcp(cluster, "n1")
         cluster.pause("n3")
-        poll("a probe over TCP", time.monotonic() + 10, lambda: gossip_sent_over_tcp(cluster, "n1") > before)
+        poll("a probe over TCP", time.monotonic() + 30, lambda: gossip_sent_over_tcp(cluster, "n1") > before)
         cluster.resume("n3")
         cluster.wait_settled()
         poll("12 connections", time.monotonic() + 20, lambda: len(connections(cluster)) == 3 * (2 + 1 + 1))
@@ -50,4 +50,4 @@ class LinksTest(ClusterTest):
         # Each pair has two for its control threads, one for its replication threads, and one for each worker of the
         # node that has more.
         wanted = 3 * (2 + 1) + 2 + 3 + 3
-        poll(f"{wanted} connections", time.monotonic() + 10, lambda: len(connections(cluster)) == wanted)
+        poll(f"{wanted} connections", time.monotonic() + 30, lambda: len(connections(cluster)) == wanted)

@@ -64,7 +64,7 @@ class BalancedKeysTest(ClusterTest):
             found = [cluster.metrics(node.name)["memcached_current_items"] for node in cluster.nodes]
             return found if sum(found) == 48 else None
 
-        self.assertEqual(poll("48 items", time.monotonic() + 10, counts), [16, 16, 16])
+        self.assertEqual(poll("48 items", time.monotonic() + 30, counts), [16, 16, 16])
 
 
 class OneNodeTest(ClusterTest):

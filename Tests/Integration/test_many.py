@@ -56,6 +56,8 @@ class ManyNodesTest(ClusterTest):
     def liveness(status: dict, name: str) -> str:
         return next(member["liveness"] for member in status["members"] if member["name"] == name)
 
+    # Sixteen nodes that start at once saturate the cores.
+    @support.quiet
     def test_sixteen_nodes_agree_after_their_start_a_crash_and_a_restart(self) -> None:
         cluster = self.sixteen()
         reports.append(f"one ring {self.wait_formed(cluster):.1f} s after the last start")
@@ -66,6 +68,7 @@ class ManyNodesTest(ClusterTest):
         reports.append(f"up again everywhere {self.wait_formed(cluster):.1f} s after its restart")
 
     @support.long
+    @support.quiet
     def test_a_node_that_stood_still_convicts_nobody_and_comes_back(self) -> None:
         cluster = self.sixteen()
         self.wait_formed(cluster)

@@ -119,7 +119,9 @@ class RulesTest(unittest.TestCase):
 
 
 class PrometheusTest(WatchedTest):
+    # The shortened alerts fire if a restart takes a few seconds longer.
     @support.long
+    @support.quiet
     def test_a_rolling_restart_under_load_fires_no_alert_and_each_query_of_the_dashboard_has_a_result(self) -> None:
         directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="henge-key-")))
         key = nodes.generate_key(support.henge, directory / "key")

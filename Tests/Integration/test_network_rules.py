@@ -96,14 +96,14 @@ def seen(counts: proxy.Counts) -> int:
 
 
 class NetworkRulesTest(NetworkTest):
-    def connects(self, network: Network, source: str, destination: str) -> bool:
-        """Whether a TCP connection comes about within half a second."""
+    def connects(self, network: Network, source: str, destination: str, seconds: float = WAIT_SECONDS) -> bool:
+        """Whether a TCP connection comes about in that time."""
         address = (proxy.mesh_address(network.names.index(destination), 4), PORT)
         with place_of(network, destination):
             listener = socket.create_server(address)
         with listener, place_of(network, source):
             try:
-                socket.create_connection(address, timeout=0.5).close()
+                socket.create_connection(address, timeout=seconds).close()
             except TimeoutError:
                 return False
         return True
@@ -123,8 +123,8 @@ class NetworkRulesTest(NetworkTest):
             arrived, counts = datagrams.exchange(source, destination, 10)
             self.assertEqual((len(arrived), counts.cut), (passed, 10 - passed), f"{source} to {destination}")
         # A connection needs both ways.
-        self.assertFalse(self.connects(network, "n1", "n2"))
-        self.assertFalse(self.connects(network, "n2", "n1"))
+        self.assertFalse(self.connects(network, "n1", "n2", 0.5))
+        self.assertFalse(self.connects(network, "n2", "n1", 0.5))
         self.assertTrue(self.connects(network, "n2", "n3"))
         network.heal()
         self.assertEqual(len(datagrams.exchange("n1", "n2", 10)[0]), 10)
@@ -134,7 +134,7 @@ class NetworkRulesTest(NetworkTest):
         network.cut("n1", "n2", "tcp")
         network.set(["n1"], ["n2"], ["udp"])
         self.assertEqual(len(datagrams.exchange("n1", "n2", 10)[0]), 10)
-        self.assertFalse(self.connects(network, "n1", "n2"))
+        self.assertFalse(self.connects(network, "n1", "n2", 0.5))
         network.heal()
         network.split(["n1", "n2"], ["n3"])
         for source, destination, passed in (("n1", "n2", 10), ("n2", "n1", 10), ("n1", "n3", 0), ("n3", "n2", 0)):

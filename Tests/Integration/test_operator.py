@@ -10,6 +10,7 @@ import time
 import support
 from harness import load, nodes
 from harness.checker import Checker
+from stalls import TimeLimit
 from support import ClusterTest
 
 WAIT_SECONDS = 30.0
@@ -202,14 +203,10 @@ class OperatorTest(ClusterTest):
             lambda: self.wanted(cluster, "n3", "n1") == 0,
         )
         cluster.resume("n3")
-        resumed = time.monotonic()
+        limit = TimeLimit(5, cluster.process_ids().values)
         for name in ("n1", "n2", "n3"):
-            nodes.poll(
-                "n3 up",
-                resumed + 5.0,
-                lambda name=name: self.member(cluster, "n3", name)["liveness"] == "alive",
-            )
-        nodes.poll("n3 in the ring", resumed + 5.0, lambda: self.wanted(cluster, "n3", "n1") > 0)
+            limit.wait("n3 up", lambda name=name: self.member(cluster, "n3", name)["liveness"] == "alive")
+        limit.wait("n3 in the ring", lambda: self.wanted(cluster, "n3", "n1") > 0)
         cluster.wait_settled()
         # The log had ended its life: it came back as a new one, and may have spoken for the old one before it knew.
         types = [event["type"] for event in self.events(cluster, "n1") if event.get("member") == "n3"]

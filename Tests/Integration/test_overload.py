@@ -110,6 +110,8 @@ class OverloadTest(ClusterTest):
     def test_100_unread_gets_of_20_large_values_affect_only_their_clients(self) -> None:
         self.check_unread(large_reads.MANY_UNREAD, self.assert_only_stalled_clients_lack_values)
 
+    # A flood saturates the cores.
+    @support.quiet
     def test_a_flood_of_large_writes_causes_no_error_within_the_memory_bound(self) -> None:
         self.fill_memory()
         with self.within_memory_and_unfenced():
@@ -121,6 +123,8 @@ class OverloadTest(ClusterTest):
         self.assertEqual(flooded.errors, 0, flooded.reasons)
         self.assertGreater(flooded.stored, 0)
 
+    # A flood saturates the cores.
+    @support.quiet
     def test_a_crash_during_a_flood_of_large_writes_loses_no_other_item(self) -> None:
         # About two items in each slice, and so few bytes that nothing has to be evicted.
         cache = FullCache(self.generator, CAPACITY_BYTES, seed=support.seed, values=Values.of(100))

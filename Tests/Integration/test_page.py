@@ -231,7 +231,9 @@ class PageTest(Visits):
         reports.append(f"{rate:,.0f} bytes a second")
         self.assertLessEqual(rate, LIVE_BYTES_A_SECOND_MAX)
 
+    # So many nodes saturate the cores.
     @support.long
+    @support.quiet
     def test_page_has_room_for_24_nodes(self) -> None:
         cluster = self.cluster(24, start=False, memory="16MiB")
         cluster.start_all()

@@ -43,6 +43,8 @@ class PauseTest(RollingTest):
             time.sleep(0.1)
         self.nodes.wait_settled()
 
+    # The fence delay decides.
+    @support.quiet
     def test_a_pause_of_all_nodes_or_of_a_quorum_fences_no_node(self) -> None:
         self.cluster()
         checker, keys = self.filled(self.nodes, ITEMS)
@@ -80,9 +82,11 @@ class ReadTimeoutTest(support.ClusterTest):
         _, keys = self.filled(cluster, 300)
         client = Pymemcache(cluster.node("n1").client)
         self.addCleanup(client.close)
-        self.assertEqual(len(client.get_many(keys)), len(keys))
+        # On a busy host, a running primary can exceed the timeout too.
+        poll("all keys hit", time.monotonic() + 30, lambda: len(client.get_many(keys)) == len(keys))
+        timed_out = cluster.metrics("n1")["henge_timed_out_requests_total"]
         cluster.pause("n3")
         self.assertTrue(0 < len(client.get_many(keys)) < len(keys))
-        self.assertGreater(cluster.metrics("n1")["henge_timed_out_requests_total"], 0)
+        self.assertGreater(cluster.metrics("n1")["henge_timed_out_requests_total"], timed_out)
         cluster.resume("n3")
-        poll("all keys hit again", time.monotonic() + 10, lambda: len(client.get_many(keys)) == len(keys))
+        poll("all keys hit again", time.monotonic() + 30, lambda: len(client.get_many(keys)) == len(keys))

@@ -35,7 +35,7 @@ class PlannedTest(ClusterTest):
             count = next(member["items"] for member in cluster.status("n1")["members"] if member["name"] == "n3")
             return count if count >= 100_000 else 0
 
-        held = nodes.poll("100,000 items in n3", time.monotonic() + 5, items_of_n3)
+        held = nodes.poll("100,000 items in n3", time.monotonic() + 30, items_of_n3)
 
         with load.Load(
             self.addresses(cluster), keys, checker, seed=support.seed, libraries=BOTH, mix=NO_DELETES

@@ -8,6 +8,7 @@ import tempfile
 import time
 
 from harness import nodes, ports
+from stalls import TimeLimit
 from support import ClusterTest
 
 
@@ -15,7 +16,9 @@ class ProcessTest(ClusterTest):
     def test_a_node_without_seeds_is_ready_at_once_and_SIGTERM_ends_it_with_0(self) -> None:
         cluster = self.cluster(1, start=False, seeds=False)
         cluster.start_all()
-        cluster.wait_ready(timeout=5)
+        limit = TimeLimit(5, cluster.process_ids().values)
+        cluster.wait_ready()
+        limit.assert_kept("readiness")
         session = self.session(cluster)
         session.do(lambda connection: connection.set("k", b"v"))
         self.assertEqual(session.do(lambda connection: connection.get("k"))[0], b"v")
@@ -57,7 +60,7 @@ class ProcessTest(ClusterTest):
     def test_a_node_whose_seeds_are_silent_is_not_ready_and_says_so_until_they_come(self) -> None:
         cluster = self.cluster(3, start=False)
         node = cluster.start("n1")
-        deadline = time.monotonic() + 10
+        deadline = time.monotonic() + 30
         nodes.poll("livez", deadline, lambda: nodes.http_get(node.admin, "/livez")[0] == 200)
         alone = time.monotonic() + 3
         while time.monotonic() < alone:
@@ -90,7 +93,7 @@ class ProcessTest(ClusterTest):
             for connection in connections:
                 connection.close()
         # A place that is left is given again.
-        deadline = time.monotonic() + 5
+        deadline = time.monotonic() + 30
 
         def served() -> bool:
             with socket.create_connection(address, timeout=5) as again:

@@ -15,7 +15,9 @@ HAND_OVER_SECONDS = 8.0
 
 
 class OwnerTest(RecipeTest):
+    # The hand-over has a time limit.
     @support.long
+    @support.quiet
     def test_four_of_seven_stopped_at_once_hand_all_slices_to_the_others(self) -> None:
         cluster = self.cluster(7)
         stopping, staying = cluster.nodes[:4], cluster.nodes[4:]

@@ -12,6 +12,7 @@ import support
 from harness import load, nodes
 from harness.checker import Checker
 from harness.nodes import Cluster
+from stalls import TimeLimit
 from support import BOTH, ClusterTest, NetworkTest, reports
 
 CUT_SECONDS = 55.0
@@ -142,11 +143,10 @@ class CutTest(NetworkTest):
         cluster.network.split(["n1", "n2"], ["n3"])
         time.sleep(CUT_SECONDS)
         cluster.network.heal()
-        began = time.monotonic()
+        limit = TimeLimit(BACK_SECONDS, cluster.process_ids().values)
         cluster.wait_ready(["n3"])
-        took = time.monotonic() - began
-        reports.append(f"ready {took:.1f} s after a cut of {CUT_SECONDS:g} s")
-        self.assertLess(took, BACK_SECONDS)
+        limit.assert_kept("readiness")
+        reports.append(f"ready {limit.elapsed:.1f} s after a cut of {CUT_SECONDS:g} s")
         cluster.wait_settled()
 
     @support.long
@@ -167,7 +167,7 @@ class CutTest(NetworkTest):
                 )
             for task in tasks:
                 task.start()
-            nodes.poll("a value is shown", time.monotonic() + 10, lambda: min(shown) > 0)
+            nodes.poll("a value is shown", time.monotonic() + 30, lambda: min(shown) > 0)
             cluster.network.split([holder], others)
             # Its lease is over by then, and a copy has taken over.
             time.sleep(3.0)

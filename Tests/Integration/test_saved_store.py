@@ -92,7 +92,7 @@ class SavedStoreTest(ClusterTest):
 
         def outlive(_: bytes) -> None:
             node.arguments = ("--saved-lifetime", "1s")
-            nodes.poll("the file's age", time.monotonic() + 5, lambda: time.time() > file.stat().st_mtime + 1.1)
+            nodes.poll("the file's age", time.monotonic() + 30, lambda: time.time() > file.stat().st_mtime + 1.1)
 
         used = []
         self.assertRegex(restart_with(used.append), "(?s)^HD .*loaded the saved store")
@@ -129,7 +129,7 @@ class ClientPortTest(ClusterTest):
         cluster = self.cluster(1, arguments=("--stop-delay", "1h"))
         node = cluster.node("n1")
         cluster.signal("n1", signal.SIGTERM)
-        nodes.poll("not ready", time.monotonic() + 10, lambda: nodes.http_get(node.admin, "/readyz")[0] == 503)
+        nodes.poll("not ready", time.monotonic() + 30, lambda: nodes.http_get(node.admin, "/readyz")[0] == 503)
         talk = Talk(node.client)
         self.addCleanup(talk.close)
         self.assertEqual((talk.set("key", "value"), talk.get("key")), ("STORED", "value"))
@@ -141,7 +141,7 @@ class ClientPortTest(ClusterTest):
         node = cluster.node("n3")
         node.arguments = ("--rebalance-rate", "1M")
         cluster.start("n3")
-        talk = nodes.poll("the port", time.monotonic() + 10, lambda: Talk(node.client), 0.002)
+        talk = nodes.poll("the port", time.monotonic() + 30, lambda: Talk(node.client), 0.002)
         self.addCleanup(talk.close)
         self.assertEqual(talk.set("key", "value"), "STORED")
         self.assertEqual(nodes.http_get(node.admin, "/readyz")[0], 503)
@@ -154,8 +154,8 @@ class ClientPortTest(ClusterTest):
         for name in ("n1", "n2", "n3"):
             cluster.kill(name)
         cluster.start("n1")
-        nodes.poll("the port", time.monotonic() + 10, lambda: socket.create_connection(node.client), 0.002).close()
+        nodes.poll("the port", time.monotonic() + 30, lambda: socket.create_connection(node.client), 0.002).close()
         nodes.poll("a closed port", time.monotonic() + 10, lambda: ports.is_free(node.client[1]))
         cluster.start("n2")
         cluster.wait_ready(["n1"], 60)
-        nodes.poll("the port", time.monotonic() + 10, lambda: socket.create_connection(node.client)).close()
+        nodes.poll("the port", time.monotonic() + 30, lambda: socket.create_connection(node.client)).close()

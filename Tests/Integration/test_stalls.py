@@ -56,7 +56,7 @@ class StallTest(support.ClusterTest):
         def time_until_over(stalled: float) -> float:
             with mock.patch.object(StallMonitor, "stalled_seconds", return_value=stalled):
                 limit = TimeLimit(0.1, list)
-                self.assertRaisesRegex(AssertionError, "no answer", limit.wait, "answer", lambda: False)
+                self.assertRaisesRegex(AssertionError, "in vain", limit.wait, "an answer", lambda: False)
                 return limit.elapsed
 
         self.assertGreater(time_until_over(0.2), 0.3)

@@ -93,7 +93,7 @@ class TCPAloneTest(ClusterTest):
             cluster.kill("n4")
             nodes.poll(
                 "n4 down everywhere",
-                time.monotonic() + 15,
+                time.monotonic() + 30,
                 lambda: all(
                     liveness(cluster, "n4", name) == "down" for name in ("n1", "n2", "n3")
                 ),

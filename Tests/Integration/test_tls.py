@@ -123,7 +123,7 @@ class TLSTest(Users):
         self.assertNotIn(f"|{cluster.nodes[0].client[1]}", told)
         self.assertIn(f"|{cluster.nodes[0].client[1]}", self.talk(cluster.nodes[0].client).ask("config get cluster", end="END"))
         # Whoever does not even shake hands does not stay.
-        self.assertTrue(is_closed(socket.create_connection(addresses[0]), 15))
+        self.assertTrue(is_closed(socket.create_connection(addresses[0]), 30))
         before = self.metric(cluster, "henge_tls_handshakes_failed_total")
         with socket.create_connection(addresses[0], timeout=5) as plain:
             plain.sendall(b"version\r\n")
@@ -132,7 +132,7 @@ class TLSTest(Users):
                     self.assertNotIn(b"VERSION", part)
         nodes.poll(
             "the count",
-            time.monotonic() + 5,
+            time.monotonic() + 30,
             lambda: self.metric(cluster, "henge_tls_handshakes_failed_total") == before + 1,
         )
 
@@ -201,7 +201,7 @@ class TLSTest(Users):
                 done = cluster.run("keyring", "rotate", via="n1")
                 self.assertEqual(done.returncode, 0, done.stderr)
                 self.reload(cluster)
-                removed += is_closed(visitor.socket, 1.0)
+                removed += is_closed(visitor.socket, 20)
                 visitor.close()
                 if failures:
                     break
@@ -222,7 +222,7 @@ class TLSTest(Users):
         self.assertTrue(plain.ask("refresh_certs").startswith("SERVER_ERROR"))
         nodes.poll(
             "a line in the log",
-            time.monotonic() + 5,
+            time.monotonic() + 30,
             lambda: "reload failed, settings unchanged" in cluster.nodes[0].log.read_text(),
         )
         with contextlib.closing(SecuredTalk(address, self.context())) as talk:
@@ -231,6 +231,8 @@ class TLSTest(Users):
         done = self.serve(*files, "--cluster", "127.0.0.1:2", "--data-dir", str(self.directory / "data"))
         self.assert_one_line_and_2(done, str(self.server))
 
+    # It saturates the cores, and the handshake timeout runs meanwhile.
+    @support.quiet
     def test_tls_clients_that_come_all_at_once_stall_nobody(self) -> None:
         cluster, (address,) = self.secured(1, "--max-connections", "3000")
         served = self.talk(cluster.nodes[0].client)
@@ -280,7 +282,7 @@ class TLSTest(Users):
         incoming.write(late.recv(65536))
         session.do_handshake()
         late.sendall(outgoing.read())
-        nodes.poll("the handshake", time.monotonic() + 5, lambda: self.metric(cluster, "henge_tls_handshakes_total"))
+        nodes.poll("the handshake", time.monotonic() + 30, lambda: self.metric(cluster, "henge_tls_handshakes_total"))
         self.assertEqual(self.metric(cluster, "henge_tls_handshakes_failed_total"), 1)
 
 

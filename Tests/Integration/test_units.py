@@ -158,7 +158,9 @@ class UnitsTest(Units):
             connection.sendall(b"mn\r\n")
             self.assertEqual(connection.recv(16), b"MN\r\n")
 
+    # A flood saturates the cores.
     @support.long
+    @support.quiet
     def test_restarts_of_the_unit_keep_a_full_cache_and_fail_no_large_write(self) -> None:
         self.addCleanup(Wire([self.machine]).close)
         addresses, memory = start_three_nodes(self.machine), 64 << 20

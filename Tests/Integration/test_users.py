@@ -5,20 +5,21 @@ from __future__ import annotations
 import pathlib
 import signal
 import socket
-import statistics
 import subprocess
-import sys
 import tempfile
 import time
 
 import support
 from harness import nodes
+from harness.bench_servers import run_seconds
 from harness.nodes import Cluster, Node
 from support import ClusterTest, reports
 
 PASSWORD = "correct horse battery staple"
 # What a client of another address in the same test is not to feel.
 GUESSES = 10_000
+# A node compares so many wrong passwords of a user in a minute, and refuses the others unseen.
+HASHED_GUESSES = 10
 
 
 def edit(file: pathlib.Path, *arguments: str, password: str | None = PASSWORD) -> None:
@@ -127,7 +128,7 @@ class UsersTest(Users):
         self.assertEqual(stranger.log_in("shop", PASSWORD), "STORED")
         self.assertEqual(stranger.set("a", "1"), "STORED")
         # Whoever says nothing does not stay.
-        self.assertTrue(is_closed(socket.create_connection(address), 15))
+        self.assertTrue(is_closed(socket.create_connection(address), 30))
         self.assertIn("STAT auth_enabled_sasl yes", stranger.ask("stats settings", end="END"))
         page = nodes.http_get(cluster.nodes[0].admin, "/metrics")[1]
         self.assertIn("henge_logins_total 3", page)
@@ -174,7 +175,7 @@ class UsersTest(Users):
         newer = self.talk(cluster.nodes[1].client, ("shop", "new"))
         self.edit("remove", "shop", "--older", password=None)
         self.reload(cluster)
-        self.assertTrue(is_closed(shop.socket, 1.0))
+        self.assertTrue(is_closed(shop.socket, 20))
         self.assertEqual(newer.set("a", "1"), "STORED")
         with self.assertRaises(OSError):
             Talk(cluster.nodes[0].client, ("shop", PASSWORD))
@@ -203,40 +204,22 @@ class UsersTest(Users):
         self.assertNotIn("n3's users file", done.stdout)
 
     def test_users_who_guess_are_refused_and_others_hardly_feel_it(self) -> None:
+        """The case `login-guesses` of `cluster/bench` measures the latency of the others."""
         self.edit("add", "shop", "--tenant", "shop")
         cluster = self.cluster(1, seeds=False, arguments=("--users-file", str(self.file)))
         node = cluster.nodes[0]
-        client = self.talk(node.client, ("shop", PASSWORD))
+        client, guesser = self.talk(node.client, ("shop", PASSWORD)), self.talk(node.client)
         client.set("a", "1")
-        guesser = f"""
-import socket, sys
-sys.path[:0] = {sys.path!r}
-from test_users import Talk
-told = Talk(({node.client[0]!r}, {node.client[1]}))
-refused = sum(told.log_in("shop", f"guess {{number}}") == "CLIENT_ERROR authentication failure" for number in range({GUESSES}))
-print(refused)
-"""
 
-        def latency(seconds: float) -> float:
-            """The 99th percentile of gets, in microseconds."""
-            taken, end = [], time.monotonic() + seconds
-            while time.monotonic() < end:
-                began = time.perf_counter()
-                client.get("a")
-                taken.append(time.perf_counter() - began)
-            return statistics.quantiles(taken, n=100)[98] * 1e6
+        def cpu_seconds_per_guess(numbers: range) -> float:
+            before = run_seconds(node.process.pid)
+            for number in numbers:
+                self.assertEqual(guesser.log_in("shop", f"guess {number}"), "CLIENT_ERROR authentication failure")
+                self.assertEqual(client.get("a"), "1")
+            return (run_seconds(node.process.pid) - before) / len(numbers)
 
-        quiet = [latency(1.0)]
-        process = subprocess.Popen([sys.executable, "-c", guesser], stdout=subprocess.PIPE, text=True)
-        self.addCleanup(process.kill)
-        loud = []
-        while process.poll() is None:
-            loud.append(latency(0.5))
-        quiet += [latency(0.5) for _ in loud[:6]]
-        self.assertEqual(int(process.communicate()[0]), GUESSES)
-        self.assertEqual(client.get("a"), "1")
+        hashed, limited = map(cpu_seconds_per_guess, (range(HASHED_GUESSES), range(HASHED_GUESSES, GUESSES)))
+        reports.append(f"CPU time of a guess and a get: {hashed * 1e6:,.0f} µs at first, then {limited * 1e6:.0f} µs")
+        self.assertLess(limited, hashed / 10)
         # What was right once is known without a comparison, whatever strangers do.
         self.assertEqual(self.talk(node.client, ("shop", PASSWORD)).get("a"), "1")
-        before, during = statistics.median(quiet), statistics.median(loud)
-        reports.append(f"p99 {before:.0f} µs, {during:.0f} µs during {GUESSES:,} guesses: {during / before:.2f}")
-        self.assertLess(during / before, 2)

@@ -158,6 +158,7 @@ OVERLOAD = {
     "failover-reads": "the slowest multi-get at a live node while another node is killed or paused",
     "zone-reads": "bytes that cross zones on reads: three zones of two nodes, two replicas",
     "gateway-rest": "memory and CPU time of a gateway whose clients ask nothing",
+    "login-guesses": "p99 of a client's gets at a single node while another client guesses its password",
 }
 
 DESCRIPTIONS = {

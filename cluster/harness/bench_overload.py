@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from . import bench_flush, bench_reads, bench_restarts, large_reads
+from . import bench_flush, bench_logins, bench_reads, bench_restarts, large_reads
 from .bench_cases import OVERLOAD, Skipped
 from .bench_context import Bench
 from .bench_figures import Figure
@@ -299,6 +299,7 @@ _CASES = {
     "failover-reads": bench_reads.failover_reads,
     "zone-reads": bench_reads.zone_reads,
     "gateway-rest": bench_reads.gateway_at_rest,
+    "login-guesses": bench_logins.login_guesses,
 }
 RUN: dict[str, Callable[[Bench], dict[str, Any]]] = {
     name: functools.partial(_report, name, case) for name, case in _CASES.items()

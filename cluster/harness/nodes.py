@@ -26,6 +26,8 @@ from . import ports
 from .ports import text_of
 
 HOST = "127.0.0.1"
+# For an answer of the admin port, also on a busy machine.
+ADMIN_SECONDS = 10.0
 # No proxy of the environment stands between two processes of one machine.
 _opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
@@ -67,7 +69,7 @@ class Node:
         return self.process is not None and self.process.poll() is None
 
 
-def http_get(address: tuple[str, int], path: str, timeout: float = 2.0) -> tuple[int, str]:
+def http_get(address: tuple[str, int], path: str, timeout: float = ADMIN_SECONDS) -> tuple[int, str]:
     """Status code and body. Raises OSError (or its URLError) when nobody answers."""
     try:
         with _opener.open(f"http://{text_of(address)}{path}", timeout=timeout) as reply:
@@ -289,7 +291,7 @@ class Cluster:
 
     # MARK: what the nodes say
 
-    def status(self, name: str, timeout: float = 2.0) -> dict[str, Any]:
+    def status(self, name: str, timeout: float = ADMIN_SECONDS) -> dict[str, Any]:
         """The object of `/v1/status`."""
         code, body = http_get(self.node(name).admin, "/v1/status", timeout)
         if code != 200:
@@ -307,7 +309,7 @@ class Cluster:
             raise ValueError(f"/v1/events of {name} answered {code}: {body[:200]}")
         return json.loads(body)["events"]
 
-    def metrics(self, name: str, timeout: float = 2.0) -> dict[str, float]:
+    def metrics(self, name: str, timeout: float = ADMIN_SECONDS) -> dict[str, float]:
         """The samples of `/metrics`, each under its name and labels as they are written there."""
         code, body = http_get(self.node(name).admin, "/metrics", timeout)
         if code != 200:
