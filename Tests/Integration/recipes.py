@@ -159,9 +159,7 @@ class RecipeTest(support.ClusterTest):
         self.acknowledged: dict[str, str | None] = {}
 
     def cluster(self, count: int = 3, *, start: bool = True, **options) -> Cluster:
-        cluster = super().cluster(count, start=start, **{"memory": "32M", **options})
-        self.addCleanup(lambda: self.kill(cluster, *running(cluster)))
-        return cluster
+        return super().cluster(count, start=start, **{"memory": "32M", **options})
 
     # MARK: processes
 

@@ -63,15 +63,17 @@ class PackageTest(ClusterTest):
         # Before it costs half a minute to find out.
         Machine("trial").close()
         cls.directory = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory(prefix="henge-package-")))
-        cls.packages = [cls.build("--revision", str(revision)) for revision in (1, 2)]
+        # The second one only serves as an upgrade, and compression takes most of a build's time.
+        cls.packages = [cls.build(1), cls.build(2, DPKG_DEB_COMPRESSOR_TYPE="none")]
         depends = cls.field(cls.packages[0], "Depends")
         libraries = {part.split()[0] for part in depends.split(",")} - {"systemd-standalone-sysusers"}
         cls.debian = clean_debian(cls.directory, sorted(libraries))
 
     @classmethod
-    def build(cls, *arguments: str) -> pathlib.Path:
+    def build(cls, revision: int, **variables: str) -> pathlib.Path:
         command = [TOP / "ops/debian/build", "--program", os.path.abspath(support.henge), "--output", cls.directory]
-        done = subprocess.run([*command, *arguments], capture_output=True, text=True)
+        command += ["--revision", str(revision)]
+        done = subprocess.run(command, env={**os.environ, **variables}, capture_output=True, text=True)
         if done.returncode:
             raise RuntimeError(f"no package: {done.stderr}")
         return pathlib.Path(done.stdout.strip())

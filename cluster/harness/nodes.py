@@ -277,9 +277,13 @@ class Cluster:
         return code
 
     def close(self) -> None:
-        """Ends every process: SIGTERM to all, SIGKILL to those that are still there three seconds later."""
+        """Ends every process: SIGTERM to all, SIGKILL to those that are still there three seconds later.
+
+        If the directories are about to be removed, there is nothing to hand over or save, so SIGKILL comes at once.
+        """
         running = [node.process for node in self.nodes if node.process and node.process.poll() is None]
-        for number, patience in ((signal.SIGCONT, 0.0), (signal.SIGTERM, 3.0), (signal.SIGKILL, 5.0)):
+        orderly = () if self._own_directory else ((signal.SIGCONT, 0.0), (signal.SIGTERM, 3.0))
+        for number, patience in (*orderly, (signal.SIGKILL, 5.0)):
             for process in running:
                 if process.poll() is None:
                     process.send_signal(number)
