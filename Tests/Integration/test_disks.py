@@ -54,7 +54,6 @@ class DiskTest(ClusterTest):
     def make(self, count: int, **options) -> Cluster:
         return SmallDisks(support.henge, count, **options)
 
-    @support.long
     def test_a_full_disk_under_each_node_in_turn_is_named_and_the_cluster_goes_on(self) -> None:
         cluster = self.cluster()
         checker, keys = self.filled(cluster, 2_000)

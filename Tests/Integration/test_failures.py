@@ -52,7 +52,6 @@ class FailureTest(ClusterTest):
         self.assertEqual((back.missed, back.errors), (0, 0))
         self.assert_true_to(checker, cluster)
 
-    @support.long
     def test_2000_deletes_stay_deleted_when_a_stopped_node_continues(self) -> None:
         cluster = self.cluster()
         deleted = [f"delete:{index}" for index in range(2_000)]
@@ -104,7 +103,6 @@ class FailureTest(ClusterTest):
         self.assertEqual(last.errors, 0)
         self.assert_true_to(checker, cluster)
 
-    @support.long
     def test_writes_wait_for_a_node_that_is_gone_once(self) -> None:
         """Those of its own slices until another serves them, those of others until they go on without its copy. Who led
         the log is marked: nobody is recorded as gone until there is another leader."""

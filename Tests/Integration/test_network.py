@@ -68,7 +68,6 @@ class NetworkFaultTest(NetworkTest):
         answer = self.tell(cluster.node(name).client, b"stats\r\n")
         return int(next(line.split()[2] for line in answer.splitlines() if line.startswith(b"STAT time ")))
 
-    @support.long
     def test_a_split_heals_into_one_ring_and_what_was_deleted_stays_deleted(self) -> None:
         cluster = self.cluster(5, replicas=2)
         majority, minority = ["n1", "n2", "n3"], ["n4", "n5"]
@@ -111,7 +110,6 @@ class NetworkFaultTest(NetworkTest):
         self.assertEqual(last.errors, 0)
         self.assert_true_to(checker, cluster)
 
-    @support.long
     def test_a_pair_that_was_split_shows_nothing_old_from_the_heal_on(self) -> None:
         for writer in ("n1", "n2"):
             cluster = self.cluster(2)
@@ -183,7 +181,6 @@ class NetworkFaultTest(NetworkTest):
         reports.append(f"every slice held and copied {time.monotonic() - started:.1f} s after the heal")
         self.assertEqual(self.convicted(cluster), {"n5"})
 
-    @support.long
     def test_packets_late_doubled_and_out_of_order_lose_nothing(self) -> None:
         cluster = self.cluster(4)
         names = cluster.network.names

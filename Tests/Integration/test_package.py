@@ -218,7 +218,6 @@ class PackageTest(ClusterTest):
         names = self.shell(machine, "henge status --names -n unix:/run/henge/n3/admin.sock")
         self.assertEqual(sorted(names.split()), ["n1", "n2", "n3"])
 
-    @support.long
     def test_package_makes_three_machines_a_cluster_that_restarts_and_upgrades_without_a_miss(self) -> None:
         machines = self.machines("n1", "n2", "n3")
         wire = Wire(machines)

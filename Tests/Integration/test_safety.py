@@ -49,7 +49,6 @@ class SafetyTest(ClusterTest):
         cluster.wait_ready(["n1", "n2"])
         self.assert_all_there(cluster, checker, keys)
 
-    @support.long
     def test_a_pair_shows_nothing_old_when_each_is_killed_paused_and_stopped_in_turn(self) -> None:
         cluster = self.cluster(2)
         checker, keys = self.filled(cluster, 5_000)
@@ -137,7 +136,6 @@ class SafetyTest(ClusterTest):
 
 
 class CutTest(NetworkTest):
-    @support.long
     def test_a_node_is_ready_soon_after_a_cut_however_long_that_was(self) -> None:
         cluster = self.cluster(3)
         cluster.network.split(["n1", "n2"], ["n3"])
@@ -149,7 +147,6 @@ class CutTest(NetworkTest):
         reports.append(f"ready {limit.elapsed:.1f} s after a cut of {CUT_SECONDS:g} s")
         cluster.wait_settled()
 
-    @support.long
     def test_what_a_client_was_shown_outlives_the_cut_of_its_holder(self) -> None:
         """A write that nobody has but the holder is seen by no reader: it would vanish with it."""
         cluster = self.cluster(5)
