@@ -1,16 +1,20 @@
 #!/usr/bin/python3
-"""Runs the tests against real `henge` processes on loopback: run.py --henge PATH [--seed N] [--repeat N] [NAME…].
+"""Runs the tests against real `henge` processes on loopback: run.py --henge PATH [--jobs N] [--seed N] [NAME…].
 
 `run.py --memcached` runs those of real clients against one memcached: what fails there too is not Henge's.
 
 A NAME is a part of a test's name. A line a test with its time and its counts; then the skipped tests with their
 reasons; the closing line says how many passed, failed and were skipped. With CI=true, a skip that the machine does not
 force is a failure (`skips.py`).
+
+With `--jobs`, tests run side by side (`jobs.py`). Those marked `@support.quiet` always run last, and alone.
 """
 
 from __future__ import annotations
 
 import argparse
+import contextlib
+import io
 import pathlib
 import random
 import re
@@ -21,8 +25,13 @@ import unittest
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE), str(HERE.parents[1] / "cluster")]
 
+import jobs  # noqa: E402
 import skips  # noqa: E402
 import support  # noqa: E402
+from harness import ports  # noqa: E402
+
+# The groups of tests that jobs take. They are forked, so they find them here.
+_groups: list[list[unittest.TestCase]] = []
 
 
 class Result(unittest.TestResult):
@@ -96,6 +105,10 @@ def is_long(test: unittest.TestCase) -> bool:
     return getattr(getattr(test, test._testMethodName), "is_long", False)
 
 
+def is_quiet(test: unittest.TestCase) -> bool:
+    return any(getattr(marked, "is_quiet", False) for marked in (test, getattr(test, test._testMethodName)))
+
+
 def is_failed_import(test: unittest.TestCase) -> bool:
     """Whether it stands in for a file that could not be imported. It fails with the reason."""
     return type(test).__module__ == "unittest.loader"
@@ -105,10 +118,43 @@ def anew(test: unittest.TestCase) -> unittest.TestCase:
     return test if is_failed_import(test) else type(test)(test._testMethodName)
 
 
-def run(tests: list[unittest.TestCase]) -> int:
+def grouped(tests: list[unittest.TestCase], isolated: bool) -> list[list[unittest.TestCase]]:
+    """The tests that one job runs together, largest groups first.
+
+    A class with `setUpClass` is set up once. Without namespaces a file stays together, because it may use fixed ports.
+    """
+    groups: dict[object, list[unittest.TestCase]] = {}
+    for index, test in enumerate(tests):
+        shares_setup = type(test).setUpClass.__func__ is not unittest.TestCase.setUpClass.__func__
+        key = type(test).__module__ if not isolated else type(test) if shares_setup else index
+        groups.setdefault(key, []).append(test)
+    return sorted(groups.values(), key=len, reverse=True)
+
+
+def run_group(index: int) -> tuple[str, int, int, list[str]]:
+    """In a job: the output of a group, how many tests passed and failed, and the lines of those that were skipped."""
+    ports.forget()
+    result = Result(_groups[index])
+    with contextlib.redirect_stdout(io.StringIO()) as output:
+        unittest.TestSuite(_groups[index]).run(result)
+    return output.getvalue(), result.passed, result.failed, result.skip_lines
+
+
+def run(tests: list[unittest.TestCase], job_count: int = 1) -> int:
     """Runs the tests and prints the totals. Returns the exit code."""
+    global _groups
     result = Result(tests)
-    unittest.TestSuite(tests).run(result)
+    others = [test for test in tests if not is_quiet(test)]
+    if job_count > 1:
+        isolated = jobs.have_namespaces()
+        _groups = grouped(others, isolated)
+        for output, passed, failed, skip_lines in jobs.run(run_group, len(_groups), jobs=job_count, isolated=isolated):
+            print(output, end="", flush=True)
+            result.passed += passed
+            result.failed += failed
+            result.skip_lines += skip_lines
+        others = []
+    unittest.TestSuite(others + [test for test in tests if is_quiet(test)]).run(result)
     for line in result.skip_lines:
         print(line)
     print(f"{result.passed} passed, {result.failed} failed, {len(result.skip_lines)} skipped")
@@ -124,8 +170,12 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=None, help="repeats the load of an earlier run")
     parser.add_argument("--repeat", type=int, default=1, metavar="N", help="runs each test N times in a row")
     parser.add_argument("--long", action="store_true", help="runs the tests that take long, instead of the others")
+    parser.add_argument("--jobs", type=int, default=1, metavar="N", help="runs N tests at a time")
+    parser.add_argument("--quiet-tests", choices=("skip", "only"), help="selects by the mark @support.quiet")
     parser.add_argument("names", nargs="*", help="parts of test names; all tests without")
     options = parser.parse_args()
+    if not 1 <= options.jobs <= jobs.COUNT_MAX:
+        parser.error(f"--jobs takes a number from 1 to {jobs.COUNT_MAX}")
     support.henge = options.henge
     support.against_memcached = options.memcached
     support.library = options.library
@@ -138,10 +188,12 @@ def main() -> int:
     ]
     if options.long or not names:
         chosen = [test for test in chosen if is_failed_import(test) or is_long(test) == options.long]
+    if options.quiet_tests:
+        chosen = [test for test in chosen if is_quiet(test) == (options.quiet_tests == "only")]
     if options.memcached:
         chosen = [test for test in chosen if getattr(test, "against_memcached", False)]
     again = [anew(test) for test in chosen for _ in range(options.repeat)]
-    return run(again)
+    return run(again, options.jobs)
 
 
 if __name__ == "__main__":

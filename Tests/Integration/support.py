@@ -36,6 +36,12 @@ def long(test):
     return test
 
 
+def quiet(test):
+    """Marks a test or a class that needs the cores to itself: it runs last, and alone."""
+    test.is_quiet = True
+    return test
+
+
 class ClusterTest(unittest.TestCase):
     def cluster(self, count: int = 3, *, start: bool = True, **options) -> Cluster:
         """A cluster that ends with the test; started, ready and settled unless `start` is false."""

@@ -10,6 +10,7 @@ import tempfile
 import time
 import unittest
 
+import jobs
 import skips
 import support
 from documents import TOP, blocks
@@ -34,6 +35,7 @@ class FirstRunTest(unittest.TestCase):
     def setUp(self) -> None:
         if os.geteuid() != 0 or subprocess.run(["unshare", "--mount", "--pid", "--fork", "true"]).returncode:
             raise skips.forced("a clean Debian needs root and namespaces")
+        self.enterContext(jobs.machine_network())
         directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="henge-first-run-")))
         self.root = clean_debian(directory, ["git", "sudo"])
         self.toolchain = pathlib.Path(output(TOP / "ops/setup", "--swift-path")).resolve().parents[2]

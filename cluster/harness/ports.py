@@ -6,11 +6,38 @@ its own taken by a client. Ports below the range are only taken by whoever asks 
 
 from __future__ import annotations
 
+import os
 import random
 import socket
 
 FIRST, LAST = 14_000, 31_999
+# Those of `cluster/up`, which asks for them by number.
+_FIXED = range(21_211, 21_283)
+# "FIRST-LAST" narrows the range. It is a variable so that child processes keep to it too.
+_VARIABLE = "CLUSTER_PORTS"
 _given: set[int] = set()
+
+
+def _allowed() -> range:
+    first, _, last = os.environ.get(_VARIABLE, f"{FIRST}-{LAST}").partition("-")
+    return range(int(first), int(last) + 1)
+
+
+def shares(count: int) -> list[range]:
+    """Divides the ports among processes that run at the same time."""
+    allowed = _allowed()
+    size = len(allowed) // count
+    return [allowed[index * size : (index + 1) * size] for index in range(count)]
+
+
+def restrict(share: range) -> None:
+    """From now on `free` returns only these ports, here and in child processes."""
+    os.environ[_VARIABLE] = f"{share[0]}-{share[-1]}"
+
+
+def forget() -> None:
+    """Lets `free` return ports again that it has returned before. Call it when nothing uses them any more."""
+    _given.clear()
 
 
 def is_free(port: int) -> bool:
@@ -36,11 +63,12 @@ def free(count: int) -> list[int]:
     """`count` ports that nobody uses and that this process has not been given before."""
     chance = random.SystemRandom()
     ports: list[int] = []
+    allowed = _allowed()
     for _ in range(20_000):
-        port = chance.randint(FIRST, LAST)
-        if port not in _given and is_free(port):
+        port = chance.choice(allowed)
+        if port not in _given and port not in _FIXED and is_free(port):
             _given.add(port)
             ports.append(port)
             if len(ports) == count:
                 return ports
-    raise RuntimeError(f"no {count} free ports between {FIRST} and {LAST}")
+    raise RuntimeError(f"no {count} free ports between {allowed[0]} and {allowed[-1]}")
