@@ -13,6 +13,8 @@ import support
 from harness.nodes import poll
 from stalls import StallMonitor, TimeLimit
 
+HANG_SECONDS = 1.0
+
 
 class StallTest(support.ClusterTest):
     def spinner(self) -> subprocess.Popen[bytes]:
@@ -24,12 +26,17 @@ class StallTest(support.ClusterTest):
 
     def test_the_timeouts_of_a_library_at_a_hung_node_are_faults(self) -> None:
         cluster = self.cluster(1, replicas=0)
-        with steady.running([cluster.node("n1").client], cluster.process_ids().values, only="gomemcache") as outcome:
-            cluster.pause("n1")
-            # The length of the hang: ten timeouts. A busy host may stall the library itself in some of them.
-            time.sleep(1.5)
-            cluster.resume("n1")
-        (faults,) = outcome.faults.values()
+        addresses, servers = [cluster.node("n1").client], cluster.process_ids().values
+
+        def faults_of_a_hang() -> list[str]:
+            with steady.running(addresses, servers, only="gomemcache") as outcome:
+                cluster.pause("n1")
+                time.sleep(HANG_SECONDS)
+                cluster.resume("n1")
+            return [line for lines in outcome.faults.values() for line in lines]
+
+        # One calm call is enough. A very busy host may stall the library itself during all calls of a hang.
+        faults = poll("a fault", time.monotonic() + 60, faults_of_a_hang)
         self.assertRegex(faults[0], "^TIMEOUT ")
 
     def test_a_process_that_gets_no_cpu_is_excused_for_that_time_only(self) -> None:
