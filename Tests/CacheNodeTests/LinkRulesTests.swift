@@ -85,7 +85,7 @@ import Testing
         var old = hello(2)
         old.versions = 13...14
         var rules = calling([2, 3])
-        #expect(rules.reached(20, own: hello(1)).versions == 13...15)
+        #expect(rules.reached(20, own: hello(1)).versions == 13...16)
         _ = rules.reached(30, own: hello(1))
         #expect(rules.greeted(20, by: old) != nil)
         #expect(rules.greeted(30, by: hello(3)) != nil)
@@ -93,7 +93,7 @@ import Testing
         #expect(rules.displaced(by: old, from: PeerNumber(2), own: hello(1)) == nil)
         _ = rules.ended(20, now: at(1))
         for peer in rules.due(at(100)) { rules.called(peer, as: 21, now: at(100)) }
-        #expect(rules.reached(21, own: hello(1)).versions == 15...15)
+        #expect(rules.reached(21, own: hello(1)).versions == 15...16)
         #expect(rules.greeted(21, by: old) == nil)
     }
 

@@ -9,7 +9,7 @@ import Testing
     }
 
     private func tracker() -> ProfileTracker {
-        ProfileTracker(version: .first, settings: settings(1), newestVersion: .newest, retryMilliseconds: 100)
+        ProfileTracker(version: .first, settings: settings(1), retryMilliseconds: 100)
     }
 
     @Test func `differing settings are warned about once for each set of values`() {
@@ -34,7 +34,7 @@ import Testing
 
     @Test func `a proposal is not repeated before the retry interval`() {
         var tracker = tracker()
-        _ = tracker.propose(id: 7, settings: settings(2), now: .at(10))
+        tracker.noteProposal(at: .at(10))
         #expect(!tracker.mayPropose(at: .at(109)))
         #expect(tracker.mayPropose(at: .at(110)))
     }

@@ -2,28 +2,71 @@ import ClusterCore
 import Testing
 
 @Suite struct ClusterSettingsTests {
-    private func decoded(_ buffer: borrowing ByteBuffer) -> ClusterSettings? {
-        buffer.array().withUnsafeBytes { bytes in
+    private let sample = ClusterSettings(
+        replicas: 2,
+        partitionCode: 1,
+        fenceDelayMilliseconds: 1500,
+        hasShortUniques: true
+    )
+
+    private func encoded(_ settings: ClusterSettings, as layout: ClusterSettings.Layout) -> [UInt8] {
+        var buffer = ByteBuffer()
+        settings.append(to: &buffer, as: layout)
+        return buffer.array()
+    }
+
+    private func decoded(_ bytes: [UInt8], as layout: ClusterSettings.Layout) -> ClusterSettings? {
+        bytes.withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)
-            return try? ClusterSettings(&reader)
+            return try? ClusterSettings(&reader, as: layout)
         }
     }
 
-    @Test(arguments: [600, 10_000] as [UInt64])
-    func `settings are read as they were written`(delay: UInt64) {
-        let settings = ClusterSettings(replicas: 2, partition: .safe, fenceDelayMilliseconds: delay)
-        var buffer = ByteBuffer()
-        settings.append(to: &buffer)
-        let read = decoded(buffer)
-        #expect(read == settings)
+    @Test(arguments: [600, 10_000] as [UInt64], ClusterSettings.Layout.allCases)
+    func `settings are read as they were written`(delay: UInt64, layout: ClusterSettings.Layout) {
+        let plain = ClusterSettings(replicas: 2, partition: .safe, fenceDelayMilliseconds: delay)
+        for settings in [plain, sample] {
+            #expect(decoded(encoded(settings, as: layout), as: layout) == settings)
+        }
+    }
+
+    @Test func `before cluster version 3 they are the four bytes of release 0_3`() {
+        #expect(encoded(sample, as: .init(.first)) == [2, 0x81, 0xdc, 5])
+        #expect(encoded(sample, as: .init(.second)) == [2, 0x81, 0xdc, 5])
+    }
+
+    @Test func `from cluster version 3 on they are tagged fields`() {
+        #expect(encoded(sample, as: .init(.third)) == [4, 1, 1, 0, 2, 2, 1, 0, 1, 3, 2, 0, 0xdc, 5, 4, 1, 0, 32])
+    }
+
+    @Test func `a missing field has its default`() {
+        let expected = ClusterSettings(replicas: 1, partitionCode: 2, fenceDelayMilliseconds: 600)
+        #expect(decoded([1, 2, 1, 0, 2], as: .tagged) == expected)
     }
 
     @Test(arguments: [0, 599, 10_001] as [UInt16])
     func `a fence delay out of range is malformed`(delay: UInt16) {
-        var buffer = ByteBuffer()
-        for field in [1, 0] as [UInt8] { buffer.append(field) }
-        buffer.appendInteger(delay)
-        let read = decoded(buffer)
-        #expect(read == nil)
+        let bytes = [UInt8(delay & 0xff), UInt8(delay >> 8)]
+        #expect(decoded([1, 0] + bytes, as: .fixed) == nil)
+        #expect(decoded([1, 3, 2, 0] + bytes, as: .tagged) == nil)
+    }
+
+    @Test(
+        arguments: [
+            [1, 200, 1, 0, 1],  // an unknown tag
+            [2, 1, 1, 0, 1, 1, 1, 0, 2],  // a repeated tag
+            [1, 1, 2, 0, 1, 0],  // a value that is too long
+            [1, 3, 1, 0, 9],  // a value that is too short
+            [1, 1, 1, 0, 8], [1, 2, 1, 0, 3], [1, 4, 1, 0, 48],  // values out of range
+        ] as [[UInt8]]
+    )
+    func `a field that a node could not follow is malformed`(bytes: [UInt8]) {
+        #expect(decoded(bytes, as: .tagged) == nil)
+    }
+
+    @Test(arguments: ClusterSettings.Layout.allCases)
+    func `settings that are cut off are malformed`(layout: ClusterSettings.Layout) {
+        let bytes = encoded(sample, as: layout)
+        for count in 0..<bytes.count { #expect(decoded(Array(bytes[..<count]), as: layout) == nil) }
     }
 }

@@ -41,12 +41,12 @@ import Testing
         var log = try follower()
         let ping = ClusterLogContent.ping(number: 1, isVoting: true, isStranded: false)
         let before = replies(to: ping, &log)
-        _ = replies(to: append(isKnownKind ? configure(ClusterVersion(3)) : [200], isCommitted: true), &log)
+        _ = replies(to: append(isKnownKind ? configure(ClusterVersion(4)) : [200], isCommitted: true), &log)
         let request = VoteRequest(isPreVote: true, isHandOver: true, lastIndex: 9, lastTerm: 9)
         let after = replies(to: ping, &log) + replies(to: .raft(.init(term: 2, content: .voteRequest(request))), &log)
         let (reason, index, deadline) = (log.unreadable, log.appliedIndex, log.nextDeadline)
         #expect(before == 1 && after == 0)
-        #expect(reason?.contains("entry 2") == true && reason?.contains("cluster version 2") == true)
+        #expect(reason?.contains("entry 2") == true && reason?.contains("cluster version 3") == true)
         #expect(index == 1 && deadline == .distantFuture)
     }
 
@@ -63,6 +63,19 @@ import Testing
         _ = replies(to: append(configure(.second), isCommitted: false), &log)
         let (newest, applied) = (log.newestProfile, log.table.profile)
         #expect(newest?.version == .second && applied == nil)
+    }
+
+    @Test func `a change of settings behind a finalization does not lower the newest profile`() throws {
+        var log = try follower()
+        let entries: [LogEntry] = [.third, .second].map { .init(term: 2, content: .command(configure($0))) }
+        let segment = LogSegment(previousIndex: 1, previousTerm: 1, entries: entries)
+        _ = replies(to: .raft(RaftMessage(term: 2, content: .append(segment, commitIndex: 1))), &log)
+        let newest = log.newestProfile
+        #expect(newest?.version == .third)
+    }
+
+    @Test func `a profile of version 2 has the bytes of release 0_3`() {
+        #expect(configure(.second) == [12, 2, 0, 7, 0, 0, 0, 0, 0, 0, 0, 2, 1, 0xdc, 5])
     }
 
     @Test func `a log of version 1 keeps the released layout, and a newer layout is told from damage`() {

@@ -54,6 +54,7 @@ enum FrameSamples {
         report.blocked = text(90, &random)
         if Bool.random(using: &random) {
             report.settings = ClusterSettings(replicas: 2, partitionCode: 1, fenceDelayMilliseconds: 1500)
+            report.settingsLayout = Bool.random(using: &random) ? .fixed : .tagged
             report.syncMilliseconds = UInt16(truncatingIfNeeded: random.next())
             report.itemBytesMax = 1 << 20
             report.hold = UpgradeHold(serial: UInt32(truncatingIfNeeded: random.next()), version: 1)

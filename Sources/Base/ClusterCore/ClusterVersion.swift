@@ -11,8 +11,10 @@ package struct ClusterVersion: Hashable, Comparable, Sendable, CustomStringConve
     package static let first = ClusterVersion(1)
     /// The log records the cluster's id, `replicas`, `partition` and `fence-delay`.
     package static let second = ClusterVersion(2)
+    /// The cluster-wide settings are tagged fields.
+    package static let third = ClusterVersion(3)
     /// The newest version that this program supports.
-    package static let newest = second
+    package static let newest = third
 
     /// Each cluster version has one peer protocol version, this much higher.
     private static let peerProtocolOffset: UInt16 = 13

@@ -49,7 +49,12 @@ extension ClusterLog {
         for (offset, entry) in segment.entries.enumerated() {
             guard case .command(let command) = entry.content else { continue }
             for case .configure(let profile) in entries(of: command) ?? [] {
-                pendingProfile = (profile, segment.previousIndex + UInt64(offset) + 1)
+                let index = segment.previousIndex + UInt64(offset) + 1
+                // A change of settings that raced with a finalization is ignored when it is applied, too.
+                if let earlier = pendingProfile, earlier.index < index, earlier.profile.version > profile.version {
+                    continue
+                }
+                pendingProfile = (profile, index)
             }
         }
     }

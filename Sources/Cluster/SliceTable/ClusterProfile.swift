@@ -18,12 +18,12 @@ package struct ClusterProfile: Hashable, Sendable {
         version = ClusterVersion(try reader.integer())
         guard version >= .second, version <= .newest else { throw MalformedBytes() }
         id = try reader.integer()
-        settings = try ClusterSettings(&reader)
+        settings = try ClusterSettings(&reader, as: .init(version))
     }
 
     func append(to buffer: inout ByteBuffer) {
         buffer.appendInteger(version.number)
         buffer.appendInteger(id)
-        settings.append(to: &buffer)
+        settings.append(to: &buffer, as: .init(version))
     }
 }

@@ -38,6 +38,7 @@ extension ControlPlane {
         report.hasDiskFailed = log.hasStorageFailed
         if configuration.newestVersion > .first {
             report.settings = ownSettings
+            report.settingsLayout = .init(clusterVersion)
             report.hold = recovery.memory.hold
             report.itemBytesMax = UInt32(configuration.itemBytesMax)
             report.syncMilliseconds = UInt16(clamping: log.syncMilliseconds)

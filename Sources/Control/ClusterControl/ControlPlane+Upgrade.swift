@@ -172,22 +172,32 @@ extension ControlPlane {
         let own = ownSettings
         if let text = profiles.takeWarning(own: own) { call.effects.append(.log(.settingsDiffer(text))) }
         guard profiles.mayPropose(at: now) else { return }
-        var settings = profiles.settings
-        if version < configuration.newestVersion {
-            let isDue = profiles.upgrades.isDue(
-                isLeader: log.raft.isLeader,
-                isHeld: recovery.memory.hold.holds(version),
-                delayMilliseconds: configuration.changeable.finalizeDelayMilliseconds,
-                now: now
-            )
-            guard isDue else { return }
+        let profile: ClusterProfile
+        if isFinalizationDue(from: version, now: now) {
+            profile = ClusterProfile(version: configuration.newestVersion, id: id, settings: profiles.settings)
+        } else if areAgreedAndNew(own) {
+            // At the log's version: a pending upgrade does not hold back a change of settings.
+            profile = ClusterProfile(version: version, id: id, settings: own)
         } else {
-            guard log.raft.isLeader, let recorded = log.table.profile, recorded.settings != own,
-                presentMembers.allSatisfy({ $0.record.isLiving && reportedSettings($0.index) == own })
-            else { return }
-            settings = own
+            return
         }
-        let profile = profiles.propose(id: id, settings: settings, now: now)
+        profiles.noteProposal(at: now)
         withLog(&call) { log, now, effects in log.propose([.configure(profile)], now: now, effects: &effects) }
+    }
+
+    private func isFinalizationDue(from version: ClusterVersion, now: Instant) -> Bool {
+        guard version < configuration.newestVersion else { return false }
+        return profiles.upgrades.isDue(
+            isLeader: log.raft.isLeader,
+            isHeld: recovery.memory.hold.holds(version),
+            delayMilliseconds: configuration.changeable.finalizeDelayMilliseconds,
+            now: now
+        )
+    }
+
+    /// Whether this node leads, all members are up and have these settings, and the log records others.
+    private func areAgreedAndNew(_ settings: ClusterSettings) -> Bool {
+        guard log.raft.isLeader, let recorded = log.table.profile, recorded.settings != settings else { return false }
+        return presentMembers.allSatisfy { $0.record.isLiving && reportedSettings($0.index) == settings }
     }
 }

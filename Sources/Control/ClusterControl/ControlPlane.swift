@@ -117,7 +117,6 @@ package struct ControlPlane: ~Copyable {
         profiles = ProfileTracker(
             version: version,
             settings: settings,
-            newestVersion: configuration.newestVersion,
             retryMilliseconds: configuration.log.retryMilliseconds
         )
         var own = own

@@ -1,5 +1,4 @@
 import ClusterCore
-import SliceTable
 
 /// The cluster version and the cluster-wide settings that this node follows. It paces proposals of others.
 struct ProfileTracker: Sendable {
@@ -11,13 +10,11 @@ struct ProfileTracker: Sendable {
     /// The differing own settings that were last warned about.
     private var warnedSettings: ClusterSettings?
     private var nextProposal = Instant(nanoseconds: 0)
-    private let newestVersion: ClusterVersion
     private let retryMilliseconds: UInt64
 
-    init(version: ClusterVersion, settings: ClusterSettings, newestVersion: ClusterVersion, retryMilliseconds: UInt64) {
+    init(version: ClusterVersion, settings: ClusterSettings, retryMilliseconds: UInt64) {
         self.version = version
         self.settings = settings
-        self.newestVersion = newestVersion
         self.retryMilliseconds = retryMilliseconds
     }
 
@@ -43,9 +40,6 @@ struct ProfileTracker: Sendable {
 
     func mayPropose(at now: Instant) -> Bool { nextProposal <= now }
 
-    /// The profile to propose, at the newest version. The next proposal waits for the retry interval.
-    mutating func propose(id: UInt64, settings: ClusterSettings, now: Instant) -> ClusterProfile {
-        nextProposal = now.advanced(byMilliseconds: retryMilliseconds)
-        return ClusterProfile(version: newestVersion, id: id, settings: settings)
-    }
+    /// The next proposal waits for the retry interval.
+    mutating func noteProposal(at now: Instant) { nextProposal = now.advanced(byMilliseconds: retryMilliseconds) }
 }

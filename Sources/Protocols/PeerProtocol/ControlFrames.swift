@@ -184,9 +184,11 @@ package struct NodeReport: Hashable, Sendable {
     package var blocked = ""
     /// Its last drain; nil where it has had none, and from earlier programs.
     package var drain: DrainStamp?
-    /// The node's own settings, which may differ from the cluster's. Nil before protocol version 15; the three fields
+    /// The node's own settings, which may differ from the cluster's. Nil before protocol version 15; the four fields
     /// below travel only with it.
     package var settings: ClusterSettings?
+    /// That of the sender's cluster version.
+    package var settingsLayout = ClusterSettings.Layout.fixed
     /// How long a recent sync of its cluster log took.
     package var syncMilliseconds: UInt16 = 0
     package var hold = UpgradeHold()
@@ -204,9 +206,9 @@ package struct NodeReport: Hashable, Sendable {
         buffer.append((hasDiskFailed ? 1 : 0) | (readsCopies ? 2 : 0))
         buffer.append(drain == nil ? 0 : 1)
         drain?.appendFields(to: &buffer)
-        buffer.append(settings == nil ? 0 : 1)
+        buffer.append(settings == nil ? 0 : settingsLayout.rawValue)
         guard let settings else { return }
-        settings.append(to: &buffer)
+        settings.append(to: &buffer, as: settingsLayout)
         buffer.appendInteger(syncMilliseconds)
         buffer.appendInteger(hold.serial)
         buffer.appendInteger(hold.version)
@@ -233,8 +235,9 @@ package struct NodeReport: Hashable, Sendable {
         hasDiskFailed = flags & 1 != 0
         readsCopies = flags & 2 != 0
         if fields.remaining > 0, try fields.integer(UInt8.self) != 0 { drain = try DrainStamp(&fields) }
-        if fields.remaining > 0, try fields.integer(UInt8.self) != 0 {
-            settings = try ClusterSettings(&fields)
+        if fields.remaining > 0, case let code = try fields.integer(UInt8.self), code != 0 {
+            guard let layout = ClusterSettings.Layout(rawValue: code) else { throw MalformedBytes() }
+            (settings, settingsLayout) = (try ClusterSettings(&fields, as: layout), layout)
             syncMilliseconds = try fields.integer()
             hold.serial = try fields.integer()
             hold.version = try fields.integer()

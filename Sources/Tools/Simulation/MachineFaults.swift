@@ -27,7 +27,8 @@ struct MachineFaults {
         machineCount = nodes
         let startsOld = !isPlain && Int.random(in: 0..<5, using: &random) == 0
         hasOneSeed = !isPlain && Int.random(in: 0..<5, using: &random) == 0
-        firstProgram = startsOld ? .first : .newest
+        // The previous release's cluster may be at either version.
+        firstProgram = startsOld ? (seed.isMultiple(of: 2) ? .first : .second) : .newest
         outdated = startsOld ? Set(0..<nodes) : []
         mayRollBack = startsOld
         isFinalized = !startsOld
@@ -156,7 +157,7 @@ struct MachineFaults {
     private mutating func changePrograms() -> Steps {
         let victim = member()
         if outdated.contains(victim) ? flip() : mayRollBack && flip() {
-            return install(outdated.contains(victim) ? .newest : .first, on: victim)
+            return install(outdated.contains(victim) ? .newest : firstProgram, on: victim)
         }
         var steps = Self.calm
         for index in outdated.sorted() { steps += install(.newest, on: index) + [Self.settle] }

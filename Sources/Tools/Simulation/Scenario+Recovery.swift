@@ -270,6 +270,15 @@ extension Scenario {
             [.run(3000), .awaitVersion(.first, 0), .resumeUpgrade(at: 2), .awaitVersion(.newest, 5000), .endStrict]
         ),
         Scenario(
+            "settings change while an upgrade from version 2 is pending",
+            nodes: 3,
+            with: { $0.program = .second },
+            steps: [.beginStrict] + rolled([0, 1, 2], to: .newest),
+            [.setReplicas(2, [0, 1, 2]), .awaitReplicas(2, 5000), .run(200), settled, .awaitVersion(.second, 0)],
+            rolled([0], to: .second) + rolled([0], to: .newest),
+            [.run(500), .finalize(at: 1), .awaitVersion(.newest, 5000), .awaitReplicas(2, 0), .endStrict]
+        ),
+        Scenario(
             "the old program is refused after finalization",
             nodes: 3,
             steps: [.crash(2), .install(2, .first), .start(2), .awaitEnd(2, 0), .wipe(2), .start(2), .run(3000)],

@@ -684,8 +684,8 @@ extension Scenario {
     private mutating func drawClientHabits(seed: UInt64) {
         var random = Xoshiro256(seed: seed ^ 0x6761_7465)
         if Bool.random(using: &random) { load.readers = 2 }
-        // The old program does not recognize abandoned writes.
-        if Int.random(in: 0..<4, using: &random) == 0, program == .newest {
+        // The first program does not recognize abandoned writes.
+        if Int.random(in: 0..<4, using: &random) == 0, program > .first {
             load.timeoutMilliseconds = [100, 200, 500, 1000].randomElement(using: &random)
         }
         guard Bool.random(using: &random) else { return }

@@ -19,7 +19,7 @@ extension World {
         )
         hello.versions = Frame.oldestVersion...process.program.peerProtocol
         if process.gateway != nil {
-            hello.versions = Frame.version...Frame.version
+            hello.versions = Frame.oldestVersion...Frame.version
             (hello.lane, hello.worker) = (.gateway, thread.index == 0 ? GatewayLink.topologyWorker : thread.worker)
         }
         return hello

@@ -1,0 +1,87 @@
+// The settings in the cluster log and in node reports. docs/internals/formats.md has the layouts.
+
+extension ClusterSettings {
+    /// How the settings are encoded. A node report names it by its raw value.
+    package enum Layout: UInt8, CaseIterable, Sendable {
+        /// Four bytes, which 0.3 reads. It has no room for another setting.
+        case fixed = 1
+        /// A list of fields, each with a tag and a length.
+        case tagged = 2
+
+        package init(_ version: ClusterVersion) { self = version >= .third ? .tagged : .fixed }
+    }
+
+    /// Never reuse a tag. A new one needs a new cluster version, because a node must follow every setting.
+    private enum Tag: UInt8, CaseIterable {
+        case replicas = 1
+        case partition = 2
+        case fenceDelay = 3
+        case casBits = 4
+    }
+
+    /// In the fixed layout, this bit of the partition policy's byte stands for `hasShortUniques`.
+    private static let shortUniquesBit: UInt8 = 0x80
+
+    package init(_ reader: inout ByteReader, as layout: Layout) throws(MalformedBytes) {
+        // What a missing field means. These values are part of the format, even if a setting's default changes.
+        var (replicas, partitionCode, fenceDelay, casBits): (UInt8, UInt8, UInt16, UInt8) = (1, 0, 600, 64)
+        switch layout {
+        case .fixed:
+            replicas = try reader.integer()
+            let bits: UInt8 = try reader.integer()
+            (partitionCode, casBits) = (bits & ~Self.shortUniquesBit, bits & Self.shortUniquesBit == 0 ? 64 : 32)
+            fenceDelay = try reader.integer()
+        case .tagged:
+            var previous: UInt8 = 0
+            for _ in 0..<(try reader.integer(UInt8.self)) {
+                guard let tag = Tag(rawValue: try reader.integer()), tag.rawValue > previous else {
+                    throw MalformedBytes()
+                }
+                previous = tag.rawValue
+                var value = ByteReader(try reader.bytes(Int(try reader.integer(UInt16.self))))
+                switch tag {
+                case .replicas: replicas = try value.integer()
+                case .partition: partitionCode = try value.integer()
+                case .fenceDelay: fenceDelay = try value.integer()
+                case .casBits: casBits = try value.integer()
+                }
+                guard value.remaining == 0 else { throw MalformedBytes() }
+            }
+        }
+        // A slice has at most eight owners.
+        guard replicas < 8, partitionCode < 3, Self.fenceDelayMillisecondsRange.contains(UInt64(fenceDelay)),
+            casBits == 32 || casBits == 64
+        else { throw MalformedBytes() }
+        self.init(
+            replicas: replicas,
+            partitionCode: partitionCode,
+            fenceDelayMilliseconds: UInt64(fenceDelay),
+            hasShortUniques: casBits == 32
+        )
+    }
+
+    package func append(to buffer: inout ByteBuffer, as layout: Layout) {
+        switch layout {
+        case .fixed:
+            buffer.append(replicas)
+            buffer.append(partitionCode | (hasShortUniques ? Self.shortUniquesBit : 0))
+            buffer.appendInteger(UInt16(fenceDelayMilliseconds))
+        case .tagged:
+            buffer.append(UInt8(Tag.allCases.count))
+            for tag in Tag.allCases {
+                buffer.append(tag.rawValue)
+                switch tag {
+                case .replicas: Self.appendValue(replicas, to: &buffer)
+                case .partition: Self.appendValue(partitionCode, to: &buffer)
+                case .fenceDelay: Self.appendValue(UInt16(fenceDelayMilliseconds), to: &buffer)
+                case .casBits: Self.appendValue(UInt8(hasShortUniques ? 32 : 64), to: &buffer)
+                }
+            }
+        }
+    }
+
+    private static func appendValue<Value: FixedWidthInteger>(_ value: Value, to buffer: inout ByteBuffer) {
+        buffer.appendInteger(UInt16(MemoryLayout<Value>.size))
+        buffer.appendInteger(value)
+    }
+}
