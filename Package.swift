@@ -147,6 +147,8 @@ let package = Package(
             ]
         ),
 
+        .plugin(name: "CommitPlugin", capability: .buildTool(), path: "Sources/Tools/CommitPlugin"),
+        .target(name: "Release", path: "Sources/Base/Release", swiftSettings: settings, plugins: ["CommitPlugin"]),
         c("Base/CLinux"),
         library("Base/CSystemd", pkgConfig: "libsystemd", apt: "libsystemd-dev"),
         library("Base/COpenSSL", pkgConfig: "openssl", apt: "libssl-dev"),
@@ -187,7 +189,7 @@ let package = Package(
                 "Accounts", "AdminServer", "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "ClusterLog",
                 "HengeCommands",
                 "Membership", "MemcacheProtocol", "NodeRuntime", "PeerProtocol", "Raft", "Reactor",
-                "Sealing", "Settings", "SystemdSupport", "TLS", logging,
+                "Release", "Sealing", "Settings", "SystemdSupport", "TLS", logging,
             ],
             linkerSettings: staticRuntime
         ),
@@ -267,3 +269,26 @@ let package = Package(
     ],
     cxxLanguageStandard: .cxx17
 )
+
+// SwiftPM recompiles a target only when the module of a *direct* dependency changes. But a target also compiles in the
+// layout of types from indirect ones, and the module between the two may stay the same when such a type gains a stored
+// property. The stale target then corrupts memory. So every indirect dependency is made a direct one here.
+// Tests/Integration/test_build.py compares the result with what the compiler reads.
+
+func name(of dependency: Target.Dependency) -> String {
+    switch dependency {
+    case .byNameItem(let name, _), .targetItem(let name, _), .productItem(let name, _, _, _): name
+    @unknown default: fatalError("unknown kind of dependency: \(dependency)")
+    }
+}
+
+for target in package.targets {
+    // The list grows while it is read.
+    var index = 0
+    while index < target.dependencies.count {
+        let direct = package.targets.first { $0.name == name(of: target.dependencies[index]) }
+        let known = Set(target.dependencies.map(name(of:)))
+        target.dependencies += (direct?.dependencies ?? []).filter { !known.contains(name(of: $0)) }
+        index += 1
+    }
+}

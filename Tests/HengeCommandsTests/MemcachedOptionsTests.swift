@@ -72,7 +72,8 @@ private func started(_ line: String, isRoot: Bool = false, conf: String = "") as
 
     @Test func `-V prints the version, and -n of config print is a node`() async {
         let recorder = Recorder()
-        #expect(await run("serve -V", recorder.context()) == 0 && recorder.output == "henge 9.9\n")
+        #expect(await run("serve -V", recorder.context()) == 0)
+        #expect(recorder.output == "henge 9.9 (commit unknown)\n")
         #expect(await run("config print -n 48", recorder.context()) == 2)
         #expect(recorder.complaints.contains("'48' is not a valid address") && recorder.started == nil)
     }

@@ -5,7 +5,7 @@ import Testing
 
 @testable import HengeCommands
 
-/// Responses recorded from release 11db6d2.
+/// Responses recorded from release 0.1.
 private enum Recorded {
     static let status = """
         {"cluster":"henge","members":[{"admin":"127.0.0.1:38713","bytes":0,"client":"127.0.0.1:38711",\

@@ -178,8 +178,8 @@ import Testing
 
     @Test func `help, version and sample go to standard output`() async {
         for (line, text) in [
-            ("--help", "SUBCOMMANDS"), ("serve --help", "--seeds"), ("version", "henge 9.9\n"),
-            ("--version", "henge 9.9\n"),
+            ("--help", "SUBCOMMANDS"), ("serve --help", "--seeds"), ("version", "henge 9.9 (commit unknown)\n"),
+            ("--version", "henge 9.9 (commit unknown)\n"),
             ("config sample", "#replicas = 1"), ("help drain", "--detach"),
         ] {
             let recorder = Recorder()

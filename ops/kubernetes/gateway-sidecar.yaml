@@ -19,7 +19,7 @@ spec:
       initContainers:
         - name: henge-gateway
           restartPolicy: Always
-          image: henge:0.1.0
+          image: henge:0.4.0
           args:
             - gateway
             - --seeds=henge-nodes

@@ -136,7 +136,7 @@ spec:
                   matchLabels: {app.kubernetes.io/name: "henge"}
       containers:
         - name: henge
-          image: henge:0.1.0
+          image: henge:0.4.0
           args: [serve, --config, /etc/henge/settings/henge.toml]
           env:
             - {name: HENGE_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}

@@ -56,6 +56,8 @@ package struct CommandError: Error, Hashable, Sendable, CustomStringConvertible 
 package struct CommandContext: Sendable {
     /// The program's version.
     package var version: String
+    /// The commit that it was built from.
+    package var commit = "unknown"
     /// The versions of the protocol between nodes that it speaks.
     package var protocolVersions = 1...1
     package var environment: [String: String]

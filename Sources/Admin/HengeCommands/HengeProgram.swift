@@ -112,14 +112,17 @@ package struct Henge: ParsableCommand {
 }
 
 struct VersionView: ContextCommand {
-    static let configuration = CommandConfiguration(commandName: "version", abstract: "Print the program's version.")
+    static let configuration = CommandConfiguration(
+        commandName: "version",
+        abstract: "Print the program's version and commit."
+    )
 
     @Flag(help: "check before an upgrade: contact a node, and fail unless this binary is compatible with every member")
     var compatible = false
     @OptionGroup var client: ClientOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        context.output("henge \(context.version)\n")
+        context.output("henge \(context.version) (commit \(context.commit))\n")
         guard compatible else { return .done }
         let spoken = context.protocolVersions
         let status = try await client.admin(in: context).status()

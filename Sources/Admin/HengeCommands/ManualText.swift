@@ -50,7 +50,10 @@ enum ManualText {
         ("/etc/henge/henge.toml", "The configuration file of 'henge.service'."),
         ("/etc/henge/NAME.toml", "The configuration file of 'henge@NAME.service'."),
         ("/run/henge/NAME/admin.sock", "The admin socket of a node. Members of the group 'henge' can use it."),
-        ("/var/lib/henge/NAME", "The data directory of a node: its identity, the cluster log and the cluster keys."),
+        (
+            "/var/lib/henge/NAME",
+            "The data directory of a node: its identity, the cluster log, the cluster keys and any saved store."
+        ),
     ]
 
     static let settings = """

@@ -58,7 +58,8 @@ struct TokenCommand: ParsableCommand {
 
         @Argument(help: "a name for the token, such as the person or program that uses it") var name: String
         @OptionGroup var file: FileOptions
-        @Option(help: "read: view cluster state; operate: also drain nodes; admin: full access") var role = Role.read
+        @Option(help: "read: view cluster state; operate: also drain, restart and reload nodes; admin: full access")
+        var role = Role.read
 
         func run(in context: CommandContext) async throws -> ExitStatus {
             let path = try file.path(in: context)

@@ -6,6 +6,7 @@ import Membership
 import NodeRuntime
 import PeerProtocol
 import Reactor
+import Release
 import Sealing
 import Settings
 import Synchronization
@@ -61,7 +62,7 @@ final class Administration: NodeAdministration {
         var status = ClusterStatus(
             cluster: nodeSettings.clusterName,
             node: nodeSettings.name,
-            version: Main.version,
+            version: Release.version,
             ready: condition != nil && snapshot?.isReady == true,
             replicas: snapshot?.replicas ?? nodeSettings.replicas,
             partition: snapshot.map { $0.isSafe ? "safe" : "available" } ?? nodeSettings.partition.rawValue,

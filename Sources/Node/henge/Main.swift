@@ -1,14 +1,12 @@
 import Glibc
 import HengeCommands
 import PeerProtocol
+import Release
 import Settings
 
 /// The program: every command but the node itself is `HengeCommands`'; the node is `Server`.
 @main
 enum Main {
-    /// The program's version, also in `henge version` and `henge_build_info`.
-    static let version = "0.1.0"
-
     static func main() async {
         var arguments = Array(CommandLine.arguments.dropFirst())
         let start: @Sendable (ResolvedSettings) async throws -> Void
@@ -24,7 +22,8 @@ enum Main {
         } else {
             start = { _ in preconditionFailure("only 'serve' and 'gateway' start a process") }
         }
-        var context = CommandContext.process(version: version, start: start)
+        var context = CommandContext.process(version: Release.version, start: start)
+        context.commit = Release.commit
         context.checkStart = { resolved throws(CommandError) in try Preflight.check(resolved) }
         context.protocolVersions = Int(Frame.oldestVersion)...Int(Frame.version)
         if let flags { exit(await HengeProgram.serve(flags, in: context)) }

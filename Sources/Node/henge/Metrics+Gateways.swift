@@ -1,5 +1,6 @@
 import CacheNode
 import NodeRuntime
+import Release
 import Settings
 
 extension Metrics {
@@ -13,7 +14,7 @@ extension Metrics {
         )
         let configuration = shared.configuration
         let labels = [
-            ("cluster", configuration.clusterName), ("gateway", configuration.name), ("version", Main.version),
+            ("cluster", configuration.clusterName), ("gateway", configuration.name), ("version", Release.version),
         ]
         page.sample("henge_gateway_info", labels, 1)
         page.family("henge_gateway_state", "gauge", "1 for the gateway's current state, 0 for the other states.")

@@ -8,6 +8,7 @@ import Membership
 import NodeRuntime
 import PeerProtocol
 import Reactor
+import Release
 import Sealing
 
 /// `/metrics` in Prometheus' text format: what memcached's exporter would make of `stats`, under its names, so that
@@ -69,7 +70,7 @@ enum Metrics {
             page.sample("henge_settings_info", [("hash", hexadecimal(settingsHash))], 1)
         }
         page.family("henge_build_info", "gauge", "Always 1. The label gives the Henge version of this node.")
-        page.sample("henge_build_info", [("version", Main.version)], 1)
+        page.sample("henge_build_info", [("version", Release.version)], 1)
         return page.text
     }
 

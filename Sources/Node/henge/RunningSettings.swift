@@ -6,6 +6,7 @@ import Dispatch
 import HengeCommands
 import Logging
 import NodeRuntime
+import Release
 import Sealing
 import Settings
 import Synchronization
@@ -140,7 +141,7 @@ final class RunningSettings: Sendable {
         live.control.hasShortUniques = settings.casBits == .short
         // Earlier releases compare this text as a whole, so its words cannot change.
         var compared = [
-            "version=\(Main.version)", "replicas=\(settings.replicas)", "partition=\(settings.partition.rawValue)",
+            "version=\(Release.version)", "replicas=\(settings.replicas)", "partition=\(settings.partition.rawValue)",
             "gossip=\(settings.gossip.rawValue)", "fill-delay=\(settings.fillDelaySeconds)s",
             // As it was given: a witness needs less.
             "max-item-size=\(resolved.settings.itemBytesMax)",

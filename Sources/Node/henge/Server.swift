@@ -8,6 +8,7 @@ import Logging
 import Membership
 import NodeRuntime
 import Reactor
+import Release
 import Settings
 import SystemdSupport
 
@@ -129,7 +130,7 @@ enum Server {
             writer: writer
         )
         observer.answers(
-            by: AdminRouter(administration: administration, gate: gate, version: Main.version, hostNames: []),
+            by: AdminRouter(administration: administration, gate: gate, version: Release.version, hostNames: []),
             restarts
         )
         if manifest != nil { try? await Task.sleep(for: adminDelay) }
@@ -203,7 +204,7 @@ enum Server {
                 try await AdminServer.start(
                     on: listeners.adminListener(at: place, mode: settings.adminSocketMode),
                     hostNames: [settings.name],
-                    version: Main.version,
+                    version: Release.version,
                     administration: administration,
                     gate: gate,
                     scope: scope,

@@ -2,7 +2,7 @@ internal import CGcrypt
 
 /// AES-256-OCB (RFC 7253) with a key that is made ready once: for a short record that costs more than the cipher.
 ///
-/// From libgcrypt, which uses the wide AES instructions of newer processors; docs/performance.md compares it with GCM.
+/// From libgcrypt, which uses the wide AES instructions of newer processors. It measured faster than GCM.
 struct AESOCB: Sendable {
     /// Written to by each call, but only by who has the one reference to it: see `begin`.
     private final class Context: @unchecked Sendable {

@@ -1,0 +1,51 @@
+"""An incremental build recompiles every target that a change affects, and the program names its source."""
+
+from __future__ import annotations
+
+import json
+import pathlib
+import re
+import subprocess
+import unittest
+
+import support
+from documents import TOP
+
+# SwiftPM's plan for the build of ops/test: a command for each module, with the files that make it run again.
+PLAN = TOP / ".build/tests/release.yaml"
+COMMAND = re.compile(r'^  "C\.(\w+)-[^"]*\.module":\n    tool: \w+\n    inputs: (.*)\n    outputs: (.*)$', re.M)
+
+
+def names(paths: list[str], suffix: str) -> set[str]:
+    return {pathlib.Path(path).stem for path in paths if path.endswith(suffix)}
+
+
+class BuildTest(unittest.TestCase):
+    maxDiff = None
+
+    def test_a_target_is_recompiled_when_any_module_that_the_compiler_read_for_it_changes(self) -> None:
+        if not PLAN.exists():
+            self.skipTest("this needs 'ops/test build'")
+        own = {path.name for pattern in ("Sources/*/*", "Tests/*") for path in TOP.glob(pattern)}
+        untracked = {}
+        for module, inputs, outputs in COMMAND.findall(PLAN.read_text()):
+            # The compiler lists what it read beside its objects.
+            listing = pathlib.Path(json.loads(outputs)[0]).with_name(f"{module}.d")
+            if module not in own or not listing.exists():
+                continue
+            read, tracked = listing.read_text().partition("\n")[0].split(), json.loads(inputs)
+            modules = names(read, ".swiftmodule") - names(tracked, ".swiftmodule")
+            # A C target's object depends on its header.
+            headers = {name for path in read for name in re.findall(r"/(\w+)/include/[^/]+\.h$", path)}
+            objects = {name for path in tracked for name in re.findall(r"/(\w+)\.build/.*\.o$", path)}
+            untracked[module] = sorted((modules | (headers - objects)) & own)
+        self.assertLessEqual({"henge", "NodeRuntime"}, set(untracked))
+        self.assertEqual({module: missing for module, missing in untracked.items() if missing}, {})
+
+    def test_the_program_prints_its_version_and_a_commit_of_this_repository(self) -> None:
+        printed = subprocess.check_output([support.henge, "version"], text=True)
+        found = re.fullmatch(r"henge (\d+\.\d+\.\d+) \(commit (\w+)(-dirty)?\)\n", printed)
+        self.assertIsNotNone(found, printed)
+        self.assertRegex((TOP / "CHANGELOG.md").read_text(), rf"(?m)^## {re.escape(found[1])}\b")
+        if (TOP / ".git").exists():
+            subprocess.run(["git", "cat-file", "-e", f"{found[2]}^{{commit}}"], cwd=TOP, check=True)
