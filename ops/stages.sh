@@ -1,5 +1,9 @@
 # shellcheck shell=bash
 # Runs the stages of ops/test, each a function stage_NAME, and adds up their results.
+#
+# Stages start in the order given, and each waits for the one before it. Two lists of names make exceptions:
+#   background   nothing waits for these; as many run at a time as there are cores
+#   alone        these also wait for the background stages before them
 
 # count_results LOG STATUS prints "PASSED FAILED SKIPPED" for a stage, from the last closing line in its log.
 # A stage that prints none counts as one test, and one that exits with an error has at least one failure.
@@ -25,37 +29,113 @@ skip_lines() {
     grep -aE '^skipped: |^[^ ]+ +skipped: |^[^ ]+ +Test .* (skipped|was cancelled)(\.$|:| after )' "$1" || true
 }
 
-# run_stages DIRECTORY NAME… prints a line for each stage, then the skipped tests, then the total. Returns 1 on a failure.
-run_stages() {
-    local directory=$1 name log started status passed failed skipped unforced skips=()
-    local all_passed=0 all_failed=0 all_skipped=0
-    shift
-    mkdir -p "$directory"
-    for name in "$@"; do
-        log=$directory/$name.log started=$SECONDS status=0
-        printf '%-16s ' "$name"
-        "stage_$name" >"$log" 2>&1 </dev/null || status=$?
-        read -r passed failed skipped < <(count_results "$log" "$status")
-        mapfile -t -O "${#skips[@]}" skips < <(skip_lines "$log" | sed "s/^/$name: /")
-        # The wording is that of Tests/Integration/skips.py.
-        unforced=$(skip_lines "$log" | grep -vc 'this machine cannot run it: ' || true)
-        if [[ ${CI-} == true ]] && ((unforced > 0)); then
-            echo "with CI=true a test may be skipped only if the machine cannot run it" >>"$log"
-            failed=$((failed + unforced)) skipped=$((skipped - unforced))
-        fi
-        all_passed=$((all_passed + passed)) all_failed=$((all_failed + failed)) all_skipped=$((all_skipped + skipped))
-        if ((failed == 0)); then
-            printf 'ok      %4d s  %5d passed\n' $((SECONDS - started)) "$passed"
+# Runs a command at the lowest priority. Linux shares the cores among sessions first (autogroup), and every node of a
+# test is a session, so `nice` alone would do little.
+at_low_priority() {
+    setsid --wait sh -c '{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec nice -n 19 "$@"' sh "$@"
+}
+
+# Ends a process and its descendants.
+end_tree() {
+    local child
+    # Stopped, it starts no further child.
+    kill -STOP "$1" 2>/dev/null || return 0
+    while IFS=/ read -r _ _ child _; do end_tree "$child"; done < <(grep -ls "^PPid:.$1\$" /proc/[0-9]*/status)
+    kill -KILL "$1" 2>/dev/null || true
+}
+
+# run_stage DIRECTORY NAME prints the stage's line, and writes "PASSED FAILED SKIPPED" to NAME.result.
+run_stage() {
+    local name=$2 log=$1/$2.log result=$1/$2.result status=0 passed failed skipped unforced elapsed user system
+    local TIMEFORMAT='%0R %0U %0S'
+    { time ("stage_$name" >"$log" 2>&1 </dev/null); } 2>"$1/$name.time" || status=$?
+    read -r elapsed user system < <(tail -n 1 "$1/$name.time")
+    read -r passed failed skipped < <(count_results "$log" "$status")
+    # The wording is that of Tests/Integration/skips.py.
+    unforced=$(skip_lines "$log" | grep -vc 'this machine cannot run it: ' || true)
+    if [[ ${CI-} == true ]] && ((unforced > 0)); then
+        echo "with CI=true a test may be skipped only if the machine cannot run it" >>"$log"
+        failed=$((failed + unforced)) skipped=$((skipped - unforced))
+    fi
+    echo "$passed $failed $skipped" >"$result"
+    ((failed == 0)) || touch "$1/$name.failed"
+    printf '%-16s %-6s %5d s  %5d s of CPU  %5d passed\n' "$name" "$( ((failed == 0)) && echo ok || echo FAILED)" \
+        "$elapsed" $((user + system)) "$passed"
+}
+
+has_failed() { compgen -G "$1/*.failed" >/dev/null; }
+
+# run_in_background DIRECTORY NAME…
+run_in_background() {
+    local directory=$1 name running=0
+    for name in "${@:2}"; do
+        if ((running == $(nproc))); then wait -n || true; else running=$((running + 1)); fi
+        ! has_failed "$directory" || break
+        run_stage "$directory" "$name" &
+    done
+    wait
+}
+
+# summarize DIRECTORY NAME… prints what failed, then the skipped tests, then the total. Returns 1 on a failure.
+summarize() {
+    local directory=$1 name log passed failed skipped skips=() all_passed=0 all_failed=0 all_skipped=0
+    for name in "${@:2}"; do
+        log=$directory/$name.log
+        if [[ ! -s $directory/$name.result ]]; then
+            has_failed "$directory" || { echo "stage $name was ended from outside" && all_failed=$((all_failed + 1)); }
             continue
         fi
-        printf 'FAILED  %4d s\n\n' $((SECONDS - started))
+        read -r passed failed skipped <"$directory/$name.result"
+        all_passed=$((all_passed + passed)) all_failed=$((all_failed + failed)) all_skipped=$((all_skipped + skipped))
+        mapfile -t -O "${#skips[@]}" skips < <(skip_lines "$log" | sed "s/^/$name: /")
+        ((failed > 0)) || continue
+        echo
         # The failed tests where the log marks them, and otherwise its end.
         grep -aE -m 10 -A 25 '^ +([0-9.]+ s  )?FAILED | recorded an issue |: error: ' "$log" || tail -n 100 "$log"
         printf '\nstage %s failed; its output is in %s; run it alone with: ops/test %s\n' "$name" "$log" "$name"
-        break
     done
     ((${#skips[@]} == 0)) || printf '%s\n' "${skips[@]}"
     echo "total $SECONDS s"
     echo "$all_passed passed, $all_failed failed, $all_skipped skipped"
     ((all_failed == 0))
+}
+
+# The processes that run the background stages.
+runners=()
+
+end_runners() {
+    local runner
+    for runner in "${runners[@]}"; do end_tree "$runner"; done
+    await_runners 2>/dev/null
+}
+
+await_runners() {
+    ((${#runners[@]} == 0)) || wait "${runners[@]}" || true
+    runners=()
+}
+
+# run_stages DIRECTORY NAME… prints a line for each stage as it ends, then the summary. No stage starts after a failure.
+run_stages() {
+    local directory=$1 name queued=()
+    mkdir -p "$directory"
+    rm -f "$directory"/*.result "$directory"/*.failed
+    trap end_runners EXIT
+    trap 'exit 130' INT TERM HUP
+    # The empty name starts what is queued at the end.
+    for name in "${@:2}" ''; do
+        if [[ -n $name && " ${background[*]-} " == *" $name "* ]]; then
+            queued+=("$name")
+            continue
+        fi
+        if ((${#queued[@]})); then
+            run_in_background "$directory" "${queued[@]}" &
+            runners+=($!) queued=()
+        fi
+        [[ -n $name && " ${alone[*]-} " != *" $name "* ]] || await_runners
+        ! has_failed "$directory" || break
+        [[ -z $name ]] || run_stage "$directory" "$name"
+        ! has_failed "$directory" || break
+    done
+    end_runners
+    summarize "$@"
 }

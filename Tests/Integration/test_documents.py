@@ -9,6 +9,7 @@ import pathlib
 import re
 import subprocess
 import tempfile
+import time
 import unittest
 import unittest.mock
 
@@ -16,6 +17,7 @@ import documents
 import run
 import skips
 from documents import TOP
+from harness import nodes
 
 
 class LinkTest(unittest.TestCase):
@@ -49,11 +51,11 @@ class LinkTest(unittest.TestCase):
 
 
 class StageTest(unittest.TestCase):
-    def run_stages(self, *bodies: str, ci: str = "") -> tuple[int, list[str]]:
+    def run_stages(self, *bodies: str, ci: str = "", lists: str = "") -> tuple[int, list[str]]:
         directory = self.enterContext(tempfile.TemporaryDirectory())
         stages = "".join(f"stage_s{index}() {{ {body}; }}\n" for index, body in enumerate(bodies))
         names = " ".join(f"s{index}" for index in range(len(bodies)))
-        script = f"set -euo pipefail; source ops/stages.sh\n{stages}run_stages {directory} {names}"
+        script = f"set -euo pipefail; source ops/stages.sh; cd {directory}\n{lists}\n{stages}run_stages . {names}"
         done = subprocess.run(
             ["bash", "-c", script], cwd=TOP, env={**os.environ, "CI": ci}, capture_output=True, text=True
         )
@@ -76,6 +78,32 @@ class StageTest(unittest.TestCase):
         ):
             code, lines = self.run_stages("true", body, "echo 100 passed, 0 failed")
             self.assertEqual((code, lines[-1]), (1, total), body)
+
+    def test_a_background_stage_runs_beside_the_next_and_a_stage_that_runs_alone_waits_for_it(self) -> None:
+        code, lines = self.run_stages(
+            "timeout 60 sh -c 'until [ -e beside ]; do sleep 0.05; done' && sleep 0.3 && touch ended",
+            "touch beside",
+            "test -e ended",
+            lists="background=(s0) alone=(s2)",
+        )
+        self.assertEqual((code, lines[-1]), (0, "3 passed, 0 failed, 0 skipped"))
+        self.assertEqual([re.sub(r" .*\d+ s .*\d+ s of CPU .*", "", line) for line in lines[:3]], ["s1", "s0", "s2"])
+
+    def test_a_failed_background_stage_fails_the_run(self) -> None:
+        for lists in ("background=(s0) alone=(s1)", "background=(s0 s1)"):
+            code, lines = self.run_stages("echo 0 passed, 2 failed; false", "echo 0 passed, 0 failed", lists=lists)
+            self.assertEqual((code, lines[-1]), (1, "0 passed, 2 failed, 0 skipped"), lists)
+
+    def test_a_failure_ends_the_processes_of_the_background_stages(self) -> None:
+        code, lines = self.run_stages(
+            "at_low_priority sh -c 'echo $$ $(nice) >new; mv new pid; exec sleep 600'",
+            "timeout 60 sh -c 'until [ -e pid ]; do sleep 0.05; done'; echo pid $(cat pid); false",
+            lists="background=(s0)",
+        )
+        ((_, pid, niceness),) = [line.split() for line in lines if line.startswith("pid ")]
+        self.assertEqual((code, niceness), (1, "19"))
+        command = pathlib.Path(f"/proc/{pid}/cmdline")
+        nodes.poll("its end", time.monotonic() + 30, lambda: not command.exists() or not command.read_bytes())
 
     def test_a_skip_is_shown_and_fails_in_ci_unless_the_machine_forces_it(self) -> None:
         for reason, ci, expected in (

@@ -12,7 +12,7 @@ struct Fuzz: ParsableCommand {
         abstract: "Fuzzes the decoders, gossip and client sessions; fails on a crash, a hang or memory growth."
     )
 
-    @Option(help: "Seconds to run.")
+    @Option(help: "Seconds of CPU time to run.")
     var seconds = 10
 
     @Option(help: "Random seed.")
@@ -43,18 +43,17 @@ struct Fuzz: ParsableCommand {
         let guarded = GuardedBytes(capacity: 1 << 20)
         print("seed \(seed), \(seconds) s, from \(samples.count) frames of \(frames.kinds) kinds")
         fflush(nil)
-        let clock = ContinuousClock()
-        let began = clock.now
-        let end = began.advanced(by: .seconds(seconds))
-        let warm = began.advanced(by: .milliseconds(seconds * 100))
+        // In CPU time, so that a busy machine tries as many inputs as an idle one. `clock` counts microseconds.
+        let began = clock()
+        let (warm, end) = (began + seconds * 100_000, began + seconds * 1_000_000)
         var residentWhenWarm: Int?
-        while clock.now < end || residentWhenWarm == nil, gossip.failure == nil, clients.failure == nil {
+        while clock() < end || residentWhenWarm == nil, gossip.failure == nil, clients.failure == nil {
             for _ in 0..<200 {
                 guarded.with(gossip.draw()) { gossip.take($0) }
                 guarded.with(frames.draw(using: &random)) { frames.take($0) }
                 clients.take(conversations.next(using: &random)) { guarded.with($0, $1) }
             }
-            if residentWhenWarm == nil, clock.now >= warm, gossip.counts.datagrams >= Self.warmUpDatagramsMin {
+            if residentWhenWarm == nil, clock() >= warm, gossip.counts.datagrams >= Self.warmUpDatagramsMin {
                 residentWhenWarm = try residentKibibytes()
             }
         }
