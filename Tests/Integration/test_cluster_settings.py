@@ -1,4 +1,4 @@
-"""`replicas` and `partition` change on a running cluster, without a miss, once all members have the same values."""
+"""Cluster-wide settings change on a running cluster, without a miss, once all members have the same values."""
 
 from __future__ import annotations
 
@@ -6,12 +6,15 @@ import time
 
 import support
 from released import directories
-from test_upgrade import NAMES, RELEASE, RollingTest
+from released.saved_store import Client, has_short_cas_values
+from test_upgrade import NAMES, NEWEST, PREVIOUS, MixedTest, RollingTest
 
 ITEMS = 3_000
 
 
-class ClusterSettingsTest(RollingTest):
+class SettingsTest(RollingTest):
+    """Helpers for `replicas` and `partition`."""
+
     def is_running_with(self, replicas: int, partition: str) -> bool:
         """Whether all nodes report these values, and every slice has exactly that many replicas."""
         for name in NAMES:
@@ -23,7 +26,7 @@ class ClusterSettingsTest(RollingTest):
         return True
 
     def wait_adopted(self, replicas: int, partition: str) -> None:
-        self.until(f"replicas {replicas}, partition {partition}", lambda: self.is_running_with(replicas, partition), 60)
+        self.until(f"replicas {replicas}, partition {partition}", lambda: self.is_running_with(replicas, partition))
 
     def assert_keeps(self, replicas: int, partition: str) -> None:
         is_over = support.deadline(1.5)
@@ -45,6 +48,8 @@ class ClusterSettingsTest(RollingTest):
 
         self.until(f"a warning about {setting} on {name}", warned)
 
+
+class ClusterSettingsTest(SettingsTest):
     def test_replicas_and_partition_change_by_reload_under_load(self) -> None:
         self.cluster()
         with self.verified_load(ITEMS):
@@ -85,10 +90,69 @@ class ClusterSettingsTest(RollingTest):
         self.assert_all_there(self.nodes, checker, keys)
 
     def test_at_cluster_version_1_a_reloaded_value_waits_for_finalization(self) -> None:
-        directories.restore(RELEASE, self.cluster(start=False))
+        directories.restore("0.2", self.cluster(start=False))
         self.start(*NAMES)
         for name in NAMES:
             self.reload(name, replicas=2)
         self.assert_keeps(1, "safe")
+        self.until("nothing blocks the upgrade", lambda: not self.nodes.status("n1")["upgrade"]["blockers"])
         self.henge("upgrade", "finalize")
         self.wait_adopted(2, "safe")
+
+
+class MixedSettingsTest(SettingsTest, MixedTest):
+    def leader(self) -> str:
+        return self.until("a leader", lambda: self.nodes.status("n1").get("leader"))
+
+    def elect(self, program: str) -> None:
+        """Restarts leaders until one has this program."""
+        for _ in range(20):
+            leader = self.leader()
+            if self.nodes.installed(leader) == program:
+                return
+            self.hot_restart(leader, self.nodes.installed(leader))
+        self.fail(f"no node with {program} became the leader")
+
+    def uses(self, replicas: int, partition: str, fence_delay: str, cas_bits: int) -> bool:
+        for node in self.nodes.nodes:
+            delay = f"{self.nodes.status(node.name)['fenceDelayMilliseconds']}ms"
+            with Client(node.client) as client:
+                if (delay, 32 if has_short_cas_values(client) else 64) != (fence_delay, cas_bits):
+                    return False
+        return self.is_running_with(replicas, partition)
+
+    def change(self, settings: dict) -> None:
+        for name in NAMES:
+            self.reload(name, **settings)
+        self.until(f"all nodes use {settings}", lambda: self.uses(**settings))
+
+    @support.long
+    def test_both_programs_adopt_changed_settings_and_finalization_keeps_them(self) -> None:
+        self.cluster(start=False)
+        for name in ("n1", "n2"):
+            self.nodes.install(name, self.old)
+        self.start(*NAMES)
+        first = {"replicas": 2, "partition": "available", "fence_delay": "2000ms", "cas_bits": 32}
+        second = {"replicas": 1, "partition": "safe", "fence_delay": "3000ms", "cas_bits": 64}
+        last = first | {"fence_delay": "2500ms"}
+        with self.verified_load(ITEMS):
+            # The leader writes the log entry, so each program must write one that the other reads.
+            self.elect(self.old)
+            self.change(first)
+            self.hot_restart("n2", self.new)
+            self.elect(self.new)
+            self.change(second)
+            self.change(last)
+            self.assert_both_programs_work_at(PREVIOUS)
+
+            self.hot_restart("n1", self.new)
+            # While the nodes disagree, none of their values is adopted, so only the cluster log has the ones in use.
+            for number, name in enumerate(NAMES, 1):
+                self.reload(name, fence_delay=f"{number}s")
+            self.finalize()
+            self.assertTrue(self.uses(**last))
+            for name in NAMES:
+                self.restart(name)
+            self.wait_at(NEWEST)
+            self.assertTrue(self.uses(**last))
+            self.change(second)

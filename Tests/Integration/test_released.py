@@ -2,63 +2,172 @@
 
 from __future__ import annotations
 
-import json
+import os
 import pathlib
+import subprocess
 import time
 
 import support
 from harness import nodes
-from released import directories, interfaces
+from harness.gateways import Gateway
+from recipes import ClockCluster
+from released import directories, interfaces, saved_store
+from released.saved_store import Client
 from support import ClusterTest
+from test_upgrade import NAMES, NEWEST, PATIENCE_SECONDS, VersionTest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-# Names of 11db6d2 that have no successor. docs/upgrading.md must list each.
+RELEASES = ("0.1", "0.2", "0.3")
+# Names of 0.1 that have no successor. CHANGELOG.md must list each.
 RETIRED = {"henge_claims_failed_total", "henge_cut_overs_aborted_total", "cut_overs_aborted"}
 
 
-class DataDirectoryTest(ClusterTest):
-    def assert_opens(self, commit: str, count: int) -> None:
-        cluster = self.cluster(count, start=False)
-        recording = directories.restore(commit, cluster)
-        cluster.start_all()
-        cluster.wait_ready()
-        cluster.wait_settled()
-        for node in cluster.nodes:
-            members = cluster.status(node.name)["members"]
-            self.assertEqual({member["name"]: member["id"] for member in members}, recording.ids)
+class DataDirectoryTest(VersionTest):
+    def assert_opened(self, recording: directories.Recording) -> None:
+        for node in self.nodes.nodes:
+            status = self.nodes.status(node.name)
+            self.assertEqual({member["name"]: member["id"] for member in status["members"]}, recording.ids)
             self.assertEqual(directories.identity(node)["id"], recording.ids[node.name])
-            self.assertEqual(json.loads(nodes.http_get(node.admin, "/v1/keyring")[1])["keys"], recording.keys)
-        self.assert_all_there(cluster, *self.filled(cluster, 500))
+            self.assertEqual(directories.key_ids(node), recording.keys)
+            if recording.cluster_id:
+                self.assertEqual(status["clusterId"], recording.cluster_id)
 
-    def test_three_nodes_of_0bf3481_keep_their_ids_and_keys(self) -> None:
-        self.assert_opens("0bf3481", 3)
+    def assert_opens(self, release: str, count: int) -> None:
+        recording = directories.restore(release, self.cluster(count, start=False))
+        self.start(*NAMES[:count])
+        self.assert_opened(recording)
+        self.assert_all_there(self.nodes, *self.filled(self.nodes, 500))
 
-    def test_a_single_node_of_0bf3481_keeps_its_id_and_keys(self) -> None:
-        self.assert_opens("0bf3481", 1)
+    def test_three_nodes_of_0_3_keep_their_ids_and_keys(self) -> None:
+        self.assert_opens("0.3", 3)
 
-    def test_three_nodes_of_11db6d2_keep_their_ids_and_keys(self) -> None:
-        self.assert_opens("11db6d2", 3)
+    def test_a_single_node_of_0_3_keeps_its_id_and_keys(self) -> None:
+        self.assert_opens("0.3", 1)
 
-    def test_a_single_node_of_11db6d2_keeps_its_id_and_keys(self) -> None:
-        self.assert_opens("11db6d2", 1)
+    def test_three_nodes_of_0_2_keep_their_ids_and_keys(self) -> None:
+        self.assert_opens("0.2", 3)
+
+    def test_a_single_node_of_0_2_keeps_its_id_and_keys(self) -> None:
+        self.assert_opens("0.2", 1)
+
+    def test_three_nodes_of_0_1_keep_their_ids_and_keys(self) -> None:
+        self.assert_opens("0.1", 3)
+
+    def test_a_single_node_of_0_1_keeps_its_id_and_keys(self) -> None:
+        self.assert_opens("0.1", 1)
+
+    def start_configured(self) -> directories.Recording:
+        """The nodes' own settings all differ from the recorded ones, so only the cluster log can supply those."""
+        recording = directories.restore("0.3", self.cluster(start=False), directories.CONFIGURED)
+        directories.use_access_files(self.nodes)
+        # They also differ from each other, or the cluster would adopt them.
+        self.nodes.configure("n2", fence_delay="1s")
+        self.start(*NAMES)
+        return recording
+
+    def assert_recorded_settings(self) -> None:
+        for node in self.nodes.nodes:
+            status = self.nodes.status(node.name)
+            found = status["replicas"], status["partition"], status["fenceDelayMilliseconds"]
+            self.assertEqual(found, (2, "available", 2500), node.name)
+            with Client(node.client, "shop") as client:
+                self.assertTrue(saved_store.has_short_cas_values(client), node.name)
+
+    def test_the_cluster_settings_of_0_3_hold_before_and_after_finalization(self) -> None:
+        recording = self.start_configured()
+        self.wait_at(2)
+        self.assert_opened(recording)
+        self.assert_recorded_settings()
+        self.finalize()
+        self.assert_recorded_settings()
+        for name in NAMES:
+            self.stop(name)
+        self.start(*NAMES)
+        self.wait_at(NEWEST)
+        self.assert_opened(recording)
+        self.assert_recorded_settings()
+
+    def test_the_users_tokens_and_gateway_keys_of_0_3_keep_their_rights(self) -> None:
+        self.start_configured()
+        node, directory = self.nodes.node("n1"), self.nodes.directory
+        for user in ("shop", "blog"):
+            with Client(node.client, user) as client:
+                client.do("ms cart 4", user.encode())
+        with Client(node.client, "reports") as reader, Client(node.client) as stranger:
+            self.assertEqual((reader.ask("mg cart s"), reader.ask("ms cart 1", b"x")), ("HD s4", "NS"))
+            self.assertIn("CLIENT_ERROR", stranger.ask("mg cart"))
+
+        files = ("--gateway-key-file", str(directory / "gateway.key"), "--users-file", str(directory / "users"))
+        with Gateway(self.nodes, arguments=files) as gateway:
+            # The gateway's key is for the tenant shop only.
+            for user, reply in (("shop", "HD s4"), ("blog", "EN")):
+                with Client(gateway.client, user) as client:
+                    self.assertEqual(client.ask("mg cart s"), reply)
+
+        def exit_code(role: str, *arguments: str) -> int:
+            environment = {**os.environ, "HENGE_TOKEN": (directory / f"{role}.token").read_text().strip()}
+            command = [self.nodes.henge, *arguments, "-n", node.admin_address]
+            return subprocess.run(command, env=environment, capture_output=True, timeout=PATIENCE_SECONDS).returncode
+
+        commands = (["tasks"], ["reload"], ["get", "cart", "--tenant", "shop"])
+        codes = {role: [exit_code(role, *command) for command in commands] for role in directories.ROLES}
+        self.assertEqual(codes, {"read": [0, 4, 4], "operate": [0, 0, 4], "admin": [0, 0, 0]})
+
+
+class RecordedStoreTest(ClusterTest):
+    def make(self, count: int, **options) -> nodes.Cluster:
+        return ClockCluster(support.henge, count, **options)
+
+    def test_the_saved_store_of_0_3_loads_with_every_item(self) -> None:
+        cluster = self.cluster(1, start=False, memory=saved_store.MEMORY)
+        node, recording = cluster.node("n1"), saved_store.restore("0.3", cluster)
+        started_at = recording.stopped_at + saved_store.DOWN_SECONDS
+        cluster.clocks["n1"].offset = started_at - time.time()
+        cluster.start_all()
+        cluster.wait_ready(timeout=PATIENCE_SECONDS)
+        cluster.wait_settled(timeout=PATIENCE_SECONDS)
+        self.assertIn("loaded the saved store", node.log.read_text())
+
+        clients = {user: self.enterContext(Client(node.client, user)) for user in saved_store.USERS}
+        present = []
+        for item in recording.items:
+            client, label = clients[item.user], f"{item.key} of {item.user!r}"
+            if item.reply == "EN" or 0 < item.expiry < started_at:
+                self.assertEqual(client.read(item.key)[0], "EN", label)
+                continue
+            present.append(item)
+            self.assertEqual(client.read(item.key), (item.reply, item.digest), label)
+            before, remaining, after = client.time(), client.number(item.key, "t"), client.time()
+            # `stats` and `mg` may round the time differently.
+            expected = range(item.expiry - after - 1, item.expiry - before + 2) if item.expiry else [-1]
+            self.assertIn(remaining, expected, label)
+        support.reports.append(f"{len(present)} items, and {len(recording.items) - len(present)} that must stay absent")
+        self.assertEqual({item.user for item in present}, {"", "shop"})
+
+        # A client that read an item before the stop can replace it, once.
+        for item in present:
+            key, *binary = item.key.split()
+            unique = next(word[1:] for word in item.reply.split() if word.startswith("c"))
+            request = " ".join(["ms", key, "3", f"C{unique}", *binary])
+            self.assertEqual([clients[item.user].ask(request, b"new") for _ in range(2)], ["HD", "EX"], item.key)
 
 
 class InterfaceTest(ClusterTest):
     maxDiff = None
 
     def test_every_released_name_still_exists(self) -> None:
-        first = {line for line in interfaces.recorded("11db6d2") if not RETIRED.intersection(line.split())}
-        missing = interfaces.recorded("0bf3481") | first
+        first = {line for line in interfaces.recorded(RELEASES[0]) if not RETIRED.intersection(line.split())}
+        missing = first.union(*map(interfaces.recorded, RELEASES[1:]))
         support.reports.append(f"{len(missing):,} names")
-        missing -= interfaces.of_program(support.henge) | interfaces.of_api((ROOT / "ops/api.json").read_text())
-        with interfaces.running(support.henge, all_features=True) as cluster:
+        missing -= interfaces.of_program(support.henge) | interfaces.of_source(lambda path: (ROOT / path).read_text())
+        with interfaces.running(support.henge) as (cluster, gateway):
             # Rates and peers' statistics appear a moment after the start.
-            is_over = support.deadline(10)
+            is_over = support.deadline(60)
             while missing and not is_over():
-                missing -= interfaces.of_monitoring(cluster) | interfaces.of_commands(cluster)
+                missing -= interfaces.of_running(cluster, gateway)
                 time.sleep(0.2)
         self.assertEqual(sorted(missing), [])
 
-    def test_the_manual_lists_every_retired_name(self) -> None:
-        page = (ROOT / "docs/upgrading.md").read_text()
+    def test_the_changelog_lists_every_retired_name(self) -> None:
+        page = (ROOT / "CHANGELOG.md").read_text()
         self.assertEqual([name for name in sorted(RETIRED) if f"`{name}`" not in page], [])

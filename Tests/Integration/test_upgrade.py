@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import copy
 import json
 import pathlib
 import shutil
@@ -14,28 +15,54 @@ from unittest import mock
 import support
 from harness import clients, load, nodes
 from harness.checker import Checker
+from harness.gateways import Gateway, add_key
 from released import directories
 from support import ClusterTest
-from test_users import PASSWORD, edit
+from test_users import PASSWORD, Talk, edit
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-RELEASE = "0bf3481"
+# The previous release, the newest cluster version that it supports, and that of the present program.
+RELEASE, PREVIOUS, NEWEST = "0.3", 2, 3
+# The cluster version of each release's recorded data directories.
+RECORDED_VERSIONS = {"0.2": 1, "0.3": 2}
 NAMES = ["n1", "n2", "n3"]
 # The peer protocol that gossip advertises at each cluster version.
-PROTOCOLS = {1: 14, 2: 15}
+PROTOCOLS = {1: 14, 2: 15, 3: 16}
 SHORT_DELAY = "1s"
 # A cluster that keeps its version for this long, with the short delay, is not about to finalize.
 BLOCKED_SECONDS = 3.0
+# The deadline for anything that must happen. It only ends a test that has failed.
+PATIENCE_SECONDS = 120.0
 
 
 class RollingCluster(nodes.Cluster):
-    """Each node has its own program, and a settings file that can be reloaded."""
+    """Each node has its own program file, and a settings file that can be reloaded."""
 
     def __init__(self, henge: str, count: int, **options):
         super().__init__(henge, count, **options)
-        self.programs = {node.name: self.henge for node in self.nodes}
         for node in self.nodes:
+            self.install(node.name, self.henge)
             self.configure(node.name)
+
+    def program_file(self, name: str) -> pathlib.Path:
+        return self.directory / name / "henge"
+
+    def install(self, name: str, program: str) -> None:
+        """Replaces the program file of a node or a gateway. A running process keeps its program until it restarts."""
+        file = self.program_file(name)
+        file.parent.mkdir(exist_ok=True)
+        file.unlink(missing_ok=True)
+        file.symlink_to(program)
+
+    def installed(self, name: str) -> str:
+        return str(self.program_file(name).readlink())
+
+    def gateway(self, program: str, *arguments: str) -> Gateway:
+        """The gateway g1, with a program file of its own. It has not started."""
+        self.install("g1", program)
+        host = copy.copy(self)
+        host.henge = str(self.program_file("g1"))
+        return Gateway(host, "g1", arguments=arguments, seeds=self.nodes[0].seeds)
 
     def configure(self, name: str, **settings: object) -> None:
         """Replaces the section [cluster] of a node's settings file."""
@@ -47,7 +74,7 @@ class RollingCluster(nodes.Cluster):
         # The flag would override the file.
         position = arguments.index("--replicas")
         del arguments[position : position + 2]
-        return [self.programs[node.name], *arguments, "--config", str(self.directory / f"{node.name}.toml")]
+        return [str(self.program_file(node.name)), *arguments, "--config", str(self.directory / f"{node.name}.toml")]
 
 
 class RollingTest(ClusterTest):
@@ -59,7 +86,7 @@ class RollingTest(ClusterTest):
         self.nodes = RollingCluster(support.henge, count, **options)
         return self.nodes
 
-    def until(self, what: str, check: Callable[[], object], seconds: float = 30.0):
+    def until(self, what: str, check: Callable[[], object], seconds: float = PATIENCE_SECONDS):
         try:
             return nodes.poll(what, time.monotonic() + seconds, check)
         except nodes.ClusterError as problem:
@@ -71,7 +98,7 @@ class RollingTest(ClusterTest):
     def henge(self, *arguments: str, via: str = "n1", code: int = 0, program: str = "") -> str:
         """Runs a command, checks its exit code, and returns all that it printed."""
         command = [program or self.nodes.henge, *arguments, "-n", self.nodes.socket(via)]
-        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120)
+        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=300)
         self.assertEqual(done.returncode, code, f"{' '.join(command)}\n{done.stdout}{done.stderr}")
         return done.stdout if "json" in arguments else done.stdout + done.stderr
 
@@ -85,18 +112,22 @@ class RollingTest(ClusterTest):
     def start(self, *names: str) -> None:
         for name in names:
             self.nodes.start(name)
-        self.nodes.wait_ready(list(names))
-        self.nodes.wait_settled()
+        self.nodes.wait_ready(list(names), PATIENCE_SECONDS)
+        self.nodes.wait_settled(timeout=PATIENCE_SECONDS)
 
     def restart(self, name: str, program: str = "") -> None:
+        """A stop and a start."""
         self.stop(name)
-        self.nodes.programs[name] = program or self.nodes.programs[name]
+        if program:
+            self.nodes.install(name, program)
         self.start(name)
 
     @contextlib.contextmanager
-    def verified_load(self, count: int, library: str = "pymemcache") -> Iterator[load.Load]:
-        """Fills n1 to n3 and keeps them under load. No request may miss or fail, and every item must remain."""
-        addresses = self.addresses(self.nodes, *NAMES)
+    def verified_load(
+        self, count: int, library: str = "pymemcache", gateway: Gateway | None = None
+    ) -> Iterator[load.Load]:
+        """Keeps n1 to n3 and the gateway under load. No request may miss or fail, and every item must remain."""
+        addresses = self.addresses(self.nodes, *NAMES) | ({gateway.name: gateway.client} if gateway else {})
         keys = [f"key:{index}" for index in range(count)]
         checker = Checker(keys)
         load.fill(checker, addresses, keys, seed=support.seed, library=library)
@@ -122,22 +153,29 @@ class VersionTest(RollingTest):
         return json.loads(self.henge("upgrade", *arguments, "-o", "json", via=via))
 
     def upgraded(self) -> list[str]:
-        return [name for name in self.running() if self.nodes.programs[name] == self.nodes.henge]
+        return [name for name in self.running() if self.nodes.installed(name) == self.nodes.henge]
 
     def is_at(self, version: int) -> bool:
-        """Whether the upgraded nodes report this cluster version, and all nodes advertise its peer protocol."""
+        """Whether all nodes report this cluster version, and advertise its peer protocol."""
         running = self.running()
-        statuses = {name: self.nodes.status(name) for name in running}
-        members = [member for status in statuses.values() for member in status["members"] if member["name"] in running]
+        statuses = [self.nodes.status(name) for name in running]
+        members = [member for status in statuses for member in status["members"] if member["name"] in running]
         advertised = {member["protocolVersion"] for member in members}
-        reported = {statuses[name]["clusterVersion"] for name in self.upgraded()}
-        return advertised == {PROTOCOLS[version]} and reported <= {version}
+        return advertised == {PROTOCOLS[version]} and {status["clusterVersion"] for status in statuses} == {version}
+
+    def wait_at(self, version: int) -> None:
+        self.until(f"cluster version {version}", lambda: self.is_at(version))
 
     def wait_finalized(self) -> None:
-        self.until("cluster version 2", lambda: self.is_at(2))
+        self.wait_at(NEWEST)
         for name in self.running():
             self.assertFalse(self.upgrade(via=name)["pending"])
-            self.until("node.json of version 2", lambda name=name: self.identity(name)["format"] == 2)
+            self.until("the newest node.json", lambda name=name: self.identity(name)["format"] == NEWEST)
+
+    def finalize(self, via: str = "n1") -> None:
+        self.until("nothing blocks the upgrade", lambda: not self.upgrade(via=via)["blockers"])
+        self.assertEqual(self.upgrade("finalize", via=via)["clusterVersion"], NEWEST)
+        self.wait_finalized()
 
     def identity(self, name: str) -> dict:
         return directories.identity(self.nodes.node(name))
@@ -145,48 +183,68 @@ class VersionTest(RollingTest):
     def wait_held(self, held: bool) -> None:
         self.until(f"held: {held}", lambda: all(self.upgrade(via=name)["held"] == held for name in self.upgraded()))
 
-    def assert_not_finalizing(self) -> None:
+    def assert_not_finalizing(self, version: int) -> None:
         is_over = support.deadline(BLOCKED_SECONDS)
         while not is_over():
-            self.assertTrue(self.is_at(1), [self.nodes.status(name) for name in self.running()])
+            self.assertTrue(self.is_at(version), [self.nodes.status(name) for name in self.running()])
             time.sleep(0.2)
         self.assertNotIn("finalizesInSeconds", self.upgrade())
 
-    def assert_blocked_by(self, name: str) -> None:
+    def assert_blocked_by(self, name: str, version: int) -> None:
         def blockers() -> list[str]:
             return [text for text in self.nodes.status("n1")["upgrade"]["blockers"] if name in text]
 
         self.until(f"{name} blocks the upgrade", blockers)
         self.assertIn(name, self.henge("upgrade", "finalize", code=4))
-        self.assert_not_finalizing()
+        self.assert_not_finalizing(version)
         self.assertIn(blockers()[0], " ".join(self.henge("status").split()))
 
 
-class FinalizationTest(VersionTest):
-    """The present program on the recorded data directories of the release, which are at cluster version 1."""
-
-    def start_recorded(self, count: int = 3) -> None:
-        directories.restore(RELEASE, self.cluster(count, start=False))
-        self.start(*NAMES[:count])
-        self.assertTrue(self.is_at(1))
-
+class NewClusterTest(VersionTest):
     def test_a_new_cluster_starts_at_the_newest_version(self) -> None:
         self.cluster()
         self.wait_finalized()
 
-    def test_an_upgrade_waits_a_day_unless_it_is_finalized_and_loses_no_item(self) -> None:
-        self.start_recorded()
+
+class FinalizationTest(VersionTest):
+    """The present program on the recorded data directories of a release."""
+
+    def start_recorded(self, release: str, count: int = 3) -> None:
+        directories.restore(release, self.cluster(count, start=False))
+        self.start(*NAMES[:count])
+        self.wait_at(RECORDED_VERSIONS[release])
+
+    def test_an_upgrade_from_0_2_waits_a_day_unless_it_is_finalized_and_loses_no_item(self) -> None:
+        self.assert_waits_a_day("0.2")
+
+    def test_an_upgrade_from_0_3_waits_a_day_unless_it_is_finalized_and_loses_no_item(self) -> None:
+        self.assert_waits_a_day("0.3")
+
+    def test_from_0_2_a_hold_survives_a_full_restart_and_a_member_that_is_down_blocks_finalization(self) -> None:
+        self.assert_held_and_blocked("0.2")
+
+    def test_from_0_3_a_hold_survives_a_full_restart_and_a_member_that_is_down_blocks_finalization(self) -> None:
+        self.assert_held_and_blocked("0.3")
+
+    def test_a_reloaded_delay_finalizes_a_single_node_of_0_2_for_good(self) -> None:
+        self.assert_finalized_by_reload("0.2")
+
+    def test_a_reloaded_delay_finalizes_a_single_node_of_0_3_for_good(self) -> None:
+        self.assert_finalized_by_reload("0.3")
+
+    def assert_waits_a_day(self, release: str) -> None:
+        began = time.monotonic()
+        self.start_recorded(release)
         remaining = self.until("a countdown", lambda: self.upgrade()["finalizesInSeconds"])
-        self.assertAlmostEqual(remaining, 24 * 3600, delta=120)
+        self.assertAlmostEqual(remaining, 24 * 3600, delta=time.monotonic() - began + 1)
         view = self.upgrade()
         self.assertEqual((view["pending"], view["held"], view["blockers"]), (True, False, []))
-        self.assertEqual(view["members"], [{"name": name, "supportedVersion": 2, "up": True} for name in NAMES])
+        self.assertEqual(view["members"], [{"name": name, "supportedVersion": NEWEST, "up": True} for name in NAMES])
         with self.verified_load(2_000):
-            self.assertEqual(self.upgrade("finalize", via="n2")["clusterVersion"], 2)
-            self.wait_finalized()
+            self.finalize(via="n2")
 
-    def test_a_hold_survives_a_full_restart_and_a_member_that_is_down_blocks_finalization(self) -> None:
-        self.start_recorded()
+    def assert_held_and_blocked(self, release: str) -> None:
+        self.start_recorded(release)
         self.assertTrue(self.upgrade("hold", via="n2")["held"])
         self.wait_held(True)
         for name in NAMES:
@@ -194,24 +252,24 @@ class FinalizationTest(VersionTest):
             self.stop(name)
         self.start(*NAMES)
         self.wait_held(True)
-        self.assert_not_finalizing()
+        self.assert_not_finalizing(RECORDED_VERSIONS[release])
 
         self.stop("n3")
         self.upgrade("resume")
         self.wait_held(False)
-        self.assert_blocked_by("n3")
+        self.assert_blocked_by("n3", RECORDED_VERSIONS[release])
         # n3 returns with the hold that it stored. The later resume wins.
         self.start("n3")
         self.wait_finalized()
 
-    def test_a_reloaded_delay_finalizes_a_single_node_for_good(self) -> None:
-        self.start_recorded(1)
+    def assert_finalized_by_reload(self, release: str) -> None:
+        self.start_recorded(release, 1)
         self.reload("n1", finalize_delay=SHORT_DELAY)
         self.wait_finalized()
         before = self.identity("n1")["id"], self.nodes.status("n1")["clusterId"]
         self.nodes.configure("n1")
         self.restart("n1")
-        self.assertTrue(self.is_at(2))
+        self.assertTrue(self.is_at(NEWEST))
         self.assertEqual((self.identity("n1")["id"], self.nodes.status("n1")["clusterId"]), before)
 
 
@@ -226,106 +284,186 @@ class LoggedIn(clients.Pymemcache):
         return super()._call(function, *arguments, **named)
 
 
-class ReleasedProgramTest(VersionTest):
-    """The released program and the present one in one cluster."""
+class MixedTest(VersionTest):
+    """Helpers for the previous release and the present program in one cluster."""
 
     def setUp(self) -> None:
-        self.old = subprocess.check_output([ROOT / "ops/build-release", RELEASE], text=True).strip()
+        built = subprocess.check_output([ROOT / "ops/build-release", RELEASE], text=True).strip()
+        self.old, self.new = (str(pathlib.Path(program).resolve()) for program in (built, support.henge))
+
+    def assert_runs(self, pid: int, program: str) -> None:
+        self.assertEqual(str(pathlib.Path(f"/proc/{pid}/exe").readlink()), program)
+
+    def hot_restart(self, name: str, program: str) -> None:
+        """Replaces a node's program file, and runs that file's `henge restart`."""
+        self.nodes.install(name, program)
+        self.henge("restart", via=name, program=program)
+        self.assert_runs(self.nodes.node(name).process.pid, program)
+        self.nodes.wait_ready(self.running(), PATIENCE_SECONDS)
+        self.nodes.wait_settled(timeout=PATIENCE_SECONDS)
+
+    def assert_both_programs_work_at(self, version: int) -> None:
+        self.assertTrue(self.is_at(version), [self.nodes.status(name) for name in NAMES])
+        expected = {name: NEWEST if name in self.upgraded() else PREVIOUS for name in NAMES}
+        for name in NAMES:
+            for program in (self.old, self.new):
+                # The package runs these two commands around each restart.
+                self.henge("version", "--compatible", via=name, program=program)
+                self.henge("status", "--wait", "--timeout", f"{PATIENCE_SECONDS:g}s", via=name, program=program)
+                status = json.loads(self.henge("status", "-o", "json", via=name, program=program))
+                self.assertEqual(nodes.up(status), NAMES)
+
+                def supported(name: str = name, program: str = program) -> dict[str, int]:
+                    view = json.loads(self.henge("upgrade", "-o", "json", via=name, program=program))
+                    return {member["name"]: member["supportedVersion"] for member in view["members"]}
+
+                self.until(f"{name} reports {expected}", lambda supported=supported: supported() == expected)
+
+
+class ReleasedProgramTest(MixedTest):
+    def setUp(self) -> None:
+        super().setUp()
         self.enterContext(mock.patch.dict(clients.LIBRARIES, {LoggedIn.library: LoggedIn}))
 
     def prepare(self, *old: str) -> None:
         """An encrypted cluster with users and a spare node n4. The named nodes have the released program."""
         cluster = self.cluster(4, start=False)
-        users = cluster.directory / "users"
-        with mock.patch.object(support, "henge", self.old):
-            edit(users, "add", "shop", "--tenant", "shop")
         key = nodes.generate_key(self.old, cluster.directory / "cluster.key")
         for node in cluster.nodes:
-            node.arguments = ("--users-file", str(users), "--cluster-key-file", str(key))
+            node.arguments = ("--cluster-key-file", str(key))
             node.seeds = ",".join(cluster.node(name).cluster_address for name in NAMES)
-        cluster.programs.update(dict.fromkeys(old, self.old))
+        self.add_access_files()
+        for name in old:
+            cluster.install(name, self.old)
 
-    def assert_both_programs_work_at_version_1(self) -> None:
-        self.assertTrue(self.is_at(1), [self.nodes.status(name) for name in NAMES])
-        upgraded = self.upgraded()
-        for name in NAMES:
-            for program in (self.old, self.nodes.henge):
-                # The package runs these two commands around each restart.
-                self.henge("version", "--compatible", via=name, program=program)
-                self.henge("status", "--wait", "--timeout", "30s", via=name, program=program)
-                status = json.loads(self.henge("status", "-o", "json", via=name, program=program))
-                self.assertEqual(nodes.up(status), NAMES)
-            if name not in upgraded:
-                self.assertIn("upgrade", self.henge("upgrade", via=name, code=1))
-                continue
+    def add_access_files(self) -> None:
+        """A users file and a gateways file, which the released program writes."""
+        users, gateways = self.nodes.directory / "users", self.nodes.directory / "gateways"
+        with mock.patch.object(support, "henge", self.old):
+            edit(users, "add", "shop", "--tenant", "shop")
+        key = add_key(self.old, gateways, "web", "--tenants", "shop")
+        self.gateway_arguments = ("--users-file", str(users), "--gateway-key-file", str(key))
+        for node in self.nodes.nodes:
+            node.arguments += ("--users-file", str(users), "--gateways-file", str(gateways))
 
-            def supported(name: str = name) -> dict[str, int]:
-                return {member["name"]: member["supportedVersion"] for member in self.upgrade(via=name)["members"]}
+    @contextlib.contextmanager
+    def serving(self, count: int) -> Iterator[None]:
+        """Starts the nodes and a gateway of the release. Each gets verified load, and one idle connection."""
+        self.start(*NAMES)
+        ids = {name: self.identity(name)["id"] for name in NAMES}
+        self.gateway = self.enterContext(self.nodes.gateway(self.old, *self.gateway_arguments))
+        self.idle = {
+            server.name: self.enterContext(contextlib.closing(Talk(server.client, ("shop", PASSWORD))))
+            for server in (*map(self.nodes.node, NAMES), self.gateway)
+        }
+        with self.verified_load(count, LoggedIn.library, self.gateway) as self.load:
+            # The load's connections that the test itself has closed, by stopping a node.
+            self.closed = 0
+            yield
+        self.assert_undisturbed("the end")
+        self.assertEqual({name: self.identity(name)["id"] for name in NAMES}, ids)
 
-            expected = {member: 2 if member in upgraded else 1 for member in NAMES}
-            self.until(f"{name} reports {expected}", lambda expected=expected: supported() == expected)
+    def assert_undisturbed(self, step: str) -> None:
+        """No miss, no error and no closed connection so far. The idle connections are still logged in."""
+        counts = self.load.counts
+        logs = "".join(self.nodes.log_tail(name, 30) for name in NAMES)
+        found = counts.missed, counts.errors, counts.moved
+        self.assertEqual(found, (0, 0, self.closed), f"after {step}: {self.load.trouble}\n{logs}")
+        for name, talk in self.idle.items():
+            self.assertEqual(talk.ask("mg key:0"), "HD", f"{name} after {step}")
+
+    @contextlib.contextmanager
+    def stopped(self, name: str) -> Iterator[None]:
+        """Within `serving`: the node is down, and then starts with the present program."""
+        self.assert_undisturbed(f"the steps before the stop of {name}")
+        self.idle.pop(name, None)
+        self.stop(name)
+        yield
+        self.nodes.install(name, self.new)
+        self.start(name)
+        # Each thread uses the addresses in turn, so by then all have noticed the stop and connected again.
+        marks = [(worker.session, worker.session.counts.answered + 100) for worker in self.load.workers]
+        self.until("the load", lambda: all(session.counts.answered >= mark for session, mark in marks))
+        self.closed = self.load.counts.moved
+
+    def roll(self, program: str, version: int, *names: str) -> None:
+        """Within `serving`: hot restarts of nodes and the gateway, which leave the cluster at `version`."""
+        for name in names:
+            if name == self.gateway.name:
+                self.nodes.install(name, program)
+                self.gateway.run("restart")
+                self.assert_runs(self.gateway.pid, program)
+                self.gateway.wait_ready(PATIENCE_SECONDS)
+            else:
+                self.hot_restart(name, program)
+            self.load.progress(2_000, PATIENCE_SECONDS)
+            self.assert_undisturbed(f"the restart of {name} with {program}")
+            self.assert_both_programs_work_at(version)
 
     def assert_old_program_exits(self, name: str, code: int, pattern: str) -> None:
         node = self.nodes.node(name)
         node.log.write_text("")
-        self.nodes.programs[name] = self.old
+        self.nodes.install(name, self.old)
         self.nodes.start(name)
-        self.assertEqual(self.nodes.wait_exit(name, 30), code, self.nodes.log_tail(name))
+        self.assertEqual(self.nodes.wait_exit(name, PATIENCE_SECONDS), code, self.nodes.log_tail(name))
         self.assertRegex(node.log.read_text().splitlines()[-1], pattern)
 
     @support.long
     def test_a_cluster_rolls_forward_back_and_forward_under_load_and_then_refuses_the_release(self) -> None:
-        new = str(pathlib.Path(support.henge).resolve())
         self.prepare(*NAMES)
-        self.start(*NAMES)
-        ids = {name: self.identity(name)["id"] for name in NAMES}
-        with self.verified_load(20_000, LoggedIn.library) as running:
-
-            def roll(program: str, *names: str) -> None:
-                for name in names:
-                    self.restart(name, program)
-                    running.progress(2_000)
-                    self.assert_both_programs_work_at_version_1()
-
-            roll(new, "n1", "n2", "n3")
-            roll(self.old, "n2", "n1", "n3")
+        with self.serving(20_000):
+            # In this order, each program's gateway runs in front of nodes that all have the other program.
+            self.roll(self.new, PREVIOUS, "n1", "n2", "n3", "g1")
+            self.roll(self.old, PREVIOUS, "n2", "n1", "n3", "g1")
 
             for name in NAMES:
-                self.nodes.configure(name, finalize_delay=SHORT_DELAY)
-            roll(new, "n1", "n2")
-            self.assert_blocked_by("n3")
+                self.reload(name, finalize_delay=SHORT_DELAY)
+            self.roll(self.new, PREVIOUS, "n1", "g1", "n2")
+            self.assert_blocked_by("n3", PREVIOUS)
             self.upgrade("hold")
             self.wait_held(True)
-            roll(new, "n3", "n1", "n2")
+            self.roll(self.new, PREVIOUS, "n3", "n1", "n2")
             self.wait_held(True)
-            self.assert_not_finalizing()
+            self.assert_not_finalizing(PREVIOUS)
 
-            self.stop("n3")
-            self.assert_blocked_by("n3")
-            self.start("n3")
-            self.until("nothing blocks the upgrade", lambda: not self.upgrade()["blockers"])
-            self.assertEqual(self.upgrade("finalize")["clusterVersion"], 2)
-            self.wait_finalized()
-            running.progress(2_000)
+            with self.stopped("n3"):
+                self.assert_blocked_by("n3", PREVIOUS)
+            self.finalize()
+            self.load.progress(2_000, PATIENCE_SECONDS)
             self.assert_release_is_refused()
-        self.assertEqual({name: self.identity(name)["id"] for name in NAMES}, ids)
 
     def assert_release_is_refused(self) -> None:
         for name in NAMES:
             self.henge("version", "--compatible", via=name)
             # This keeps the released package from restarting a node after a downgrade.
-            self.assertIn("15", self.henge("version", "--compatible", via=name, program=self.old, code=4))
-        self.nodes.configure("n4")
-        self.assert_old_program_exits("n4", 1, "cluster version 2")
+            refusal = self.henge("version", "--compatible", via=name, program=self.old, code=4)
+            self.assertIn(str(PROTOCOLS[NEWEST]), refusal)
+        self.assert_old_program_exits("n4", 1, f"cluster version {NEWEST}")
 
-        self.stop("n3")
-        data = self.nodes.node("n3").data
-        files = {name: (data / name).read_bytes() for name in ("cluster.log", "node.json", "keyring")}
-        self.nodes.configure("n3")
-        self.assert_old_program_exits("n3", 2, r"node\.json")
-        self.assertEqual([name for name, before in files.items() if (data / name).read_bytes() != before], [])
-        self.nodes.programs["n3"] = self.nodes.henge
-        self.start("n3")
+        self.nodes.install("n2", self.old)
+        self.henge("restart", via="n2", program=self.old, code=4)
+        self.assert_runs(self.nodes.node("n2").process.pid, self.new)
+        self.nodes.install("n2", self.new)
+
+        with self.stopped("n3"):
+            data = self.nodes.node("n3").data
+            files = {name: (data / name).read_bytes() for name in ("cluster.log", "node.json", "keyring")}
+            self.assert_old_program_exits("n3", 2, r"node\.json")
+            self.assertEqual([name for name, before in files.items() if (data / name).read_bytes() != before], [])
+
+    @support.long
+    def test_a_cluster_of_the_release_at_version_1_rolls_under_load_and_finalizes_to_the_newest(self) -> None:
+        directories.restore("0.2", self.cluster(start=False))
+        self.add_access_files()
+        for name in NAMES:
+            self.nodes.install(name, self.old)
+        with self.serving(5_000):
+            self.assert_both_programs_work_at(1)
+            self.roll(self.new, 1, "n1", "n2")
+            # The release still reads what the present program has stored at this version.
+            self.roll(self.old, 1, "n1")
+            self.roll(self.new, 1, "g1", "n3", "n1")
+            self.finalize()
 
     @support.long
     def test_the_release_is_refused_with_a_directory_from_before_finalization(self) -> None:
@@ -337,24 +475,22 @@ class ReleasedProgramTest(VersionTest):
             shutil.copytree(data, backup, ignore=shutil.ignore_patterns("admin.sock"))
             self.start("n3")
             for name in NAMES:
-                self.restart(name, self.nodes.henge)
-            self.until("nothing blocks the upgrade", lambda: not self.upgrade()["blockers"])
-            self.upgrade("finalize")
-            self.wait_finalized()
+                self.restart(name, self.new)
+            self.finalize()
             self.stop("n3")
             shutil.rmtree(data)
             backup.rename(data)
-            self.assert_old_program_exits("n3", 1, "cluster version 2")
-            self.nodes.programs["n3"] = self.nodes.henge
+            self.assert_old_program_exits("n3", 1, f"cluster version {NEWEST}")
+            self.nodes.install("n3", self.new)
             self.start("n3")
             self.wait_finalized()
 
     @support.long
-    def test_a_cluster_that_both_programs_bootstrap_starts_at_version_1(self) -> None:
+    def test_a_cluster_that_both_programs_bootstrap_starts_at_the_version_of_the_release(self) -> None:
         for old in (["n1"], ["n2"], ["n3"], ["n1", "n2"], ["n2", "n3"]):
             with self.subTest(old=old):
                 self.prepare(*old)
                 with self.nodes:
                     self.start(*NAMES)
                     with self.verified_load(2_000, LoggedIn.library):
-                        self.assert_both_programs_work_at_version_1()
+                        self.assert_both_programs_work_at(PREVIOUS)

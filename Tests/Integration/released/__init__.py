@@ -1,1 +1,1 @@
-"""Recordings of the released programs, in a directory for each commit. `record.py` writes them."""
+"""Recordings of the released programs, in a directory for each release. `record.py` writes them."""

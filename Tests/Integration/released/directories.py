@@ -9,10 +9,16 @@ import subprocess
 import tarfile
 import time
 
-from harness import nodes
+from harness import gateways, nodes
 
 HERE = pathlib.Path(__file__).resolve().parent
 SIZES = (1, 3)
+# The archive of three nodes with `SETTINGS`, and with a users, a tokens and a gateways file.
+CONFIGURED = "configured-cluster"
+# Every setting that the cluster log holds, and none at its default.
+SETTINGS = ("--replicas", "2", "--partition", "available", "--fence-delay", "2500ms", "--cas-bits", "32")
+PASSWORD = "a password for tests"
+ROLES = ("read", "operate", "admin")
 
 
 @dataclasses.dataclass
@@ -22,10 +28,25 @@ class Recording:
     addresses: dict[str, str]
     # The ids of the keys in the keyring. The key was rotated, so the key file has none of them.
     keys: list[str]
+    # From 0.3 on.
+    cluster_id: str | None = None
 
 
-def archive(commit: str, count: int) -> pathlib.Path:
-    return HERE / commit / f"cluster-of-{count}.tar.xz"
+def pack(release: str, name: str, cluster: nodes.Cluster, *others: pathlib.Path) -> None:
+    """Archives the data directories of a stopped cluster, and other files of its directory."""
+    files = [*others, *sorted(file for node in cluster.nodes for file in node.data.iterdir() if file.is_file())]
+    with tarfile.open(HERE / release / f"{name}.tar.xz", "w:xz") as packed:
+        for file in files:
+            packed.add(file, str(file.relative_to(cluster.directory)))
+
+
+def unpack(release: str, name: str, cluster: nodes.Cluster) -> None:
+    with tarfile.open(HERE / release / f"{name}.tar.xz") as packed:
+        for member in packed:
+            file = cluster.directory / member.name
+            file.parent.mkdir(parents=True, exist_ok=True)
+            file.write_bytes(packed.extractfile(member).read())
+            file.chmod(member.mode)
 
 
 def use_key_file(cluster: nodes.Cluster) -> None:
@@ -33,53 +54,82 @@ def use_key_file(cluster: nodes.Cluster) -> None:
         node.arguments += ("--cluster-key-file", str(cluster.directory / "cluster.key"))
 
 
-def record(program: str, commit: str, count: int) -> None:
+def use_access_files(cluster: nodes.Cluster) -> None:
+    for node in cluster.nodes:
+        for name in ("users", "tokens", "gateways"):
+            node.arguments += (f"--{name}-file", str(cluster.directory / name))
+
+
+def add_user(program: str, file: pathlib.Path, *arguments: str) -> None:
+    command = [program, "user", "add", *arguments, "--users-file", file]
+    subprocess.run(command, input=f"{PASSWORD}\n", capture_output=True, text=True, timeout=60, check=True)
+
+
+def record(program: str, release: str, count: int) -> None:
     with nodes.Cluster(program, count, memory="16M") as cluster:
-        nodes.generate_key(program, cluster.directory / "cluster.key")
-        use_key_file(cluster)
-        cluster.start_all()
-        cluster.wait_settled()
-        # 11db6d2 has no admin socket, and later releases accept changes only there.
-        first = cluster.nodes[0]
-        target = cluster.socket(first.name) if (first.data / "admin.sock").exists() else first.admin_address
-        subprocess.run([program, "keyring", "rotate", "-n", target], check=True, capture_output=True, timeout=60)
-        recording = Recording(
-            ids={member["name"]: member["id"] for member in cluster.status(first.name)["members"]},
-            addresses={node.name: node.cluster_address for node in cluster.nodes},
-            keys=json.loads(nodes.http_get(first.admin, "/v1/keyring")[1])["keys"],
-        )
-        nodes.poll(
-            "all peers stored",
-            time.monotonic() + 30,
-            lambda: all(len(identity(node)["peers"]) == count - 1 for node in cluster.nodes),
-        )
-        for node in cluster.nodes:
-            cluster.stop(node.name)
-        (cluster.directory / "recording.json").write_text(json.dumps(dataclasses.asdict(recording)))
-        files = [cluster.directory / "cluster.key", cluster.directory / "recording.json"]
-        files += sorted(file for node in cluster.nodes for file in node.data.iterdir() if file.is_file())
-        with tarfile.open(archive(commit, count), "w:xz") as packed:
-            for file in files:
-                packed.add(file, str(file.relative_to(cluster.directory)))
+        _record(cluster, release, f"cluster-of-{count}")
 
 
-def restore(commit: str, cluster: nodes.Cluster) -> Recording:
-    """Gives the recorded directories to the nodes of a cluster that has not started."""
-    with tarfile.open(archive(commit, len(cluster.nodes))) as packed:
-        for member in packed:
-            file = cluster.directory / member.name
-            file.parent.mkdir(parents=True, exist_ok=True)
-            file.write_bytes(packed.extractfile(member).read())
-            file.chmod(member.mode)
+def record_configured(program: str, release: str) -> None:
+    """The archive also has the secrets: `gateway.key`, and `ROLE.token` for each role."""
+    with nodes.Cluster(program, 3, memory="16M", arguments=SETTINGS) as cluster:
+        users, tokens, keys = (cluster.directory / name for name in ("users", "tokens", "gateways"))
+        add_user(program, users, "shop", "--tenant", "shop")
+        add_user(program, users, "reports", "--tenant", "shop", "--rights", "read")
+        add_user(program, users, "blog", "--tenant", "blog")
+        secrets = [gateways.add_key(program, keys, "web", "--tenants", "shop").rename(keys.with_name("gateway.key"))]
+        for role in ROLES:
+            command = [program, "token", "add", role, "--role", role, "--tokens-file", tokens]
+            secrets.append(cluster.directory / f"{role}.token")
+            secrets[-1].write_bytes(subprocess.run(command, capture_output=True, timeout=60, check=True).stdout)
+        use_access_files(cluster)
+        _record(cluster, release, CONFIGURED, users, tokens, keys, *secrets)
+
+
+def _record(cluster: nodes.Cluster, release: str, name: str, *others: pathlib.Path) -> None:
+    key = nodes.generate_key(cluster.henge, cluster.directory / "cluster.key")
+    use_key_file(cluster)
+    cluster.start_all()
+    cluster.wait_ready()
+    cluster.wait_settled()
+    cluster.run("keyring", "rotate", via="n1").check_returncode()
+    status = cluster.status("n1")
+    recording = Recording(
+        ids={member["name"]: member["id"] for member in status["members"]},
+        addresses={node.name: node.cluster_address for node in cluster.nodes},
+        keys=key_ids(cluster.node("n1")),
+        cluster_id=status["clusterId"],
+    )
+    nodes.poll(
+        "all peers stored",
+        time.monotonic() + 30,
+        lambda: all(len(identity(node)["peers"]) == len(cluster.nodes) - 1 for node in cluster.nodes),
+    )
+    for node in cluster.nodes:
+        cluster.stop(node.name)
+    description = cluster.directory / "recording.json"
+    description.write_text(json.dumps(dataclasses.asdict(recording)))
+    pack(release, name, cluster, key, description, *others)
+
+
+def restore(release: str, cluster: nodes.Cluster, name: str = "") -> Recording:
+    """Gives recorded directories to a cluster that has not started: the named ones, or the plain ones of its size."""
+    unpack(release, name or f"cluster-of-{len(cluster.nodes)}", cluster)
     recording = Recording(**json.loads((cluster.directory / "recording.json").read_text()))
     # The recorded ports may belong to another process by now. Only node.json holds addresses.
     moved = {recording.addresses[node.name]: node.cluster_address for node in cluster.nodes}
     for node in cluster.nodes:
         stored = identity(node)
         stored["peers"] = [moved[peer] for peer in stored["peers"]]
+        for member in stored.get("members", ()):
+            member["endpoint"] = moved[member["endpoint"]]
         (node.data / "node.json").write_text(json.dumps(stored))
     use_key_file(cluster)
     return recording
+
+
+def key_ids(node: nodes.Node) -> list[str]:
+    return json.loads(nodes.http_get(node.admin, "/v1/keyring", timeout=60)[1])["keys"]
 
 
 def identity(node: nodes.Node) -> dict:

@@ -9,25 +9,28 @@ import re
 import socket
 import subprocess
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from harness import nodes, ports
+from harness.gateways import Gateway, add_key
 
 HERE = pathlib.Path(__file__).resolve().parent
 KEY = "example"
 JSON_COMMANDS = (
     *("status", "doctor", "ring", f"ring --key {KEY}", f"key {KEY}", "events", "tasks", "reload"),
-    *("keyring list", "config diff", "drain n3 --dry-run"),
+    *("keyring list", "config diff", "drain n3 --dry-run", "upgrade", "restart --dry-run"),
 )
+GATEWAY_JSON_COMMANDS = ("reload", "restart --dry-run")
+GATEWAY_JSON_ROUTES = ("/version", "/v1/access", "/v1/log", "/v1/settings", "/v1/tasks")
 STATS_GROUPS = ("", "cluster", "settings", "items", "slabs", "sizes", "conns")
 
 
-def recording(commit: str) -> pathlib.Path:
-    return HERE / commit / "interfaces.txt"
+def recording(release: str) -> pathlib.Path:
+    return HERE / release / "interfaces.txt"
 
 
-def recorded(commit: str) -> set[str]:
-    return set(recording(commit).read_text().splitlines())
+def recorded(release: str) -> set[str]:
+    return set(recording(release).read_text().splitlines())
 
 
 def output(*command: str | pathlib.Path) -> str:
@@ -62,7 +65,27 @@ def _command(command: dict, parent: str) -> Iterator[str]:
         yield from _command(child, path + " ")
 
 
-def of_api(description: str) -> set[str]:
+def of_source(read: Callable[[str], str]) -> set[str]:
+    """The HTTP API, the Helm chart's values and the alerts. `read` returns a file of the repository by its path."""
+    chart = json.loads(read("ops/kubernetes/henge/values.schema.json"))
+    alerts = re.findall(r"- alert: (\w+)", read("ops/prometheus/henge.rules.yml"))
+    return {*_api(read("ops/api.json")), *_schema(chart, "chart $"), *(f"alert {name}" for name in alerts)}
+
+
+def _schema(schema: dict, path: str, resolved: Callable[[dict], dict] = lambda part: part) -> Iterator[str]:
+    """The fields of a JSON schema, with their types and enumerated values."""
+    schema = resolved(schema)
+    types = schema.get("type", "any")
+    yield from (f"{path} {name}" for name in ([types] if isinstance(types, str) else types))
+    yield from (f"{path} = {value}" for value in schema.get("enum", ()))
+    for name, child in schema.get("properties", {}).items():
+        yield from _schema(child, f"{path}.{name}", resolved)
+    for keyword, suffix in (("items", "[]"), ("additionalProperties", ".*")):
+        if isinstance(schema.get(keyword), dict):
+            yield from _schema(schema[keyword], path + suffix, resolved)
+
+
+def _api(description: str) -> set[str]:
     """Routes, parameters, fields and enumerated values of an ops/api.json. test_api.py checks it against real nodes."""
     api = json.loads(description)
 
@@ -73,14 +96,7 @@ def of_api(description: str) -> set[str]:
         return resolved(api["components"][kind][name])
 
     def fields(schema: dict, path: str) -> Iterator[str]:
-        schema = resolved(schema)
-        yield f"{path} {schema.get('type', 'any')}"
-        yield from (f"{path} = {value}" for value in schema.get("enum", ()))
-        for name, child in schema.get("properties", {}).items():
-            yield from fields(child, f"{path}.{name}")
-        for keyword, suffix in (("items", "[]"), ("additionalProperties", ".*")):
-            if isinstance(schema.get(keyword), dict):
-                yield from fields(schema[keyword], path + suffix)
+        return _schema(schema, path, resolved)
 
     found = set()
     for path, operations in api["paths"].items():
@@ -98,37 +114,48 @@ def of_api(description: str) -> set[str]:
 
 
 @contextlib.contextmanager
-def running(program: str, *, all_features: bool) -> Iterator[nodes.Cluster]:
-    """Three encrypted nodes with one item. Some metrics need a tenant and TLS, which 11db6d2 does not have."""
+def running(program: str) -> Iterator[tuple[nodes.Cluster, Gateway]]:
+    """Three encrypted nodes with some items, and a gateway. All have a tenant and TLS, which some metrics need."""
     with nodes.Cluster(program, 3, memory="16M") as cluster:
         users, certificate, key = (str(cluster.directory / name) for name in ("users", "tls.pem", "tls.key"))
         cluster_key = nodes.generate_key(program, cluster.directory / "cluster.key")
+        gateways = cluster.directory / "gateways"
+        gateway_key = add_key(program, gateways, "web", "--tenants", "*")
+        pathlib.Path(users).write_text("default - read,write -\n")
+        add = [program, "user", "add", "shop", "--tenant", "shop", "--users-file", users]
+        subprocess.run(add, input="a password for tests\n", capture_output=True, text=True, timeout=60, check=True)
+        output(
+            *("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=localhost"),
+            *("-keyout", key, "-out", certificate),
+        )
+
+        def for_clients() -> tuple[str, ...]:
+            tls = ("--listen-tls", f"{nodes.HOST}:{ports.free(1)[0]}", "--tls-certificate", certificate)
+            return ("--users-file", users, *tls, "--tls-key", key)
+
         for node in cluster.nodes:
-            node.arguments = ("--cluster-key-file", str(cluster_key))
-        if all_features:
-            pathlib.Path(users).write_text("default - read,write -\n")
-            add = [program, "user", "add", "shop", "--tenant", "shop", "--users-file", users]
-            subprocess.run(add, input="a password for tests\n", capture_output=True, text=True, timeout=60, check=True)
-            output(
-                *("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=localhost"),
-                *("-keyout", key, "-out", certificate),
-            )
-            for node, port in zip(cluster.nodes, ports.free(3), strict=True):
-                node.arguments += ("--users-file", users, "--listen-tls", f"{nodes.HOST}:{port}")
-                node.arguments += ("--tls-certificate", certificate, "--tls-key", key)
+            node.arguments = ("--cluster-key-file", str(cluster_key), "--gateways-file", str(gateways), *for_clients())
         cluster.start_all()
-        cluster.wait_settled()
+        cluster.wait_ready(timeout=120)
+        cluster.wait_settled(timeout=120)
         # The port opens a moment after the slices have settled.
-        nodes.poll("the client port", time.monotonic() + 30, lambda: _ask(cluster.nodes[0], "stats", "END"))
-        # Enough items for every node to have some, because `stats items` is empty otherwise.
-        for name in (KEY, *(f"{KEY}{index}" for index in range(40))):
-            _ask(cluster.nodes[0], f"set {name} 0 3600 1\r\nx", "STORED")
-        yield cluster
+        nodes.poll("the client port", time.monotonic() + 60, lambda: _ask(cluster.nodes[0], "stats", "END"))
+        with Gateway(cluster, arguments=("--gateway-key-file", str(gateway_key), *for_clients())) as gateway:
+            # Enough items for every node to have some, because `stats items` is empty otherwise.
+            for name in (KEY, *(f"{KEY}{index}" for index in range(40))):
+                for server in (cluster.nodes[0], gateway):
+                    _ask(server, f"set {name} 0 3600 1\r\nx", "STORED")
+            yield cluster, gateway
 
 
-def _ask(node: nodes.Node, request: str, end: str) -> list[str]:
+def of_running(cluster: nodes.Cluster, gateway: Gateway) -> set[str]:
+    """What the processes of `running` offer at this moment."""
+    return _monitoring(cluster.nodes[0]) | _commands(cluster) | _gateway(cluster.henge, gateway)
+
+
+def _ask(node: nodes.Node | Gateway, request: str, end: str) -> list[str]:
     """The lines of the response before `end`."""
-    with socket.create_connection(node.client, timeout=10) as connection, connection.makefile() as lines:
+    with socket.create_connection(node.client, timeout=60) as connection, connection.makefile() as lines:
         connection.sendall(f"{request}\r\n".encode())
         found = []
         while (line := lines.readline().strip()) != end:
@@ -138,23 +165,39 @@ def _ask(node: nodes.Node, request: str, end: str) -> list[str]:
         return found
 
 
-def of_monitoring(cluster: nodes.Cluster, groups: tuple[str, ...] = STATS_GROUPS) -> set[str]:
+def _get(node: nodes.Node | Gateway, path: str) -> tuple[int, str]:
+    return nodes.http_get(node.admin, path, timeout=60)
+
+
+def _monitoring(node: nodes.Node | Gateway) -> set[str]:
     """Probes, metrics with their types and label names, and stats names."""
-    node = cluster.nodes[0]
-    found = {f"probe {path}" for path in ("/livez", "/readyz") if nodes.http_get(node.admin, path)[0] == 200}
-    for line in nodes.http_get(node.admin, "/metrics", timeout=10)[1].splitlines():
+    found = {f"probe {path}" for path in ("/livez", "/readyz") if _get(node, path)[0] == 200}
+    for line in _get(node, "/metrics")[1].splitlines():
         if line.startswith("# TYPE "):
             found.add(f"metric {line.removeprefix('# TYPE ')}")
         elif labelled := re.match(r"(\w+)\{(.*)\}", line):
             found |= {f"metric {labelled[1]} label {name}" for name in re.findall(r'(\w+)="[^"]*"', labelled[2])}
-    for group in groups:
+    for group in STATS_GROUPS:
         request = f"stats {group}".strip()
         # Connections and slab classes are numbered.
         found |= {f"{request} {re.sub(r'[0-9]+:', 'N:', line.split()[1])}" for line in _ask(node, request, "END")}
     return found
 
 
-def of_commands(cluster: nodes.Cluster) -> set[str]:
+def _gateway(program: str, gateway: Gateway) -> set[str]:
+    """A gateway's monitoring, the routes that it answers, and the JSON fields of those routes and of commands."""
+    found = _monitoring(gateway)
+    for path in GATEWAY_JSON_ROUTES:
+        code, body = _get(gateway, path)
+        if code == 200:
+            found.update((f"route GET {path}", *_fields(json.loads(body), f"route GET {path} $")))
+    for command in GATEWAY_JSON_COMMANDS:
+        printed = output(program, *command.split(), "-o", "json", "-n", f"unix:{gateway.socket}")
+        found.update(_fields(json.loads(printed), f"json henge {command} $"))
+    return {f"gateway {name}" for name in found}
+
+
+def _commands(cluster: nodes.Cluster) -> set[str]:
     """The JSON fields that commands print for a healthy cluster, and the TSV columns with their positions."""
     found = set()
     for command in JSON_COMMANDS:

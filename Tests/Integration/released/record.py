@@ -1,46 +1,58 @@
 #!/usr/bin/python3
-"""Records the data directories and interfaces of a released commit: record.py COMMIT.
+"""Records the interfaces, the data directories and a saved store of a release: record.py NAME.
 
-Run it once for each new release. Never record a release again to make a test pass.
+Add the release to ops/build-release, and run this once. Never record a release again to make a test pass.
 """
 
 from __future__ import annotations
 
 import argparse
 import pathlib
+import shutil
 import subprocess
 import sys
+import time
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path[:0] = [str(ROOT / "Tests/Integration"), str(ROOT / "cluster")]
 
-from released import directories, interfaces  # noqa: E402
+from released import directories, interfaces, saved_store  # noqa: E402
 
 # Names that depend on timing are dropped by keeping only those that all runs have.
 RUNS = 3
+WARM_UP_SECONDS = 5
 
 
-def observe(program: str, commit: str) -> set[str]:
-    # Of the first release, only metrics and stats are compared: it has no manual and no API description.
-    if commit == "11db6d2":
-        with interfaces.running(program, all_features=False) as cluster:
-            return interfaces.of_monitoring(cluster, ("", "cluster"))
-    api = interfaces.output("git", "-C", ROOT, "show", f"{commit}:ops/api.json")
-    with interfaces.running(program, all_features=True) as cluster:
-        live = interfaces.of_monitoring(cluster) | interfaces.of_commands(cluster)
-    return live | interfaces.of_program(program) | interfaces.of_api(api)
+def observe(program: str) -> set[str]:
+    with interfaces.running(program) as (cluster, gateway):
+        # Rates and peers' statistics appear a moment after the start.
+        time.sleep(WARM_UP_SECONDS)
+        return interfaces.of_running(cluster, gateway)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("commit", help="the release's commit, abbreviated to seven digits")
-    commit = parser.parse_args().commit
-    program = subprocess.check_output([ROOT / "ops/build-release", commit], text=True).strip()
-    interfaces.recording(commit).parent.mkdir(exist_ok=True)
-    names = set.intersection(*(observe(program, commit) for _ in range(RUNS)))
-    interfaces.recording(commit).write_text("".join(f"{name}\n" for name in sorted(names)))
-    for count in directories.SIZES:
-        directories.record(program, commit, count)
+    parser.add_argument("release", help="the release's name, such as 0.3")
+    release = parser.parse_args().release
+    directory = interfaces.recording(release).parent
+    if directory.exists():
+        parser.error(f"{release} is recorded already, in {directory}")
+    commit, program = (
+        subprocess.check_output([ROOT / "ops/build-release", *flags, release], text=True).strip()
+        for flags in (["--commit"], [])
+    )
+    names = set.intersection(*(observe(program) for _ in range(RUNS))) | interfaces.of_program(program)
+    names |= interfaces.of_source(lambda path: interfaces.output("git", "-C", ROOT, "show", f"{commit}:{path}"))
+    directory.mkdir()
+    try:
+        interfaces.recording(release).write_text("".join(f"{name}\n" for name in sorted(names)))
+        for count in directories.SIZES:
+            directories.record(program, release, count)
+        directories.record_configured(program, release)
+        saved_store.record(program, release)
+    except BaseException:
+        shutil.rmtree(directory)
+        raise
 
 
 if __name__ == "__main__":
