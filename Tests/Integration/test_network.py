@@ -221,6 +221,8 @@ class NetworkFaultTest(NetworkTest):
         self.assertEqual(self.convicted(cluster), {"n4", "n5"})
         cluster.wait_settled()
 
+    # One process carries the packets of eight nodes. Without a core of its own, it delays them beyond the fence delay.
+    @support.quiet
     def test_all_nodes_killed_and_started_again_make_the_same_ring(self) -> None:
         cluster = self.cluster(8, start=False)
         cluster.start_all()

@@ -1,4 +1,4 @@
-import Foundation
+import FoundationEssentials
 import PackagePlugin
 
 /// Runs `ops/write-commit` in every build. The manifest or a prebuild command could miss a new commit, because SwiftPM

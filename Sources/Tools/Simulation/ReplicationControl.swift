@@ -162,8 +162,9 @@ package struct ReplicationControl: Sendable {
             "answersOfCopiesCount",
             NodeRules(.without(\.countsReplicaReplies)),
             breaks: .nothingStale,
+            // The race is rare. With a released program, changes of the newest formats do not move it.
             in:
-                "nodes=3 replicas=1 clients=100 snapshots=64 seed=30; late 20; addNode; run 330; cut n1 n4; run 40; crash n1; run 1500"
+                "nodes=3 replicas=1 program=2 clients=100 snapshots=64 seed=61; late 20; addNode; run 330; cut n1 n4; run 40; crash n1; run 1500"
         ),
         ReplicationControl(
             "readersAreAwaited",

@@ -20,6 +20,9 @@ struct ReplicationControls: ParsableCommand {
     @Option(help: "Check only this rule.")
     var rule: ControlName?
 
+    @Option(help: "With --rule, try this fault schedule instead of the recorded one.")
+    var schedule: String?
+
     @Flag(help: "Search random fault schedules instead of running the recorded ones.")
     var search = false
 
@@ -28,6 +31,9 @@ struct ReplicationControls: ParsableCommand {
 
     func validate() throws {
         if seeds != nil, !search { throw ValidationError("--seeds requires --search") }
+        if schedule != nil, rule == nil || search {
+            throw ValidationError("--schedule requires --rule, and no --search")
+        }
     }
 
     func run() throws {
@@ -53,7 +59,7 @@ struct ReplicationControls: ParsableCommand {
     /// Runs the recorded schedule with one load after the other, until one breaks the invariant without the rule; with the
     /// rule nothing may break. Which load it is changes with whatever changes a time.
     private func check(_ control: ReplicationControl) throws -> Bool {
-        let schedule = try Schedule(control.story)
+        let schedule = try Schedule(self.schedule ?? control.story)
         var otherFailure: String?
         for seed in schedule.seed..<(schedule.seed + ReplicationControl.loadCount) {
             let without = schedule.scenario.run(seed: seed, rules: control.rules)
