@@ -110,6 +110,9 @@ class ContainersTest(ClusterTest):
             ("", "-m 32 -p 5000"),
             ("", "memcached -m 32 -p 5000 -vv"),
             ("--user 11211 --entrypoint memcached", "-m 32 --port=5000 --extended=modern -u memcache"),
+            ("", "/usr/local/bin/memcached -m 32 -p 5000"),
+            ("", "sh -c 'exec docker-entrypoint.sh -m $((2 * 16)) -p 5000'"),
+            ("--entrypoint /usr/bin/memcached", "-m 32 -p 5000"),
         ):
             text = f"""
                 podman run --detach --name other --network host --read-only {options} henge {arguments}
