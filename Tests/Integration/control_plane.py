@@ -20,12 +20,21 @@ from harness.ports import text_of
 from test_tls import Authority
 
 PROGRAMS = TOP / ".build/kubernetes/bin"
+# `helm` among the programs is Helm 4.
+HELM_3 = ".build/helm3/bin/helm"
 TOKEN = "administrator"
 
 
 def require_programs() -> None:
-    if not (PROGRAMS / "kube-apiserver").exists():
+    if not ((PROGRAMS / "kube-apiserver").exists() and (TOP / HELM_3).exists()):
         raise unittest.SkipTest("this needs 'ops/setup kubernetes'")
+
+
+def released_chart(directory: pathlib.Path) -> pathlib.Path:
+    """Unpacks the chart of release 0.3 from the repository's history."""
+    script = 'git archive "$(ops/build-release --commit 0.3)" ops/kubernetes ops/prometheus | tar -x -C "$0"'
+    subprocess.run(["bash", "-o", "pipefail", "-c", script, directory], cwd=TOP, check=True)
+    return directory / "ops/kubernetes/henge"
 
 
 def ip(command: str, *prefix: str) -> None:
@@ -108,11 +117,18 @@ class ControlPlane(contextlib.ExitStack):
         with self._opener.open(request, timeout=20) as reply:
             return json.load(reply)
 
+    def identities(self, namespace: str = "default") -> dict[str, str]:
+        """The unique id of each object that an upgrade must keep, by kind and name."""
+        kinds = "statefulset,service,persistentvolumeclaim,configmap,secret,serviceaccount,poddisruptionbudget"
+        found = json.loads(self.run(f"kubectl get {kinds} -n {namespace} -l app.kubernetes.io/name -o json"))
+        return {f"{each['kind']}/{each['metadata']['name']}": each["metadata"]["uid"] for each in found["items"]}
+
     def run(self, line: str) -> str:
         """A command of kubectl or helm that must succeed."""
-        done = subprocess.run(
-            line.split(), cwd=TOP, env=self._environment(), capture_output=True, text=True, timeout=400
-        )
+        return self.run_words(*line.split())
+
+    def run_words(self, *words: str) -> str:
+        done = subprocess.run(words, cwd=TOP, env=self._environment(), capture_output=True, text=True, timeout=400)
         if done.returncode:
-            raise nodes.ClusterError(f"{line}: {done.stdout}{done.stderr}")
+            raise nodes.ClusterError(f"{' '.join(words)}: {done.stdout}{done.stderr}")
         return done.stdout

@@ -28,6 +28,12 @@ from harness import nodes
 
 API = "/api/v1/namespaces/default"
 IMAGE_USER = 10001
+# What OpenShift gives a pod that names no user.
+ASSIGNED_IDS = {"runAsUser": 1_000_680_000, "runAsGroup": 0, "fsGroup": 1_000_680_000}
+
+
+def expanded(text: str, variables: dict[str, str]) -> str:
+    return re.sub(r"\$\((\w+)\)", lambda match: variables[match[1]], text)
 
 
 class Pod:
@@ -39,7 +45,7 @@ class Pod:
         self.ending: threading.Thread | None = None
         # It stays for the next pod of this name, as a volume claim does.
         self.root = plane.directory / self.name
-        self.user = self.spec["securityContext"]["runAsUser"]
+        self.ids = self.spec["securityContext"] if "runAsUser" in self.spec["securityContext"] else ASSIGNED_IDS
         self._sandbox = subprocess.Popen(
             ["unshare", "--net", "--mount", "sh", "-c", "echo; exec sleep 3600"], stdout=-1
         )
@@ -63,7 +69,7 @@ class Pod:
             directory.mkdir(parents=True, exist_ok=True)
         shutil.copy(support.henge, self.root / "image/henge")
         shutil.copy(TOP / "ops/container/entrypoint", self.root / "image")
-        os.chown(self.root / "data", 0, self.spec["securityContext"]["fsGroup"])
+        os.chown(self.root / "data", 0, self.ids["fsGroup"])
         (self.root / "data").chmod(0o2775)
         token = self.plane.ask(f"{API}/serviceaccounts/{self.spec['serviceAccountName']}/token", "POST", {})
         (account / "token").write_text(token["status"]["token"])
@@ -90,36 +96,40 @@ class Pod:
             version.mkdir(parents=True)
             for name, content in files.items():
                 (version / name).write_bytes(content)
-                os.chown(version / name, 0, self.spec["securityContext"]["fsGroup"])
+                os.chown(version / name, 0, self.ids["fsGroup"])
                 (version / name).chmod(source["defaultMode"])
                 with contextlib.suppress(FileExistsError):
                     (directory / name).symlink_to(f"..data/{name}")
             (directory / "..new").symlink_to(version.name)
             (directory / "..new").replace(directory / "..data")
 
-    def spawn(self, *command: str, log: str = "", prefix: tuple[str, ...] = ()) -> subprocess.Popen[str]:
-        """Starts a process in the container. Its output goes to the file `log`, or to a pipe."""
+    def _variables(self) -> dict[str, str]:
         host, port = self.plane.address
         variables = {"KUBERNETES_SERVICE_HOST": host, "KUBERNETES_SERVICE_PORT": str(port), "HENGE_DATA_DIR": "/data"}
         fields = {**self.document, "status": {"podIP": self.address}}
         for variable in self.container["env"]:
             if "value" in variable:
-                value = re.sub(r"\$\((\w+)\)", lambda match: variables[match[1]], variable["value"])
+                value = expanded(variable["value"], variables)
             else:
                 value = functools.reduce(dict.get, variable["valueFrom"]["fieldRef"]["fieldPath"].split("."), fields)
             variables[variable["name"]] = value
-        variables["PATH"] = "/image:/usr/sbin:/usr/bin"
-        line = [*self._inside, *prefix, "chroot", f"--userspec={self.user}:{self.user}", self.root, *command]
+        return {**variables, "PATH": "/image:/usr/sbin:/usr/bin"}
+
+    def spawn(self, *command: str, log: str = "", prefix: tuple[str, ...] = ()) -> subprocess.Popen[str]:
+        """Starts a process in the container. Its output goes to the file `log`, or to a pipe."""
+        user = "--userspec={runAsUser}:{runAsGroup} --groups={fsGroup}".format_map(self.ids).split()
+        line = [*self._inside, *prefix, "chroot", *user, self.root, *command]
         with open(self.root / log, "a") if log else contextlib.nullcontext(subprocess.PIPE) as output:
             return subprocess.Popen(
-                line, env=variables, stdout=output, stderr=output, text=True, start_new_session=True
+                line, env=self._variables(), stdout=output, stderr=output, text=True, start_new_session=True
             )
 
     def start(self) -> None:
         """The node is process 1, which gets only the signals that it handles."""
         # libdispatch crashes if /proc belongs to another PID namespace.
         init = ("unshare", "--pid", "--fork", f"--mount-proc={self.root}/proc")
-        self.process = self.spawn("entrypoint", *self.container["args"], log="node.log", prefix=init)
+        arguments = (expanded(argument, self._variables()) for argument in self.container["args"])
+        self.process = self.spawn("entrypoint", *arguments, log="node.log", prefix=init)
 
     def passes(self, probe: str) -> bool:
         target = self.container[probe]["httpGet"]
@@ -184,9 +194,9 @@ class Kubelet:
         """Runs the only init container of a pod template, as the image's user and without the application."""
         spec = template["spec"]
         (container,) = spec["initContainers"]
-        env = [{"name": name, "value": value} for name, value in variables.items()]
+        env = container.get("env", []) + [{"name": name, "value": value} for name, value in variables.items()]
         spec = {**spec, "containers": [{**container, "env": env}], "serviceAccountName": "henge"}
-        spec["securityContext"] = {"runAsUser": IMAGE_USER, **spec["securityContext"]}
+        spec["securityContext"] = {"runAsUser": IMAGE_USER, "runAsGroup": IMAGE_USER, **spec["securityContext"]}
         pod = Pod(self.plane, {"metadata": {"name": container["name"]}, "spec": spec}, next(self._numbers))
         pod.start()
         self._sidecars.append(pod)

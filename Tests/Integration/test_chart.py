@@ -9,12 +9,12 @@ import subprocess
 import time
 
 import support
-from control_plane import PROGRAMS, ControlPlane, require_programs
+from control_plane import PROGRAMS, ControlPlane, released_chart, require_programs
 from documents import TOP
 from harness import load, nodes
 from harness.checker import Checker
 from harness.gateways import add_key
-from kubelet import Kubelet
+from kubelet import ASSIGNED_IDS, Kubelet, Pod
 from support import ClusterTest
 from test_users import PASSWORD, edit
 
@@ -88,16 +88,33 @@ class ChartTest(ClusterTest):
         self.scale_and_roll()
 
     @support.long
-    def test_the_sidecar_example_keeps_its_clients_through_a_rollout(self) -> None:
+    def test_a_release_of_the_previous_chart_upgrades_with_its_volumes_and_items(self) -> None:
         self.start(is_ipv6=False)
-        run, directory = self.plane.run, self.plane.directory
-        run(f"helm install henge {CHART} {SMALL}")
+        self.plane.run(f"helm install henge {released_chart(self.plane.directory)} {SMALL}")
         self.wait_for(3)
+        keys = [f"key:{index}" for index in range(5000)]
+        checker, service = Checker(keys), dict.fromkeys("ab", self.kubelet.service)
+        load.fill(checker, service, keys, seed=support.seed)
+        objects, addresses = self.plane.identities(), {pod.address for pod in self.kubelet.pods.values()}
+        self.assertIn("PersistentVolumeClaim/data-henge-2", objects)
+        self.plane.run(f"helm upgrade henge {CHART} --reuse-values")
+        self.wait_for(3, "upgraded pods")
+        self.assertFalse(addresses & {pod.address for pod in self.kubelet.pods.values()})
+        self.assertEqual(self.plane.identities(), objects)
+        counts = load.sweep(checker, service, keys)
+        self.report(counts, checker, "every key")
+        self.assertEqual((counts.missed, counts.errors, checker.stale, checker.foreign), (0, 0, 0, 0))
+
+    def start_sidecar(self, size: int) -> Pod:
+        """Installs the chart, and waits until the example's sidecar passes its startup probe."""
+        run, directory = self.plane.run, self.plane.directory
+        run(f"helm install henge {CHART} {SMALL} --set size={size}")
+        self.wait_for(size)
         key = add_key(support.henge, directory / "gateways", "web")
         run(f"kubectl create secret generic henge-gateways --from-file={directory}/gateways")
         run(f"kubectl create secret generic web-gateway-key --from-file=gateway.key={key}")
         run(f"helm upgrade henge {CHART} --reuse-values --set gateways.existingSecret=henge-gateways")
-        self.wait_for(3, "pods with the gateways file")
+        self.wait_for(size, "pods with the gateways file")
         example = json.loads(run("kubectl apply --dry-run=server -o json -f ops/kubernetes/gateway-sidecar.yaml"))
         # The load runs outside the pod.
         sidecar = self.kubelet.start_sidecar(example["spec"]["template"], {"HENGE_CLIENT_LISTEN": "0.0.0.0:11211"})
@@ -105,6 +122,19 @@ class ChartTest(ClusterTest):
             nodes.poll("the sidecar", time.monotonic() + 30, lambda: sidecar.passes("startupProbe"))
         except nodes.ClusterError as problem:
             self.fail(f"{problem}{self.kubelet.logs()}")
+        return sidecar
+
+    @support.long
+    def test_the_sidecar_example_starts_and_finds_the_nodes_over_ipv6(self) -> None:
+        self.start(is_ipv6=True)
+        sidecar = self.start_sidecar(1)
+        probes = (sidecar.address, 11215)
+        nodes.poll("the sidecar", time.monotonic() + 30, lambda: nodes.http_get(probes, "/readyz", 5)[0] == 200)
+
+    @support.long
+    def test_the_sidecar_example_keeps_its_clients_through_a_rollout(self) -> None:
+        self.start(is_ipv6=False)
+        run, sidecar = self.plane.run, self.start_sidecar(3)
         keys = [f"key:{index}" for index in range(5000)]
         checker, gateway = Checker(keys), {"sidecar": (sidecar.address, 11211)}
         load.fill(checker, gateway, keys, seed=support.seed)
@@ -164,6 +194,14 @@ class ChartTest(ClusterTest):
         self.assertIn("client.max-connections", self.kubelet.exec("henge-0", "henge reload"))
         run(f"helm upgrade henge {CHART} --reuse-values --set zones=zone --dry-run=server")
         run("kubectl apply --dry-run=server -f ops/kubernetes/henge.yaml")
+
+    @support.long
+    def test_a_node_runs_as_a_user_that_the_platform_assigns(self) -> None:
+        self.start(is_ipv6=False)
+        self.plane.run(f"helm install henge {CHART} {SMALL} --set size=1 --set-json podSecurityContext={{}}")
+        self.wait_for(1)
+        identity = self.kubelet.pods["henge-0"].root / "data/node.json"
+        self.assertEqual(identity.stat().st_uid, ASSIGNED_IDS["runAsUser"])
 
     @support.long
     def test_the_chart_passes_the_linter_and_generates_the_manifest(self) -> None:

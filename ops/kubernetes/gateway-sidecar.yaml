@@ -1,4 +1,4 @@
-# An application with a gateway in its pod; it connects to localhost:11211. README.md says how to create the secret.
+# An application with a gateway in its pod; it connects to 127.0.0.1:11211. README.md says how to create the secret.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -11,6 +11,7 @@ spec:
     metadata:
       labels: {app: web}
     spec:
+      # Lets the gateway read its key. Omit it on OpenShift, which assigns the group.
       securityContext: {fsGroup: 10001}
       containers:
         - name: web
@@ -24,7 +25,10 @@ spec:
             - gateway
             - --seeds=henge-nodes
             - --gateway-key-file=/etc/henge/key/gateway.key
-            - --metrics-listen=0.0.0.0:11215
+            # The address that the kubelet probes, IPv4 or IPv6.
+            - --metrics-listen=[$(POD_IP)]:11215
+          env:
+            - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
           ports:
             - {name: metrics, containerPort: 11215}
           # Not /readyz: the application should run without its cache too.
@@ -41,6 +45,7 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
+            seccompProfile: {type: RuntimeDefault}
           volumeMounts:
             - {name: henge-key, mountPath: /etc/henge/key, readOnly: true}
       volumes:

@@ -7,8 +7,7 @@ metadata:
   labels: {app.kubernetes.io/name: "henge"}
 spec:
   maxUnavailable: 1
-  selector:
-    matchLabels: {app.kubernetes.io/name: "henge"}
+  selector: {matchLabels: {app.kubernetes.io/name: "henge"}, matchExpressions: [{key: statefulset.kubernetes.io/pod-name, operator: Exists}]}
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -121,19 +120,19 @@ spec:
       enableServiceLinks: false
       serviceAccountName: henge
       securityContext:
+        fsGroup: 10001
+        runAsGroup: 10001
         runAsNonRoot: true
         runAsUser: 10001
-        runAsGroup: 10001
-        fsGroup: 10001
-        seccompProfile: {type: RuntimeDefault}
+        seccompProfile:
+          type: RuntimeDefault
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
             - weight: 100
               podAffinityTerm:
                 topologyKey: kubernetes.io/hostname
-                labelSelector:
-                  matchLabels: {app.kubernetes.io/name: "henge"}
+                labelSelector: {matchLabels: {app.kubernetes.io/name: "henge"}, matchExpressions: [{key: statefulset.kubernetes.io/pod-name, operator: Exists}]}
       containers:
         - name: henge
           image: henge:0.4.0

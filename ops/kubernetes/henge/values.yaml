@@ -1,3 +1,7 @@
+# The name of the StatefulSet and the client Service. Defaults to the name of the release, and in a dependency to
+# RELEASE-henge or RELEASE-ALIAS. Changing it creates a new, empty cluster.
+fullnameOverride: ""
+
 image:
   repository: henge
   # Defaults to the chart's appVersion.
@@ -16,10 +20,14 @@ workers: 1
 # "required" gives each pod a machine of its own. With "preferred", one machine can hold a quorum of the pods.
 spread: required
 # The failure domain that an item and its replicas do not share: "machine", "zone" or "none".
-# "zone" needs a Kubernetes that copies the label topology.kubernetes.io/zone to pods.
+# "zone" needs Kubernetes 1.35 or newer, which copies the label topology.kubernetes.io/zone to pods.
 zones: machine
 nodeSelector: {}
 tolerations: []
+
+# Fields of the pods' security context. By default runAsUser, runAsGroup and fsGroup are 10001. A value without runAsUser
+# has none of these defaults, so {} lets OpenShift assign the ids. Elsewhere the pods need an fsGroup.
+# podSecurityContext: {runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001}
 
 key:
   # A secret with the entry cluster.key. If empty, the first installation generates one.

@@ -1,5 +1,5 @@
 {{- if not .Values.key.existingSecret }}
-{{- $name := printf "%s-key" .Release.Name }}
+{{- $name := printf "%s-key" (include "henge.name" .) }}
 {{- $known := lookup "v1" "Secret" .Release.Namespace $name }}
 apiVersion: v1
 kind: Secret

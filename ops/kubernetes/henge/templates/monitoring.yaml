@@ -1,9 +1,10 @@
-{{- $labels := merge (dict "app.kubernetes.io/name" .Release.Name) .Values.monitoring.labels | toJson }}
+{{- $fullname := include "henge.name" . -}}
+{{- $labels := merge (dict "app.kubernetes.io/name" $fullname) .Values.monitoring.labels | toJson }}
 {{- if .Values.monitoring.serviceMonitor }}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $fullname }}
   labels: {{ $labels }}
 spec:
   selector:
@@ -17,7 +18,7 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $fullname }}
   labels: {{ $labels }}
 spec:
   {{- .Files.Get "files/henge.rules.yml" | nindent 2 }}

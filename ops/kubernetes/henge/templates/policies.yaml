@@ -1,29 +1,27 @@
+{{- $fullname := include "henge.name" . -}}
 {{- if .Values.disruptionBudget.enabled -}}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $fullname }}
   labels: {{ include "henge.labels" . }}
 spec:
   maxUnavailable: 1
-  selector:
-    matchLabels: {{ include "henge.labels" . }}
+  selector: {{ include "henge.podSelector" . }}
 {{- end }}
 {{- if .Values.networkPolicy.enabled }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $fullname }}
   labels: {{ include "henge.labels" . }}
 spec:
-  podSelector:
-    matchLabels: {{ include "henge.labels" . }}
+  podSelector: {{ include "henge.podSelector" . }}
   policyTypes: [Ingress]
   ingress:
     - from:
-        - podSelector:
-            matchLabels: {{ include "henge.labels" . }}
+        - podSelector: {{ include "henge.podSelector" . }}
       ports: [{port: 11212, protocol: TCP}, {port: 11212, protocol: UDP}]
     - from: {{ toJson .Values.networkPolicy.clients }}
       ports:

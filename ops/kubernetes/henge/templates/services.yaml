@@ -1,8 +1,9 @@
+{{- $fullname := include "henge.name" . -}}
 # Clients connect here and reach any ready node.
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $fullname }}
   labels: {{ include "henge.labels" . }}
 spec:
   selector: {{ include "henge.labels" . }}
@@ -15,8 +16,11 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-nodes
+  name: {{ $fullname }}-nodes
   labels: {{ include "henge.labels" . }}
+  {{- with include "henge.path" . }}
+  annotations: {henge/dependency: {{ quote . }} }
+  {{- end }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true

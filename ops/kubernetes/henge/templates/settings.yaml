@@ -1,6 +1,7 @@
+{{- $fullname := include "henge.name" . -}}
 {{- $seeds := list }}
 {{- range until (int (min 3 .Values.size)) }}
-{{- $seeds = append $seeds (printf "%s-%d.%s-nodes" $.Release.Name . $.Release.Name) }}
+{{- $seeds = append $seeds (printf "%s-%d.%s-nodes" $fullname . $fullname) }}
 {{- end }}
 {{- $settings := dict "cluster.seeds" $seeds "cluster.key-file" "/etc/henge/key/cluster.key" }}
 {{- $_ := set $settings "cluster.replicas" .Values.replicas }}
@@ -23,7 +24,7 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $fullname }}
   labels: {{ include "henge.labels" . }}
 data:
   henge.toml: |

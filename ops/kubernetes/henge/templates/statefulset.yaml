@@ -1,15 +1,16 @@
-{{- $secrets := dict "key" (.Values.key.existingSecret | default (printf "%s-key" .Release.Name)) }}
+{{- $fullname := include "henge.name" . -}}
+{{- $secrets := dict "key" (.Values.key.existingSecret | default (printf "%s-key" $fullname)) }}
 {{- with .Values.users.existingSecret }}{{ $_ := set $secrets "users" . }}{{ end }}
 {{- with .Values.gateways.existingSecret }}{{ $_ := set $secrets "gateways" . }}{{ end }}
 {{- with .Values.tls.existingSecret }}{{ $_ := set $secrets "tls" . }}{{ end -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $fullname }}
   labels: {{ include "henge.labels" . }}
 spec:
   replicas: {{ .Values.size }}
-  serviceName: {{ .Release.Name }}-nodes
+  serviceName: {{ $fullname }}-nodes
   # With ordered startup, the first pod would wait forever for a majority of the seeds.
   podManagementPolicy: Parallel
   minReadySeconds: 15
@@ -21,7 +22,7 @@ spec:
     spec:
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
       enableServiceLinks: false
-      serviceAccountName: {{ .Release.Name }}
+      serviceAccountName: {{ $fullname }}
       {{- with .Values.image.pullSecrets }}
       imagePullSecrets: {{ toJson . }}
       {{- end }}
@@ -32,33 +33,26 @@ spec:
       tolerations: {{ toJson . }}
       {{- end }}
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 10001
-        runAsGroup: 10001
-        fsGroup: 10001
-        seccompProfile: {type: RuntimeDefault}
+        {{- include "henge.podSecurityContext" . | nindent 8 }}
       affinity:
         podAntiAffinity:
           {{- if eq .Values.spread "required" }}
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: {{ include "henge.labels" . }}
+              labelSelector: {{ include "henge.podSelector" . }}
           {{- else }}
           preferredDuringSchedulingIgnoredDuringExecution:
             - weight: 100
               podAffinityTerm:
                 topologyKey: kubernetes.io/hostname
-                labelSelector:
-                  matchLabels: {{ include "henge.labels" . }}
+                labelSelector: {{ include "henge.podSelector" . }}
           {{- end }}
       {{- if eq .Values.zones "zone" }}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: {{ eq .Values.spread "required" | ternary "DoNotSchedule" "ScheduleAnyway" }}
-          labelSelector:
-            matchLabels: {{ include "henge.labels" . }}
+          labelSelector: {{ include "henge.podSelector" . }}
       {{- end }}
       containers:
         - name: henge
@@ -114,7 +108,7 @@ spec:
       volumes:
         - name: settings
           configMap:
-            name: {{ .Release.Name }}
+            name: {{ $fullname }}
         {{- range $name, $secret := $secrets }}
         - name: {{ $name }}
           secret:
