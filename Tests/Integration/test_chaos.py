@@ -35,6 +35,10 @@ class SeriesTest(unittest.TestCase):
         for start in range(0, len(faults), len(Kind)):
             self.assertEqual({fault.kind for fault in faults[start : start + len(Kind)]}, set(Kind))
 
+    def test_a_series_can_be_limited_to_some_kinds(self) -> None:
+        kinds = (Kind.PAUSE, Kind.HOT_RESTART)
+        self.assertEqual({fault.kind for fault in itertools.islice(series(support.seed, kinds), 20)}, set(kinds))
+
     def test_faults_hit_only_members_and_three_or_four_remain(self) -> None:
         members = set(FIRST_MEMBERS)
         for fault in first_faults(support.seed, 700):
@@ -197,10 +201,11 @@ class TimelineTest(unittest.TestCase):
 
 
 class RunTest(unittest.TestCase):
-    def chaos(self, *arguments: str) -> None:
+    def chaos(self, *arguments: str, kinds: tuple[Kind, ...] = tuple(Kind)) -> str:
         output = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         programs = pathlib.Path(support.henge).resolve().parent
         options = ["--seed", str(support.seed), "--memory", "64M", "--programs", programs, "--output", output]
+        options += ["--faults", ",".join(kind.value for kind in kinds)]
         command = ["setpriv", "--pdeathsig", "TERM", TOP / "cluster/chaos", *options, *arguments]
         done = subprocess.run(command, capture_output=True, text=True, timeout=900)
         if "no network namespaces" in done.stdout:
@@ -208,13 +213,21 @@ class RunTest(unittest.TestCase):
         reports.extend(done.stdout.splitlines())
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertRegex(done.stdout, re.compile(rf"^seed +{support.seed}$", re.M))
-        self.assertIn(str(first_faults(support.seed)[0]), (output / "timeline.html").read_text())
+        self.assertIn(str(next(series(support.seed, kinds))), (output / "timeline.html").read_text())
+        return done.stdout
 
     # A flood saturates the cores.
     @support.long
     @support.quiet
     def test_a_minute_of_chaos_returns_no_stale_value(self) -> None:
-        self.chaos("--minutes", "1")
+        self.chaos("--minutes", "1", "--without", "noreply")
+
+    @support.long
+    @support.quiet
+    def test_hot_restarts_delete_no_counter_and_return_no_wrong_result(self) -> None:
+        summary = self.chaos("--minutes", "0.3", kinds=(Kind.HOT_RESTART,))
+        for name in ("conditional", "increments", "noreply"):
+            self.assertRegex(summary, re.compile(rf"^{name} +[1-9]", re.M))
 
     # A flood saturates the cores.
     @support.long

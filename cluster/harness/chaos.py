@@ -3,13 +3,16 @@
 The faults are kills, pauses, partitions, floods of large writes, plain and hot restarts, joins and drains. Each
 begins when the cluster has recovered from the one before. The nodes run in network namespaces, so this needs root.
 
-Exits with 1 if Henge returned a stale or wrong value, and with 2 if the run could not be completed.
+Besides sets, deletes and gets, clients use conditional writes, counters and noreply, and check their results.
+
+Exits with 1 if Henge returned a stale value or a wrong result, and with 2 if the run could not be completed.
 """
 
 from __future__ import annotations
 
 import argparse
 import contextlib
+import enum
 import math
 import pathlib
 import random
@@ -18,12 +21,15 @@ import subprocess
 import sys
 import time
 import traceback
+from typing import TypeVar
 
 from . import chaos_load, chaos_target, chaos_timeline, load
 from .chaos_checker import EvictionChecker, Miss
 from .chaos_henge import henge_target
+from .chaos_history_checker import HistoryChecker
 from .chaos_proxy import proxy_target
 from .chaos_record import Event, Record, Sample
+from .chaos_scripts import Clients, scripted_load
 from .chaos_series import NODES, Kind, series
 from .chaos_target import Target
 from .full_cache import FullCache
@@ -36,6 +42,8 @@ from .periodic import periodically
 SAMPLE_SECONDS = 1.0
 MEMORY_MIN = "32M"
 
+Choice = TypeVar("Choice", bound=enum.Enum)
+
 
 class Run:
     """Adds to its record as it goes, so that a run which ends early has one too."""
@@ -43,11 +51,12 @@ class Run:
     def __init__(self, target: Target, generator: Generator, record: Record):
         self._target, self._generator, self._record = target, generator, record
         self._checker = EvictionChecker(chaos_load.KEYS)
+        self._histories = HistoryChecker()
         self._memory = MemoryWatch(target.process_ids)
         self._began = 0.0
         record.title, record.memory_bytes = target.title, target.memory_bytes
 
-    def run(self, seconds: float) -> None:
+    def run(self, seconds: float, kinds: list[Kind], clients: list[Clients]) -> None:
         target, seed = self._target, self._record.seed
         FullCache(self._generator, target.capacity_bytes, seed=seed).fill(target.clients(), 1.5)
         chaos_load.store_first_values(self._checker, target.clients(), seed)
@@ -57,9 +66,10 @@ class Run:
             with (
                 self._memory.running(),
                 chaos_load.checked_load(self._checker, target.clients(*NODES), target.memory_bytes, seed) as running,
+                scripted_load(self._histories, clients, target.clients(*NODES), self._now, seed),
                 periodically(SAMPLE_SECONDS, lambda: self._sample(running)),
             ):
-                self._cause_faults(seconds)
+                self._cause_faults(seconds, kinds)
         finally:
             # After the load has stopped, so that its last reads count.
             if running:
@@ -68,8 +78,8 @@ class Run:
     def _now(self) -> float:
         return time.monotonic() - self._began
 
-    def _cause_faults(self, seconds: float) -> None:
-        for fault in series(self._record.seed):
+    def _cause_faults(self, seconds: float, kinds: list[Kind]) -> None:
+        for fault in series(self._record.seed, kinds):
             time.sleep(fault.quiet_seconds)
             # The effects of a short fault may show only after a while.
             self._target.wait_recovered()
@@ -80,10 +90,12 @@ class Run:
             counts = f"{total.reads:,} reads, {total.stale + total.wrong:,} stale, {total.lost:,} lost"
             print(f"{chaos_timeline.clock(began):>6}  {fault!s:24} so far {counts}", flush=True)
             self._checker.cut_off = fault.node if fault.kind is Kind.PARTITION else None
+            self._histories.begin_fault(fault.kind, began)
             try:
                 chaos_target.apply(fault, self._target, self._generator, self._record.seed)
                 self._target.wait_recovered()
             finally:
+                self._histories.end_fault(self._now())
                 self._record.events.append(Event(fault, began, self._now()))
 
     def _sample(self, running: load.Load) -> None:
@@ -94,7 +106,7 @@ class Run:
             hits=checker.hits,
             writes=checker.acknowledgements,
             stale=checker.stale,
-            wrong=checker.foreign,
+            wrong=checker.foreign + self._histories.wrong,
             lost=checker.misses[Miss.LOST],
             evicted=checker.misses[Miss.EVICTED],
             errors=counts.errors,
@@ -104,9 +116,18 @@ class Run:
         )
         record.samples.append(sample)
         record.peak_bytes = self._memory.peak_bytes
-        record.counters = self._target.counters()
+        record.counters = {**self._histories.counts(), **self._target.counters()}
         record.violations = [f"{found.verdict.value} {found.key}: {found.text}" for found in checker.violations]
+        record.violations += self._histories.violations
         record.losses = [f"lost at {at - self._began:.2f} s: {text}" for at, text in checker.losses()]
+
+
+def choices(kind: type[Choice], text: str) -> list[Choice]:
+    """The members that a list with commas names, in the order of their definition."""
+    names, known = text.split(","), [member.value for member in kind]
+    if unknown := [name for name in names if name not in known]:
+        raise argparse.ArgumentTypeError(f"{unknown[0]!r} is none of {', '.join(known)}")
+    return [member for member in kind if member.value in names]
 
 
 def parse() -> argparse.Namespace:
@@ -119,6 +140,20 @@ def parse() -> argparse.Namespace:
         "--against", choices=("henge", "proxy"), default="henge", help="proxy: nutcracker with memcacheds (henge)"
     )
     parser.add_argument("--gateways", action="store_true", help="clients use a gateway on each node's machine")
+    parser.add_argument(
+        "--faults",
+        type=lambda text: choices(Kind, text),
+        default=list(Kind),
+        metavar="LIST",
+        help=f"only these, with commas: {', '.join(kind.value for kind in Kind)} (all)",
+    )
+    parser.add_argument(
+        "--without",
+        type=lambda text: choices(Clients, text),
+        default=[],
+        metavar="LIST",
+        help=f"leave these clients out, with commas: {', '.join(each.value for each in Clients)} (none)",
+    )
     parser.add_argument("--memory", default="200M", metavar="SIZE", help="memory of each node, such as 2G (200M)")
     parser.add_argument("--workers", type=int, default=1, metavar="N", help="worker threads of each node (1)")
     parser.add_argument(
@@ -138,6 +173,8 @@ def parse() -> argparse.Namespace:
         parser.error("--minutes is above 0")
     if options.gateways and options.against != "henge":
         parser.error("--gateways needs --against henge")
+    if (Kind.JOIN in options.faults) != (Kind.DRAIN in options.faults):
+        parser.error("--faults takes join and drain only together")
     if options.workers < 1:
         parser.error("--workers is at least 1")
     try:
@@ -167,9 +204,10 @@ def main() -> int:
         )
     else:
         started = proxy_target(options.memory, options.workers)
+    clients = [each for each in Clients if each not in options.without]
     try:
         with started as target:
-            Run(target, Generator(options.programs), record).run(options.minutes * 60)
+            Run(target, Generator(options.programs), record).run(options.minutes * 60, options.faults, clients)
     except KeyboardInterrupt:
         record.problem = "interrupted"
     except (ClusterError, NamespacesRefused, OSError, subprocess.SubprocessError) as problem:

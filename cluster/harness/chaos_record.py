@@ -64,7 +64,7 @@ class Record:
         """The exit code and its reason. The proxy makes no promise about stale values, so they do not fail its run."""
         total = self.samples[-1]
         if self.is_henge and (total.stale or total.wrong):
-            return STALE, "FAILED: stale or wrong values were read"
+            return STALE, "FAILED: stale values or wrong results were returned"
         if self.problem is not None:
             return INCOMPLETE, f"INCOMPLETE: {self.problem}"
         if not total.hits:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 import enum
 import random
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 # The last one is not a member at the start.
 NODES = ("n1", "n2", "n3", "n4")
@@ -42,12 +42,12 @@ class Fault:
         return " ".join(word for word in (self.kind.value, self.node, duration) if word)
 
 
-def series(seed: int) -> Iterator[Fault]:
-    """Endless rounds. Each has every kind once, in random order but with the join before the drain."""
+def series(seed: int, kinds: Sequence[Kind] = tuple(Kind)) -> Iterator[Fault]:
+    """Endless rounds. Each has every kind once, in random order, but joins and drains alternate."""
     chance = random.Random(f"{seed} series")
     members = set(FIRST_MEMBERS)
     while True:
-        for kind in chance.sample(list(Kind), len(Kind)):
+        for kind in chance.sample(kinds, len(kinds)):
             if kind in (Kind.JOIN, Kind.DRAIN):
                 kind = Kind.JOIN if len(members) < len(NODES) else Kind.DRAIN
             node = chance.choice([name for name in NODES if (name in members) != (kind is Kind.JOIN)])

@@ -1,0 +1,68 @@
+"""Applies the rules for histories during a chaos run, and counts what they covered."""
+
+from __future__ import annotations
+
+import dataclasses
+import math
+
+from .chaos_checker import RECENT_SECONDS
+from .chaos_history import Outcome
+from .chaos_history_rules import History, counter_loss, counter_violations, item_violations
+from .chaos_series import Kind
+
+VIOLATIONS_DESCRIBED_MAX = 50
+
+
+@dataclasses.dataclass
+class _Fault:
+    kind: Kind
+    began: float
+    ended: float = math.inf
+
+
+class HistoryChecker:
+    """One thread reports the faults and reads the results, and another passes the histories."""
+
+    def __init__(self) -> None:
+        # Keys with a wrong result, and the first such result of each of the first keys.
+        self.wrong = 0
+        self.violations: list[str] = []
+        self._faults: list[_Fault] = []
+        self._counts = dict.fromkeys(("conditional", "increments", "noreply", "unknown", "counters lost"), 0)
+
+    def counts(self) -> dict[str, int]:
+        return dict(self._counts)
+
+    def begin_fault(self, kind: Kind, now: float) -> None:
+        self._faults.append(_Fault(kind, now))
+
+    def end_fault(self, now: float) -> None:
+        """The cluster has recovered."""
+        self._faults[-1].ended = now
+
+    def check_item(self, key: str, history: History) -> None:
+        self._note(key, history, list(item_violations(history)))
+
+    def check_counter(self, key: str, history: History) -> None:
+        found = list(counter_violations(history))
+        if loss := counter_loss(history):
+            hit, miss = loss
+            self._counts["counters lost"] += 1
+            # Other faults can cost items: a flood evicts them, and a second failure empties slices.
+            at_loss, in_life = self._kinds(hit.began, miss.ended), self._kinds(history[0].began, miss.ended)
+            if at_loss == in_life == {Kind.HOT_RESTART} and miss.ended - hit.began <= RECENT_SECONDS:
+                found.append(f"a hot restart deleted a counter between {hit} and {miss}")
+        self._note(key, history, found)
+
+    def _kinds(self, began: float, ended: float) -> set[Kind]:
+        return {fault.kind for fault in self._faults if fault.began <= ended and began <= fault.ended}
+
+    def _note(self, key: str, history: History, found: list[str]) -> None:
+        for each in history:
+            self._counts["conditional"] += each.is_answered and each.command in ("add", "replace", "append", "cas")
+            self._counts["increments"] += each.is_answered and each.command == "incr"
+            self._counts["noreply"] += each.outcome is Outcome.NOREPLY
+            self._counts["unknown"] += each.outcome is Outcome.UNKNOWN
+        self.wrong += bool(found)
+        if found and len(self.violations) < VIOLATIONS_DESCRIBED_MAX:
+            self.violations.append(f"wrong {key}: {found[0]}")
