@@ -183,13 +183,43 @@ let package = Package(
                 nioHTTP, nioPosix,
             ]
         ),
+        shell(
+            "Node/Persistence",
+            [
+                "AdminServer", "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "ClusterLog",
+                "HengeCommands", "NodeRuntime", "PeerProtocol", "Raft", "Reactor", "Sealing", "Settings", logging,
+            ]
+        ),
+        shell(
+            "Node/Startup",
+            [
+                "Accounts", "AdminServer", "CacheNode", "ClusterControl", "ClusterCore", "HengeCommands", "Membership",
+                "NodeRuntime", "PeerProtocol", "Persistence", "Reactor", "Release", "Sealing", "Settings",
+                "SystemdSupport", "TLS", logging,
+            ]
+        ),
+        shell(
+            "Node/Restarts",
+            [
+                "AdminServer", "CacheNode", "ClusterControl", "ClusterCore", "HengeCommands", "Membership",
+                "NodeRuntime", "PeerProtocol", "Persistence", "Reactor", "Sealing", "Settings", "Startup",
+                "SystemdSupport", logging,
+            ]
+        ),
+        shell(
+            "Node/NodeAdmin",
+            [
+                "Accounts", "AdminServer", "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "Membership",
+                "MemcacheProtocol", "NodeRuntime", "PeerProtocol", "Reactor", "Release", "Restarts", "Sealing",
+                "Settings", "Startup", "SystemdSupport", logging,
+            ]
+        ),
         program(
             "Node/henge",
             [
-                "Accounts", "AdminServer", "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "ClusterLog",
-                "HengeCommands",
-                "Membership", "MemcacheProtocol", "NodeRuntime", "PeerProtocol", "Raft", "Reactor",
-                "Release", "Sealing", "Settings", "SystemdSupport", "TLS", logging,
+                "AdminServer", "CacheNode", "ClusterControl", "ClusterCore", "HengeCommands", "Membership", "NodeAdmin",
+                "NodeRuntime", "PeerProtocol", "Persistence", "Reactor", "Release", "Restarts", "Settings", "Startup",
+                "SystemdSupport", logging,
             ],
             linkerSettings: staticRuntime
         ),

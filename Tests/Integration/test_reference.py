@@ -13,12 +13,12 @@ import support
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 # The files that write /metrics.
 METRIC_SOURCES = (
-    "Sources/Node/henge/Metrics.swift",
-    "Sources/Node/henge/Metrics+Clients.swift",
-    "Sources/Node/henge/Metrics+Gateways.swift",
-    "Sources/Node/henge/Metrics+Buffers.swift",
-    "Sources/Node/henge/Metrics+Exporter.swift",
-    "Sources/Node/henge/Metrics+Resync.swift",
+    "Sources/Node/NodeAdmin/Metrics.swift",
+    "Sources/Node/NodeAdmin/Metrics+Clients.swift",
+    "Sources/Node/NodeAdmin/Metrics+Gateways.swift",
+    "Sources/Node/NodeAdmin/Metrics+Buffers.swift",
+    "Sources/Node/NodeAdmin/Metrics+Exporter.swift",
+    "Sources/Node/NodeAdmin/Metrics+Resync.swift",
     "Sources/Admin/AdminServer/AdminGate.swift",
 )
 

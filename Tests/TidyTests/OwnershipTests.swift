@@ -47,7 +47,10 @@ import Testing
         return result
     }
 
-    @Test(arguments: ["Data/CacheNode", "Control/ClusterControl", "Node/NodeRuntime", "Node/henge"])
+    @Test(arguments: [
+        "Data/CacheNode", "Control/ClusterControl", "Node/NodeAdmin", "Node/NodeRuntime", "Node/Persistence",
+        "Node/Restarts", "Node/Startup", "Node/henge",
+    ])
     func `no type shares more than ten mutable properties with other files`(_ target: String) throws {
         let all = declarations(in: try SourceTree.swiftFiles("Sources/\(target)").flatMap(\.lines))
         #expect(!all.isEmpty)

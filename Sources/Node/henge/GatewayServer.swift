@@ -6,9 +6,13 @@ import Glibc
 import HengeCommands
 import Logging
 import Membership
+import NodeAdmin
 import NodeRuntime
+import Persistence
 import Reactor
+import Restarts
 import Settings
+import Startup
 import SystemdSupport
 
 /// `henge gateway`: from settings to a running gateway, and to its end.

@@ -2,6 +2,7 @@ import Glibc
 import HengeCommands
 import PeerProtocol
 import Release
+import Restarts
 import Settings
 
 /// The program: every command but the node itself is `HengeCommands`'; the node is `Server`.

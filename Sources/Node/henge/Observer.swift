@@ -1,8 +1,12 @@
 import AdminServer
 import CacheNode
 import Glibc
+import NodeAdmin
 import NodeRuntime
 import PeerProtocol
+import Persistence
+import Restarts
+import Startup
 import Synchronization
 
 /// Passes a node's events and requests on to the log, the service manager, the settings and the admin API.

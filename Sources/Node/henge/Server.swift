@@ -6,10 +6,14 @@ import Glibc
 import HengeCommands
 import Logging
 import Membership
+import NodeAdmin
 import NodeRuntime
+import Persistence
 import Reactor
 import Release
+import Restarts
 import Settings
+import Startup
 import SystemdSupport
 
 /// `henge serve`: from settings to a running node, and to its end.
@@ -214,19 +218,5 @@ enum Server {
             )
         }
         return servers
-    }
-}
-
-extension LogLevel {
-    var level: Logger.Level {
-        switch self {
-        case .trace: .trace
-        case .debug: .debug
-        case .info: .info
-        case .notice: .notice
-        case .warning: .warning
-        case .error: .error
-        case .critical: .critical
-        }
     }
 }

@@ -1,15 +1,17 @@
-import ClusterControl
+package import ClusterControl
 import ClusterCore
 import Dispatch
-import HengeCommands
-import Logging
-import NodeRuntime
+package import HengeCommands
+package import Logging
+package import NodeRuntime
+package import Persistence
 import Reactor
+package import Startup
 import Synchronization
-import SystemdSupport
+package import SystemdSupport
 
 /// The old process's part of a hot restart: the preflight, the bundle, and the start of the next program.
-final class HotRestart: Sendable {
+package final class HotRestart: Sendable {
     private struct Plan {
         var reply: Preflight.Reply
         /// systemd starts the next process. Otherwise this one executes the program.
@@ -30,7 +32,7 @@ final class HotRestart: Sendable {
     /// The preflight and the disk block.
     private let queue = DispatchQueue(label: "henge.restart")
 
-    init(
+    package init(
         image: ProcessImage,
         files: NodeFiles,
         listeners: Listeners,
@@ -49,7 +51,7 @@ final class HotRestart: Sendable {
     }
 
     /// Whether a restart is under way that needs the store's memory.
-    var keepsStore: Bool { plan.withLock { $0?.reply.keepsStore ?? false } }
+    package var keepsStore: Bool { plan.withLock { $0?.reply.keepsStore ?? false } }
 
     /// Throws why the node cannot restart now.
     func check(_ node: Node, mayLoseItems: Bool) async throws(CommandError) -> Preflight.Reply {
@@ -88,7 +90,7 @@ final class HotRestart: Sendable {
     }
 
     /// Restarts an interim process into the unit's next main process. The preflight of the first restart covers this one.
-    func complete(_ interim: InterimProcess, _ node: Node, flags: String?) async {
+    package func complete(_ interim: InterimProcess, _ node: Node, flags: String?) async {
         let isReady = { await node.snapshot()?.isReady ?? true }
         guard await interim.waitForSuccessor(isReady: isReady, stop: node.stopByHandOver) else { return }
         do throws(CommandError) {
@@ -107,7 +109,7 @@ final class HotRestart: Sendable {
     /// Passes everything to the next process, after the node has ended. Returns only with an error.
     ///
     /// - Parameter tasks: the restart tasks as JSON; if it gets a failure, it reports the running ones as failed.
-    func finish(
+    package func finish(
         _ node: Node,
         routes: KeptRoutes,
         tasks: (_ failure: String?) -> [UInt8],

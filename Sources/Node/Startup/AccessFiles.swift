@@ -1,16 +1,16 @@
-import Accounts
+package import Accounts
 import Glibc
-import HengeCommands
+package import HengeCommands
 import Sealing
-import Settings
-import TLS
+package import Settings
+package import TLS
 
 /// What the files say that are about who is let in, and by what.
-struct AccessFiles: Sendable {
+package struct AccessFiles: Sendable {
     /// Nil where there is no users file.
     let users: Users?
     /// Nil where there is no tokens file.
-    let tokens: Tokens?
+    package let tokens: Tokens?
     /// Nil where there is no gateways file.
     let gatewayKeys: GatewayKeys?
     /// A gateway's own key.
@@ -18,12 +18,12 @@ struct AccessFiles: Sendable {
     /// Nil where nobody connects by TLS.
     let certificates: TLSContext?
     /// Nil where the admin port speaks no TLS.
-    let adminCertificates: TLSContext?
+    package let adminCertificates: TLSContext?
     /// The settings that name those that were read.
     let names: [String]
 
     /// Reads all of them. Throws what is wrong with one, and where.
-    init(_ settings: NodeSettings) throws(CommandError) {
+    package init(_ settings: NodeSettings) throws(CommandError) {
         users = try Self.read(settings.usersFile, "users file") { text throws(UsersError) in try Users(text) }
         tokens = try Self.read(settings.tokensFile, "tokens file") { text throws(UsersError) in try Tokens(text) }
         if let path = settings.gatewaysFile { try Self.requirePrivate(path, "gateways file") }

@@ -1,15 +1,15 @@
 import CacheNode
-import ClusterControl
-import ClusterCore
+package import ClusterControl
+package import ClusterCore
 
 /// Describes the descriptors of a hot restart's bundle, and carries the state that goes with them.
 ///
 ///     "henge-restart" │ version │ checksum of the fields │ fields, each: tag, length, content
 ///
 /// Fields with unknown tags and bytes at the end of a field are skipped, so a release may add both without a new version.
-struct RestartManifest {
+package struct RestartManifest: Sendable {
     /// The versions that this program reads. It writes the newest.
-    static let versions: ClosedRange<UInt16> = 1...1
+    package static let versions: ClosedRange<UInt16> = 1...1
     private static let magic = Array("henge-restart".utf8)
 
     private enum Tag: UInt8 {
@@ -18,7 +18,7 @@ struct RestartManifest {
     }
 
     /// The store's memory and its checkpoint.
-    struct Store {
+    package struct Store: Sendable {
         var arena: Int32
         var format: UInt64
         var shardCount: Int
@@ -28,32 +28,32 @@ struct RestartManifest {
     }
 
     /// The node, with the generation that its data directory holds.
-    private(set) var life: Life
+    package private(set) var life: Life
     /// Whether no process has used that generation yet.
-    var isGenerationUnused = false
+    package var isGenerationUnused = false
     /// By the monotonic clock.
-    var madeAt: Instant
+    package var madeAt: Instant
     /// By the names of `Listeners`.
-    var sockets: [String: Int32] = [:]
-    var lock: Int32?
-    var store: Store?
-    var routes: KeptRoutes?
+    package var sockets: [String: Int32] = [:]
+    package var lock: Int32?
+    package var store: Store?
+    package var routes: KeptRoutes?
     /// Encoded `KeptConnection`s.
-    var connections: [(descriptor: Int32, state: [UInt8])] = []
+    package var connections: [(descriptor: Int32, state: [UInt8])] = []
     /// The restart tasks, as JSON.
-    var tasks: [UInt8] = []
+    package var tasks: [UInt8] = []
     /// The cluster addresses that a gateway knew.
-    var nodes: [Endpoint] = []
+    package var nodes: [Endpoint] = []
     /// A command line, and its `Preflight.Reply.flags`.
-    var flags: (arguments: [String], parsed: String)?
+    package var flags: (arguments: [String], parsed: String)?
 
-    init(life: Life, madeAt: Instant) {
+    package init(life: Life, madeAt: Instant) {
         self.life = life
         self.madeAt = madeAt
     }
 
     /// Appends the manifest, and returns the descriptors in the order in which it numbers them.
-    func append(to buffer: inout ByteBuffer) -> [Int32] {
+    package func append(to buffer: inout ByteBuffer) -> [Int32] {
         var descriptors: [Int32] = []
         func field(_ tag: Tag, _ passed: Int32..., body: (inout ByteBuffer) -> Void = { _ in }) {
             buffer.append(tag.rawValue)
@@ -101,7 +101,7 @@ struct RestartManifest {
         return descriptors
     }
 
-    init(_ reader: inout ByteReader, descriptors: [Int32]) throws(MalformedBytes) {
+    package init(_ reader: inout ByteReader, descriptors: [Int32]) throws(MalformedBytes) {
         guard try reader.bytes(Self.magic.count).elementsEqual(Self.magic), Self.versions.contains(try reader.integer())
         else { throw MalformedBytes() }
         let checksum: UInt64 = try reader.integer()
@@ -146,7 +146,7 @@ struct RestartManifest {
         }
     }
 
-    var descriptors: [Int32] {
+    package var descriptors: [Int32] {
         Array(sockets.values) + [lock, store?.arena, store?.checkpoint].compactMap(\.self)
             + connections.map(\.descriptor)
     }

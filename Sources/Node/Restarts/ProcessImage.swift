@@ -1,9 +1,9 @@
 import FoundationEssentials
 import Glibc
-import Reactor
+package import Reactor
 
 /// What this process was started with, so that it can start again under the same process id.
-struct ProcessImage: Sendable {
+package struct ProcessImage: Sendable {
     /// These variables pass from one program to the next in a hot restart.
     private static let bundleVariable = "_HENGE_BUNDLE"
     private static let programVariable = "_HENGE_PROGRAM"
@@ -16,12 +16,12 @@ struct ProcessImage: Sendable {
     /// The socket that the previous program of this process has left.
     let bundle: DescriptorBundle?
     /// Nil unless this is an interim process.
-    let interim: InterimProcess?
+    package let interim: InterimProcess?
     private let inheritedDescriptors: [Int32]
     private let parentDeathSignal = Program.parentDeathSignal
 
     /// Call it on the main thread, before the process opens any socket.
-    init() {
+    package init() {
         var environment = ProcessInfo.processInfo.environment
         let socket = environment.removeValue(forKey: Self.bundleVariable).flatMap { Int32($0) }
         let path = environment.removeValue(forKey: Self.programVariable) ?? Self.programPath(environment)
@@ -36,12 +36,12 @@ struct ProcessImage: Sendable {
     }
 
     /// Whether the unit lets an interim process outlive its main process.
-    var allowsInterim: Bool { program.environment[InterimProcess.permissionVariable] == "1" }
+    package var allowsInterim: Bool { program.environment[InterimProcess.permissionVariable] == "1" }
 
     /// Executes the installed program with the same arguments and environment. Returns only if that fails.
     ///
     /// - Parameter isFallback: execute the running program instead.
-    func execute(passing bundle: DescriptorBundle? = nil, isFallback: Bool = false) -> SystemError {
+    package func execute(passing bundle: DescriptorBundle? = nil, isFallback: Bool = false) -> SystemError {
         var next = program
         next.environment[Self.programVariable] = program.path
         next.environment[Self.bundleVariable] = bundle.map { String($0.socket) }

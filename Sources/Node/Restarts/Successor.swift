@@ -1,13 +1,14 @@
 import ClusterCore
 import Glibc
 import HengeCommands
-import Logging
+package import Logging
 import NodeRuntime
+import Persistence
 import Reactor
-import SystemdSupport
+package import SystemdSupport
 
 /// Starts the next process of a hot restart, which finds the manifest as its `Predecessor`.
-struct Successor {
+package struct Successor: Sendable {
     /// When the main process exits, systemd sets up the next sandbox, which would compete for the processor with the start
     /// of the interim process. Waiting as another program ends all threads and closes all sockets at once.
     private static let exitDelay = Program(path: "/bin/sleep", arguments: ["sleep", "0.1"], environment: [:])
@@ -15,6 +16,10 @@ struct Successor {
     let image: ProcessImage
     let notifier: ServiceNotifier
     let logger: Logger
+
+    package init(image: ProcessImage, notifier: ServiceNotifier, logger: Logger) {
+        (self.image, self.notifier, self.logger) = (image, notifier, logger)
+    }
 
     /// Returns only with an error. If the installed program cannot be executed, the running one takes over.
     ///

@@ -1,15 +1,17 @@
-import AdminServer
-import ClusterCore
+package import AdminServer
+package import ClusterCore
 import Dispatch
 import FoundationEssentials
-import HengeCommands
+package import HengeCommands
 import Logging
-import NodeRuntime
+package import NodeRuntime
+import Persistence
 import Reactor
+package import Startup
 import Synchronization
 
 /// A gateway's hot restart, and the task that reports it.
-final class GatewayRestart: Sendable {
+package final class GatewayRestart: Sendable {
     private struct State {
         var gateway: Gateway?
         /// The last restart.
@@ -30,20 +32,24 @@ final class GatewayRestart: Sendable {
     private let state: Mutex<State>
 
     /// - Parameter inherited: the tasks of the previous process's manifest.
-    init(name: String, successor: Successor, listeners: Listeners, fixed: [String: String], inherited: [UInt8]) {
+    package init(name: String, successor: Successor, listeners: Listeners, fixed: [String: String], inherited: [UInt8])
+    {
         (self.name, self.successor, self.listeners, self.fixed) = (name, successor, listeners, fixed)
         state = Mutex(State(task: (try? JSONDecoder().decode([TaskReport].self, from: Data(inherited)))?.last))
     }
 
-    func attach(_ gateway: Gateway) { state.withLock { $0.gateway = gateway } }
+    package func attach(_ gateway: Gateway) { state.withLock { $0.gateway = gateway } }
 
-    var tasks: [TaskReport] { state.withLock { $0.task.map { [$0] } ?? [] } }
+    package var tasks: [TaskReport] { state.withLock { $0.task.map { [$0] } ?? [] } }
 
     /// The new process knows whether it reaches the nodes, so the restart is over.
-    func finishInherited() { if !state.withLock({ $0.isOwn }) { end(failure: nil) } }
+    package func finishInherited() { if !state.withLock({ $0.isOwn }) { end(failure: nil) } }
 
     /// Returns when the preflight has passed.
-    func start(_ request: RestartRequest, isBySystemd: Bool = false) async throws(AdministrationError) -> TaskReport {
+    package func start(
+        _ request: RestartRequest,
+        isBySystemd: Bool = false
+    ) async throws(AdministrationError) -> TaskReport {
         guard !request.isAll, request.node ?? name == name else {
             throw .refused(check: "restart", detail: "a gateway can only restart itself; ask a node to restart nodes")
         }
@@ -68,7 +74,7 @@ final class GatewayRestart: Sendable {
     }
 
     /// SIGUSR2. systemd waits for the process to end, so there a refusal means a plain stop.
-    func startBySignal(isBySystemd: Bool) {
+    package func startBySignal(isBySystemd: Bool) {
         Task {
             do throws(AdministrationError) {
                 let request = RestartRequest(node: nil, isForced: false, caller: isBySystemd ? "systemd" : "SIGUSR2")
@@ -83,7 +89,7 @@ final class GatewayRestart: Sendable {
     }
 
     /// Restarts an interim process into the unit's next main process, once it has looked for the nodes.
-    func complete(_ interim: InterimProcess, _ gateway: Gateway, flags: String?) async {
+    package func complete(_ interim: InterimProcess, _ gateway: Gateway, flags: String?) async {
         let isReady = { self.tasks.allSatisfy { $0.state != .running } }
         guard await interim.waitForSuccessor(isReady: isReady, stop: gateway.stop) else { return }
         state.withLock { $0.flags = flags }
@@ -91,7 +97,7 @@ final class GatewayRestart: Sendable {
     }
 
     /// Passes the listeners and connections to the next process. Returns only with an error.
-    func finish(_ gateway: Gateway, nodes: [Endpoint], flushLog: () -> Void) -> CommandError {
+    package func finish(_ gateway: Gateway, nodes: [Endpoint], flushLog: () -> Void) -> CommandError {
         let (isBySystemd, flags) = state.withLock { ($0.isBySystemd, $0.flags) }
         let life = Life(node: NodeID(high: 0, low: 0), generation: 1)
         var manifest = RestartManifest(life: life, madeAt: SystemClock.monotonic())

@@ -11,7 +11,7 @@ import Synchronization
 ///
 /// Both restarts use the bundle in the descriptor store. Its socket also works in the other direction: a byte means that the
 /// next main process waits, and the end of input means that the unit is being stopped.
-final class InterimProcess: Sendable {
+package final class InterimProcess: Sendable {
     /// Set to 1 by a unit whose `KillMode=` lets a process outlive the main one.
     static let permissionVariable = "_HENGE_INTERIM"
     /// The name of its pidfd in the descriptor store.
@@ -19,7 +19,7 @@ final class InterimProcess: Sendable {
     /// After this long it restarts, even if it is not ready or no main process waits.
     private static let serviceMillisecondsMax: UInt64 = 5000
     /// After this long the next main process kills it, as systemd would after the unit's `TimeoutStopSec=`.
-    static let lifetimeMillisecondsMax: UInt64 = 30_000
+    package static let lifetimeMillisecondsMax: UInt64 = 30_000
     private static let pollMilliseconds: Int32 = 20
 
     let sender: DescriptorBundle.Sender

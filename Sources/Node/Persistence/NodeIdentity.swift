@@ -1,6 +1,6 @@
 import AdminServer
-import ClusterControl
-import ClusterCore
+package import ClusterControl
+package import ClusterCore
 import FoundationEssentials
 import PeerProtocol
 
@@ -8,16 +8,16 @@ import PeerProtocol
 ///
 /// Programs of cluster version 1 require `id`, `generation`, `sawThree` and `peers`, and skip other keys. From version 2
 /// on the file has no key `sawThree`, so those programs exit before they touch the cluster log.
-struct NodeIdentity: Equatable {
-    var id: NodeID
-    var generation: UInt64 = 0
+package struct NodeIdentity: Equatable, Sendable {
+    package var id: NodeID
+    package var generation: UInt64 = 0
     /// The cluster has had three members (partition policy `auto`).
-    var sawThree = false
+    package var sawThree = false
     /// Cluster endpoints of the members known last.
     var peers: [String] = []
-    var memory = ClusterMemory()
+    package var memory = ClusterMemory()
     /// The cluster version of the data directory.
-    var version = ClusterVersion.first
+    package var version = ClusterVersion.first
     /// Whether `cluster.log` has been created for this id. If false, any log in the directory belongs to a previous id.
     /// Nil if an earlier release wrote the file.
     var hasLog: Bool? = false
@@ -27,7 +27,7 @@ struct NodeIdentity: Equatable {
     var restarts = 0
 
     /// A node that has never run.
-    init() {
+    package init() {
         var random = SystemRandomNumberGenerator()
         id = NodeID(using: &random)
     }
@@ -35,7 +35,7 @@ struct NodeIdentity: Equatable {
     var life: Life { Life(node: id, generation: generation) }
 
     /// The endpoints that gossip contacts beside the seeds.
-    var rememberedEndpoints: [Endpoint] {
+    package var rememberedEndpoints: [Endpoint] {
         var seen: Set<Endpoint> = []
         return (peers.compactMap { Endpoint($0) } + (memory.members ?? []).map(\.endpoint))
             .filter { seen.insert($0).inserted }
@@ -77,7 +77,7 @@ extension NodeIdentity: Codable {
         var version: UInt16
     }
 
-    init(from decoder: any Decoder) throws {
+    package init(from decoder: any Decoder) throws {
         let values = try decoder.container(keyedBy: CodingKeys.self)
         // A newer format may have changed any other key.
         let format = try values.decodeIfPresent(Int.self, forKey: .format) ?? Int(ClusterVersion.first.number)
@@ -105,7 +105,7 @@ extension NodeIdentity: Codable {
         restarts = try values.decodeIfPresent(Int.self, forKey: .restarts) ?? 0
     }
 
-    func encode(to encoder: any Encoder) throws {
+    package func encode(to encoder: any Encoder) throws {
         var values = encoder.container(keyedBy: CodingKeys.self)
         if version > .first { try values.encode(version.number, forKey: .format) }
         try values.encode(id, forKey: .id)

@@ -1,13 +1,13 @@
 import ClusterCore
-import HengeCommands
-import Logging
-import Sealing
-import Settings
+package import HengeCommands
+package import Logging
+package import Sealing
+package import Settings
 
 /// Which cluster keys a node starts with, and where it may listen if it has none.
-enum ClusterSecurity {
+package enum ClusterSecurity {
     /// The keys of the data directory; at the first start the one of the settings; nil where there is neither.
-    static func keyRing(
+    package static func keyRing(
         stored: KeyRing?,
         _ settings: NodeSettings,
         _ logger: Logger
@@ -41,7 +41,7 @@ enum ClusterSecurity {
     }
 
     /// Without a key, nobody beyond this machine is listened to unless the operator says so.
-    static func settings(
+    package static func settings(
         _ settings: NodeSettings,
         _ keyRing: KeyRing?,
         _ logger: Logger

@@ -1,17 +1,18 @@
 import CacheNode
 import ClusterControl
 import ClusterCore
-import HengeCommands
+package import HengeCommands
 import Membership
-import NodeRuntime
+package import NodeRuntime
 import PeerProtocol
+package import Persistence
 import Reactor
-import Sealing
-import Settings
+package import Sealing
+package import Settings
 
 extension RuntimeConfiguration {
     /// Resolves addresses and checks what the settings cannot check alone.
-    static func make(
+    package static func make(
         _ settings: NodeSettings,
         _ identity: NodeIdentity,
         _ keyRing: KeyRing?,
@@ -99,8 +100,10 @@ extension RuntimeConfiguration {
     }
 
     /// For a gateway, which has a new id at each start.
-    static func make(gateway settings: NodeSettings, _ live: LiveSettings) throws(CommandError) -> RuntimeConfiguration
-    {
+    package static func make(
+        gateway settings: NodeSettings,
+        _ live: LiveSettings
+    ) throws(CommandError) -> RuntimeConfiguration {
         // It has no cluster address, and needs no route to its seeds yet.
         var local = settings
         (local.seeds, local.clusterListen) = ([], HostAndPort(host: "127.0.0.1", port: 0))

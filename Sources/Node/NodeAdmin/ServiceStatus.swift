@@ -2,21 +2,21 @@ import CacheNode
 import ClusterControl
 import ClusterCore
 import Membership
-import NodeRuntime
+package import NodeRuntime
 import PeerProtocol
 import Reactor
-import Settings
+package import Settings
 import Synchronization
-import SystemdSupport
+package import SystemdSupport
 
 /// Reports a node's state to the service manager. Does nothing where there is none.
-final class ServiceStatus: Sendable {
+package final class ServiceStatus: Sendable {
     private let notifier: ServiceNotifier
     /// What the service manager hears first of a stop.
     private let stopStatus: String
     private let extendedAt = Mutex(Instant(nanoseconds: 0))
 
-    init(notifier: ServiceNotifier, settings: NodeSettings) {
+    package init(notifier: ServiceNotifier, settings: NodeSettings) {
         self.notifier = notifier
         stopStatus =
             switch settings.onStop {
@@ -27,18 +27,18 @@ final class ServiceStatus: Sendable {
     }
 
     /// The member and admin ports are open.
-    func started() { notifier.ready(status: "joining") }
+    package func started() { notifier.ready(status: "joining") }
 
-    func serving() { notifier.status("serving") }
+    package func serving() { notifier.status("serving") }
 
-    func stopping() { notifier.stopping(status: stopStatus) }
+    package func stopping() { notifier.stopping(status: stopStatus) }
 
-    var isManaged: Bool { notifier.isActive }
+    package var isManaged: Bool { notifier.isActive }
 
-    func restarting() { notifier.status("restarting") }
+    package func restarting() { notifier.status("restarting") }
 
     /// A start or a stop is making progress. It may be called often.
-    func extendTimeout(_ status: String) {
+    package func extendTimeout(_ status: String) {
         let now = SystemClock.monotonic()
         let isDue = extendedAt.withLock { last in
             guard now.milliseconds(since: last) >= 1000 else { return false }
@@ -50,7 +50,7 @@ final class ServiceStatus: Sendable {
     }
 
     /// Runs `prepare` between two watchdog notifications, because the node that sent them has ended.
-    func restartingAsNewNode(_ prepare: () throws -> Void) rethrows {
+    package func restartingAsNewNode(_ prepare: () throws -> Void) rethrows {
         notifier.status("restarting as a new node")
         notifier.watchdog()
         try prepare()
@@ -58,7 +58,7 @@ final class ServiceStatus: Sendable {
     }
 
     /// Keeps the service manager informed: the state in words, and that the loops turn.
-    func report(on node: Node) async {
+    package func report(on node: Node) async {
         guard notifier.isActive else { return }
         let interval = min(notifier.watchdogMicroseconds.map { $0 / 2 } ?? 2_000_000, 2_000_000)
         var movedBefore: UInt64 = 0

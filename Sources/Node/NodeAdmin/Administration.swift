@@ -1,19 +1,21 @@
-import AdminServer
+package import AdminServer
 import CacheNode
 import ClusterControl
 import ClusterCore
 import Membership
-import NodeRuntime
+package import NodeRuntime
 import PeerProtocol
 import Reactor
 import Release
+package import Restarts
 import Sealing
-import Settings
+package import Settings
+package import Startup
 import Synchronization
-import SystemdSupport
+package import SystemdSupport
 
 /// The admin port's view of a node.
-final class Administration: NodeAdministration {
+package final class Administration: NodeAdministration {
     /// For so long the status names a task that has ended.
     private static let newsMilliseconds: UInt64 = 60_000
 
@@ -34,7 +36,13 @@ final class Administration: NodeAdministration {
         var figures: [String: (report: FiguresReport, at: Instant)] = [:]
     }
 
-    init(node: Node, settings: NodeSettings, running: RunningSettings, restarts: RestartTasks, writer: LogWriter) {
+    package init(
+        node: Node,
+        settings: NodeSettings,
+        running: RunningSettings,
+        restarts: RestartTasks,
+        writer: LogWriter
+    ) {
         self.restarts = restarts
         self.node = node
         self.nodeSettings = settings
@@ -45,7 +53,7 @@ final class Administration: NodeAdministration {
     }
 
     /// After a drain, whoever follows it gets the last status; waits at most 3 s for that.
-    func waitForLastLook() async {
+    package func waitForLastLook() async {
         guard await node.snapshot()?.ownDrain?.state == .done else { return }
         state.withLock { $0.hasEnded = true }
         for _ in 0..<60 {
@@ -54,7 +62,7 @@ final class Administration: NodeAdministration {
         }
     }
 
-    func status() async -> ClusterStatus {
+    package func status() async -> ClusterStatus {
         let (snapshot, condition) = await node.judgedSnapshot()
         let newsSince = SystemClock.read().unixMilliseconds - Self.newsMilliseconds
         state.withLock { if $0.hasEnded { $0.wasSeenSince = true } }
@@ -120,12 +128,12 @@ final class Administration: NodeAdministration {
     }
 
     /// A node knows those since its own start only, so the others are asked.
-    func tasks(_ reach: Reach) async -> TaskList {
+    package func tasks(_ reach: Reach) async -> TaskList {
         let own = TaskList(tasks: (await node.snapshot()?.drains.map(TaskReport.init) ?? []) + restarts.all)
         return TaskList(sum: await parts(own, "/v1/tasks", reach))
     }
 
-    func ring(key: NamedKey?) async -> RingReport {
+    package func ring(key: NamedKey?) async -> RingReport {
         let snapshot = await node.snapshot()
         var placement: RingReport.Placement?
         if let key, let found = await node.placement(of: key.stored) {
@@ -152,15 +160,21 @@ final class Administration: NodeAdministration {
         )
     }
 
-    func drain(node name: String, force: Bool, by caller: String) async throws(AdministrationError) -> TaskReport {
+    package func drain(
+        node name: String,
+        force: Bool,
+        by caller: String
+    ) async throws(AdministrationError) -> TaskReport {
         try await order(force ? .drainByForce : .drain, name, by: "\(caller) at \(nodeSettings.name)")
     }
 
-    func restart(_ request: RestartRequest) async throws(AdministrationError) -> TaskReport {
+    package func restart(_ request: RestartRequest) async throws(AdministrationError) -> TaskReport {
         try await restarts.start(request)
     }
 
-    func undrain(node name: String) async throws(AdministrationError) -> TaskReport { try await order(.undrain, name) }
+    package func undrain(node name: String) async throws(AdministrationError) -> TaskReport {
+        try await order(.undrain, name)
+    }
 
     /// Returns the task that the order has begun or ended.
     private func order(
@@ -183,7 +197,7 @@ final class Administration: NodeAdministration {
         return TaskReport(task)
     }
 
-    func forget(node name: String) async throws(AdministrationError) -> MembersReport {
+    package func forget(node name: String) async throws(AdministrationError) -> MembersReport {
         switch await node.forget(node: name) {
         case .accepted: return MembersReport(node: name, members: await memberNames())
         case .unknownNode: throw .unknownNode(name, members: await memberNames())
@@ -191,7 +205,7 @@ final class Administration: NodeAdministration {
         }
     }
 
-    func form() async throws(AdministrationError) -> MembersReport {
+    package func form() async throws(AdministrationError) -> MembersReport {
         switch await node.form() {
         case .accepted: return MembersReport(node: nodeSettings.name, members: await memberNames())
         case .unknownNode: throw .unknownNode(nodeSettings.name)
@@ -199,7 +213,7 @@ final class Administration: NodeAdministration {
         }
     }
 
-    func keyRing() async throws(AdministrationError) -> KeyRingReport {
+    package func keyRing() async throws(AdministrationError) -> KeyRingReport {
         guard let ring = await node.snapshot()?.keyRing else {
             throw .refused(check: "key", detail: AdminRefusal.noClusterKey.description)
         }
@@ -212,7 +226,7 @@ final class Administration: NodeAdministration {
         )
     }
 
-    func change(_ request: KeyRingRequest) async throws(AdministrationError) -> KeyRingReport {
+    package func change(_ request: KeyRingRequest) async throws(AdministrationError) -> KeyRingReport {
         func id(_ text: String) throws(AdministrationError) -> ClusterKeyID {
             guard let id = ClusterKeyID(text) else {
                 throw .refused(check: "key", detail: "'\(text)' is not a key id: expected 8 hexadecimal digits")
@@ -238,13 +252,13 @@ final class Administration: NodeAdministration {
         }
     }
 
-    func releaseBrake() async throws(AdministrationError) -> BrakeReport {
+    package func releaseBrake() async throws(AdministrationError) -> BrakeReport {
         let release = await node.releaseBrake()
         if release.told.isEmpty { throw .unavailable("the node has stopped") }
         return BrakeReport(told: release.told, unreachable: release.unreachable)
     }
 
-    func examine() async throws(AdministrationError) -> DoctorReport {
+    package func examine() async throws(AdministrationError) -> DoctorReport {
         guard var examination = await node.examine(), let condition = await node.judgedSnapshot().condition else {
             throw .unavailable("the node has stopped")
         }
@@ -296,16 +310,16 @@ final class Administration: NodeAdministration {
 
     private func memberNames() async -> [String] { await node.members().map(\.record.name) }
 
-    func settings() async -> SettingsReport { running.report }
+    package func settings() async -> SettingsReport { running.report }
 
     /// Takes samples of the node's figures until it is cancelled.
-    func keepHistory() async { await recorder.run() }
+    package func keepHistory() async { await recorder.run() }
 
-    func figures() async -> FiguresReport { await recorder.figures() }
+    package func figures() async -> FiguresReport { await recorder.figures() }
 
-    func log() async -> LogReport { LogReport(node: nodeSettings.name, lines: writer.tail) }
+    package func log() async -> LogReport { LogReport(node: nodeSettings.name, lines: writer.tail) }
 
-    func history(_ reach: Reach, since: UInt64) async -> HistoryReport {
+    package func history(_ reach: Reach, since: UInt64) async -> HistoryReport {
         let own = recorder.history(since: since)
         guard reach == .cluster else { return own }
         return HistoryReport(
@@ -314,11 +328,11 @@ final class Administration: NodeAdministration {
         )
     }
 
-    func traffic(_ reach: Reach) async -> TrafficReport {
+    package func traffic(_ reach: Reach) async -> TrafficReport {
         TrafficReport(sum: await parts(recorder.traffic(), "/v1/traffic", reach))
     }
 
-    func overview() async -> OverviewReport {
+    package func overview() async -> OverviewReport {
         let living = await node.members().filter { !$0.isOwn && $0.record.isLiving }.map(\.record.name)
         var fresh: [String: FiguresReport] = await others.ask("/v1/figures", of: living)
         fresh[nodeSettings.name] = await figures()
@@ -342,7 +356,10 @@ final class Administration: NodeAdministration {
         )
     }
 
-    func ask(node name: String, _ target: String) async throws(AdministrationError) -> (status: Int, body: [UInt8])? {
+    package func ask(
+        node name: String,
+        _ target: String
+    ) async throws(AdministrationError) -> (status: Int, body: [UInt8])? {
         if name == nodeSettings.name { return nil }
         switch await node.ask(node: name, target) {
         case nil: throw .unknownNode(name, members: await memberNames())
@@ -351,7 +368,7 @@ final class Administration: NodeAdministration {
         }
     }
 
-    func compareSettings() async throws(AdministrationError) -> SettingsComparison {
+    package func compareSettings() async throws(AdministrationError) -> SettingsComparison {
         guard let examination = await node.examine() else { throw .unavailable("the node has stopped") }
         func entries(_ text: String) -> [String: String] {
             let pairs = text.split(separator: "\n").map { $0.split(separator: " = ", maxSplits: 1).map(String.init) }
@@ -365,11 +382,11 @@ final class Administration: NodeAdministration {
         return SettingsComparison(node: nodeSettings.name, members: members.sorted { $0.name < $1.name })
     }
 
-    func reload() async throws(AdministrationError) -> ReloadReport {
+    package func reload() async throws(AdministrationError) -> ReloadReport {
         try await running.reload(adoptedBy: node.adopt)
     }
 
-    func events(_ reach: Reach, changes: [ChangeReport]) async -> EventList {
+    package func events(_ reach: Reach, changes: [ChangeReport]) async -> EventList {
         let snapshot = await node.snapshot()
         // The accuser of a suspect is known by its id; names are for people.
         let names = snapshot?.members.map { ($0.record.id, $0.record.name) } ?? []
@@ -389,7 +406,7 @@ final class Administration: NodeAdministration {
         return list
     }
 
-    func metrics() async -> String {
+    package func metrics() async -> String {
         guard case (let snapshot?, let condition) = await node.judgedSnapshot() else { return "" }
         return Metrics.text(
             snapshot,
@@ -400,9 +417,9 @@ final class Administration: NodeAdministration {
         )
     }
 
-    func liveness() async -> Bool { await node.isLively() }
+    package func liveness() async -> Bool { await node.isLively() }
 
-    func readiness() async -> Readiness {
+    package func readiness() async -> Readiness {
         guard let snapshot = await node.snapshot() else { return Readiness(ready: false, reasons: ["stopped"]) }
         return Readiness(ready: snapshot.takesClients, reasons: snapshot.notReadyBecause)
     }

@@ -2,14 +2,15 @@ import CacheNode
 import ClusterCore
 import FoundationEssentials
 import Glibc
-import Logging
-import NodeRuntime
+package import Logging
+package import NodeRuntime
+package import Persistence
 import Reactor
-import Settings
-import SystemdSupport
+package import Settings
+package import SystemdSupport
 
 /// What the previous process has left for this one in a hot restart.
-struct Predecessor {
+package struct Predecessor: Sendable {
     /// The bundle's name in systemd's descriptor store.
     static let storedName = "bundle"
     /// Clients give up on their requests after about this long, and their writes must not take effect later.
@@ -17,13 +18,13 @@ struct Predecessor {
 
     private let bundle: DescriptorBundle?
     /// Nil if there is no bundle, or it cannot be read.
-    private(set) var manifest: RestartManifest?
+    package private(set) var manifest: RestartManifest?
     private var problem: String?
     private var hasKilledInterim = false
     private let isInterim: Bool
 
     /// Opens the bundle without emptying it. Call it before there are threads: they make a growing descriptor table slow.
-    init(_ image: ProcessImage) {
+    package init(_ image: ProcessImage) {
         bundle = image.bundle ?? ServiceNotifier.storedDescriptor(named: Self.storedName).map { .init(socket: $0) }
         isInterim = image.interim != nil
         if let descriptor = ServiceNotifier.storedDescriptor(named: InterimProcess.storedName) {
@@ -53,14 +54,14 @@ struct Predecessor {
     }
 
     /// The command line as the preflight has parsed it. Nil if systemd has started this process with other arguments.
-    var flags: NodeFlags? {
+    package var flags: NodeFlags? {
         guard let flags = manifest?.flags, flags.arguments == CommandLine.arguments else { return nil }
         return try? JSONDecoder().decode(NodeFlags.self, from: Data(flags.parsed.utf8))
     }
 
     /// Empties the bundle. Call it before anything is changed, or a later start would use an outdated checkpoint and
     /// repeat the clients' saved input.
-    func consume(notifier: ServiceNotifier, logger: Logger) {
+    package func consume(notifier: ServiceNotifier, logger: Logger) {
         if hasKilledInterim { logger.error("killed the interim process, which did not complete its restart in time") }
         if let problem {
             logger.error(
@@ -74,7 +75,7 @@ struct Predecessor {
     }
 
     /// The client connections that can be continued. The others are closed.
-    func connections(itemBytesMax: Int, logger: Logger) -> [KeptConnection] {
+    package func connections(itemBytesMax: Int, logger: Logger) -> [KeptConnection] {
         guard let manifest else { return [] }
         let age = SystemClock.monotonic().milliseconds(since: manifest.madeAt)
         let kept = manifest.connections.compactMap { descriptor, state in

@@ -1,15 +1,15 @@
-import ClusterControl
-import ClusterCore
+package import ClusterControl
+package import ClusterCore
 import Dispatch
-import HengeCommands
-import Logging
+package import HengeCommands
+package import Logging
 import NodeRuntime
-import Raft
+package import Raft
 import Reactor
-import Sealing
+package import Sealing
 
 /// A node's files (identity, cluster log and keyring) and the queues that write them.
-final class NodeFiles: NodeStorage {
+package final class NodeFiles: NodeStorage {
     private let directory: String
     private let data: DataDirectory
     private let logger: Logger
@@ -19,7 +19,7 @@ final class NodeFiles: NodeStorage {
     private let logDisk = DispatchQueue(label: "henge.log")
 
     /// Locks the directory and stores the node's next generation. Every error has exit code 2.
-    init(
+    package init(
         opening directory: String,
         after manifest: RestartManifest?,
         waitMilliseconds: UInt64,
@@ -37,24 +37,24 @@ final class NodeFiles: NodeStorage {
 
     // MARK: - Before the node starts
 
-    var identity: NodeIdentity { data.identity.value }
+    package var identity: NodeIdentity { data.identity.value }
 
     /// The node, with the newest generation that it has drawn.
-    var life: Life { identity.life }
+    package var life: Life { identity.life }
 
     /// The same before this start; nil at the first start, and if the node has had to take a new id.
-    var lastLife: Life? { data.lastLife }
+    package var lastLife: Life? { data.lastLife }
 
     /// The descriptor that holds the directory's lock.
-    var lock: Int32 { data.lock }
+    package var lock: Int32 { data.lock }
 
-    var storedLog: StoredLog { data.log.stored }
+    package var storedLog: StoredLog { data.log.stored }
 
     /// The cluster keys that the directory held when it was opened; nil if there were none.
-    var keyRingAtStart: KeyRing? { data.keyRing }
+    package var keyRingAtStart: KeyRing? { data.keyRing }
 
     /// Saves the keyring of a first start, and waits for the disk.
-    func createKeyRing(_ ring: KeyRing) throws(CommandError) {
+    package func createKeyRing(_ ring: KeyRing) throws(CommandError) {
         do {
             try KeyRingFile.save(ring.encoded, in: directory)
         } catch {
@@ -64,7 +64,7 @@ final class NodeFiles: NodeStorage {
 
     // MARK: - While the node runs
 
-    func remember(sawThree: Bool, peers: [Endpoint]) {
+    package func remember(sawThree: Bool, peers: [Endpoint]) {
         let texts = peers.map(\.description).sorted()
         update { identity in
             // A cluster of one that others have left still knows them: forgetting is worth nothing.
@@ -74,11 +74,11 @@ final class NodeFiles: NodeStorage {
         }
     }
 
-    func keep(_ memory: ClusterMemory) {
+    package func keep(_ memory: ClusterMemory) {
         update { $0.memory = memory }
     }
 
-    func resetRestartCount() {
+    package func resetRestartCount() {
         update { $0.restarts = 0 }
     }
 
@@ -94,7 +94,7 @@ final class NodeFiles: NodeStorage {
         }
     }
 
-    func store(_ version: ClusterVersion) {
+    package func store(_ version: ClusterVersion) {
         logDisk.async { [identity = data.identity, logFile = data.log, logger] in
             // The version is lowered only after the log was cleared, and that may have failed.
             if version < identity.value.version, logFile.hasFailed { return }
@@ -112,7 +112,7 @@ final class NodeFiles: NodeStorage {
         }
     }
 
-    func store(_ keyRing: [UInt8], done: @escaping @Sendable (Bool) -> Void) {
+    package func store(_ keyRing: [UInt8], done: @escaping @Sendable (Bool) -> Void) {
         disk.async { [directory, logger] in
             do {
                 try KeyRingFile.save(keyRing, in: directory)
@@ -127,11 +127,11 @@ final class NodeFiles: NodeStorage {
         }
     }
 
-    func store(_ write: LogWrite, done: @escaping @Sendable (Bool) -> Void) {
+    package func store(_ write: LogWrite, done: @escaping @Sendable (Bool) -> Void) {
         logDisk.async { [logFile = data.log, logger] in done(logFile.write(write) { Self.report($0, to: logger) }) }
     }
 
-    func replaceLog(by stored: StoredLog, done: @escaping @Sendable (Bool) -> Void) {
+    package func replaceLog(by stored: StoredLog, done: @escaping @Sendable (Bool) -> Void) {
         logDisk.async { [logFile = data.log, logger] in
             done(logFile.replace(by: stored) { Self.report($0, to: logger) })
         }
@@ -141,7 +141,7 @@ final class NodeFiles: NodeStorage {
         logger.error("cannot save the cluster log", metadata: ["error": "\(error)"])
     }
 
-    func beginLife(done: @escaping @Sendable (UInt64) -> Void) {
+    package func beginLife(done: @escaping @Sendable (UInt64) -> Void) {
         var drawn: UInt64 = 0
         data.identity.change {
             $0.raiseGeneration()
@@ -159,7 +159,7 @@ final class NodeFiles: NodeStorage {
     }
 
     /// Stores a generation for the next process, so that it need not wait for the disk. Waits for it; nil if that fails.
-    func reserveGeneration() -> UInt64? {
+    package func reserveGeneration() -> UInt64? {
         var generation: UInt64 = 0
         data.identity.change {
             $0.raiseGeneration()
@@ -171,13 +171,13 @@ final class NodeFiles: NodeStorage {
     // MARK: - After the node has ended
 
     /// Returns when everything that was to be remembered is on disk.
-    func finishSaving() {
+    package func finishSaving() {
         disk.sync {}
         logDisk.sync {}
     }
 
     /// Prepares the data directory for a start as a new node. Throws if the node must not restart itself.
-    func reset(_ reason: NewIdentity, hasKeyFile: Bool) throws(CommandError) {
+    package func reset(_ reason: NewIdentity, hasKeyFile: Bool) throws(CommandError) {
         let cause =
             switch reason {
             case .clone(let original): "the data directory is a clone: the node at \(original) runs with the same id"

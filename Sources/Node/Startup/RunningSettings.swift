@@ -1,20 +1,20 @@
 import Accounts
-import AdminServer
+package import AdminServer
 import ClusterControl
 import ClusterCore
 import Dispatch
-import HengeCommands
-import Logging
-import NodeRuntime
+package import HengeCommands
+package import Logging
+package import NodeRuntime
 import Release
 import Sealing
-import Settings
+package import Settings
 import Synchronization
-import SystemdSupport
+package import SystemdSupport
 import TLS
 
 /// The settings that a node runs with, and how it is told others: all of what was read again, or nothing.
-final class RunningSettings: Sendable {
+package final class RunningSettings: Sendable {
     private struct State {
         var resolved: ResolvedSettings
         /// What the node made of them at its start.
@@ -24,8 +24,8 @@ final class RunningSettings: Sendable {
     }
 
     /// What came of reading again.
-    struct Change: Sendable {
-        var live: LiveSettings
+    package struct Change: Sendable {
+        package var live: LiveSettings
         var report: ReloadReport
     }
 
@@ -37,7 +37,7 @@ final class RunningSettings: Sendable {
     /// Disks may be slow.
     private let disk = DispatchQueue(label: "henge.settings")
 
-    init(
+    package init(
         _ resolved: ResolvedSettings,
         as settings: NodeSettings,
         compared: String,
@@ -54,7 +54,7 @@ final class RunningSettings: Sendable {
     }
 
     /// Each setting with its value and its origin, as they are now.
-    var report: SettingsReport {
+    package var report: SettingsReport {
         let (name, values) = state.withLock { ($0.settings.name, $0.resolved.values(in: $0.settings)) }
         return SettingsReport(
             node: name,
@@ -62,16 +62,16 @@ final class RunningSettings: Sendable {
         )
     }
 
-    var savesOnStop: Bool { state.withLock { $0.settings.savesOnStop } }
+    package var savesOnStop: Bool { state.withLock { $0.settings.savesOnStop } }
 
     /// Of what should be equal on all nodes, but the program's version, which differs during an upgrade.
-    var comparedHash: UInt64 {
+    package var comparedHash: UInt64 {
         let words = state.withLock { $0.compared }.split(separator: " ").filter { !$0.hasPrefix("version=") }
         return KeyHash.hash(Array(words.joined(separator: " ").utf8))
     }
 
     /// Reads the settings file again, and what it names; the log and the service manager hear of it.
-    func reload(_ done: @escaping @Sendable (Result<Change, CommandError>) -> Void) {
+    package func reload(_ done: @escaping @Sendable (Result<Change, CommandError>) -> Void) {
         disk.async { [self] in
             notifier.reloading()
             let result = Result { () throws(CommandError) in try readAgain() }
@@ -85,7 +85,7 @@ final class RunningSettings: Sendable {
     }
 
     /// The same for the admin port.
-    func reload(adoptedBy adopt: (LiveSettings) -> Void) async throws(AdministrationError) -> ReloadReport {
+    package func reload(adoptedBy adopt: (LiveSettings) -> Void) async throws(AdministrationError) -> ReloadReport {
         switch await withCheckedContinuation({ continuation in reload { continuation.resume(returning: $0) } }) {
         case .success(let change):
             adopt(change.live)
@@ -122,7 +122,11 @@ final class RunningSettings: Sendable {
     }
 
     /// What the node's threads are told.
-    static func live(_ settings: NodeSettings, _ resolved: ResolvedSettings, _ access: AccessFiles) -> LiveSettings {
+    package static func live(
+        _ settings: NodeSettings,
+        _ resolved: ResolvedSettings,
+        _ access: AccessFiles
+    ) -> LiveSettings {
         var live = LiveSettings(
             connectionsMax: settings.maxConnections,
             idleTimeoutSeconds: settings.idleTimeoutSeconds
@@ -163,5 +167,19 @@ final class RunningSettings: Sendable {
         live.control.compared = compared.joined(separator: " ")
         live.control.all = resolved.values(in: settings).map { "\($0.key) = \($0.value)" }.joined(separator: "\n")
         return live
+    }
+}
+
+extension LogLevel {
+    package var level: Logger.Level {
+        switch self {
+        case .trace: .trace
+        case .debug: .debug
+        case .info: .info
+        case .notice: .notice
+        case .warning: .warning
+        case .error: .error
+        case .critical: .critical
+        }
     }
 }

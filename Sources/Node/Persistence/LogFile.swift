@@ -1,14 +1,14 @@
 import ClusterLog
 import Glibc
-import HengeCommands
-import Raft
+package import HengeCommands
+package import Raft
 import Reactor
 import Synchronization
 
 /// The cluster log in a node's data directory (`LogJournal`).
-final class LogFile: Sendable {
+package final class LogFile: Sendable {
     /// What a start finds.
-    enum Contents {
+    package enum Contents {
         case missing
         /// The node may have voted by it, so it must not vote again under the same id.
         case damaged
@@ -37,7 +37,7 @@ final class LogFile: Sendable {
     /// Reads the directory's log and changes nothing. Throws if it cannot be read or has a newer format.
     ///
     /// - Parameter wasRead: see `ClusterLog.checkFormat`.
-    static func read(in directory: String, wasRead: Bool = false) throws(CommandError) -> Contents {
+    package static func read(in directory: String, wasRead: Bool = false) throws(CommandError) -> Contents {
         let path = directory + "/" + name
         guard let bytes = try DataDirectory.contents(of: path) else { return .missing }
         let decoded = bytes.withUnsafeBytes { bytes in

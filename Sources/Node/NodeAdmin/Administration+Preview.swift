@@ -1,4 +1,4 @@
-import AdminServer
+package import AdminServer
 import ClusterControl
 import ClusterCore
 import Membership
@@ -9,7 +9,8 @@ import Settings
 // What an act would do, in words. The checks are those that the act itself meets.
 
 extension Administration {
-    func preview(_ act: Preview.Act, target: String?, force: Bool) async throws(AdministrationError) -> Preview {
+    package func preview(_ act: Preview.Act, target: String?, force: Bool) async throws(AdministrationError) -> Preview
+    {
         guard let snapshot = await node.snapshot() else { throw .unavailable("the node has stopped") }
         func member() throws(AdministrationError) -> MemberView {
             if let target, let member = snapshot.members.first(where: { $0.record.isCalled(target) }) { return member }

@@ -1,7 +1,7 @@
 import AdminServer
 import ClusterControl
 import ClusterCore
-import Membership
+package import Membership
 import PeerProtocol
 
 // From what the control plane knows to what the admin port says.
@@ -184,7 +184,7 @@ extension TaskReport {
 
 extension MemberRecord {
     /// Where memcache clients connect, as people read it.
-    var clientText: String {
+    package var clientText: String {
         if client.port != 0 { return "\(client)" }
         return securedClient.map { "tls:\($0)" } ?? "-"
     }

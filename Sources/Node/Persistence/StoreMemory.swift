@@ -1,35 +1,35 @@
-import CacheNode
+package import CacheNode
 import CacheStore
-import ClusterCore
+package import ClusterCore
 import Dispatch
 import Glibc
-import Logging
-import NodeRuntime
-import Reactor
-import Settings
+package import Logging
+package import NodeRuntime
+package import Reactor
+package import Settings
 import Synchronization
 
 /// The store's memory from the start of a process to its end: where it comes from, and where it goes.
-final class StoreMemory: Sendable {
+package final class StoreMemory: Sendable {
     private typealias Refusal = SavedStore.Refusal
 
     /// The memory, with its content if it has any.
-    struct Opened {
-        var shardCount: Int
-        var arena: SharedArena?
-        var kept: Inheritance.Store?
+    package struct Opened {
+        package var shardCount: Int
+        package var arena: SharedArena?
+        package var kept: Inheritance.Store?
     }
 
-    let shardCount: Int
-    let format: UInt64
+    package let shardCount: Int
+    package let format: UInt64
     /// Nil if the store is in private memory, and cannot be kept.
-    let arena: SharedArena?
+    package let arena: SharedArena?
     private let file: SavedStore
     private let logger: Logger
     private let checkpoint = Mutex<StoreCheckpoint?>(nil)
     private let passed = Mutex<RestartManifest.Store?>(nil)
 
-    init(_ opened: Opened, _ settings: NodeSettings, logger: Logger) {
+    package init(_ opened: Opened, _ settings: NodeSettings, logger: Logger) {
         shardCount = opened.shardCount
         format = Self.format(shardCount: opened.shardCount, settings)
         arena = opened.arena
@@ -40,12 +40,12 @@ final class StoreMemory: Sendable {
     // MARK: - The start
 
     /// The number of shards of a blank store: a power of two.
-    static func newShardCount(_ settings: NodeSettings) -> Int {
+    package static func newShardCount(_ settings: NodeSettings) -> Int {
         1 << (Int.bitWidth - 1 - settings.shardCount.leadingZeroBitCount)
     }
 
     /// Whether these settings can use a store. Its number of shards stays, even if `workers` has changed.
-    static func canUse(format: UInt64, shardCount: Int, _ settings: NodeSettings) -> Bool {
+    package static func canUse(format: UInt64, shardCount: Int, _ settings: NodeSettings) -> Bool {
         (1...min(settings.shardCountMax, Slice.count)).contains(shardCount) && shardCount.nonzeroBitCount == 1
             && format == Self.format(shardCount: shardCount, settings)
     }
@@ -57,7 +57,7 @@ final class StoreMemory: Sendable {
     /// Takes the previous process's memory or a saved store, if there is one that can be trusted; else blank memory.
     ///
     /// - Parameter last: the node and its generation, as the data directory had them before this start.
-    static func open(
+    package static func open(
         _ settings: NodeSettings,
         after last: Life?,
         _ manifest: RestartManifest?,
@@ -171,7 +171,7 @@ final class StoreMemory: Sendable {
     // MARK: - The end
 
     /// Takes the shards' checkpoint. Memory that is not needed is freed now, because that would delay the exit.
-    func note(_ checkpoint: StoreCheckpoint, isForRestart: Bool, isForSaving: Bool) {
+    package func note(_ checkpoint: StoreCheckpoint, isForRestart: Bool, isForSaving: Bool) {
         guard let arena else { return }
         guard isForRestart || isForSaving else { return DispatchQueue.global().async { arena.discard() } }
         self.checkpoint.withLock { $0 = checkpoint }
@@ -193,10 +193,10 @@ final class StoreMemory: Sendable {
     }
 
     /// What a manifest passes on; nil without a checkpoint.
-    var forManifest: RestartManifest.Store? { passed.withLock { $0 } }
+    package var forManifest: RestartManifest.Store? { passed.withLock { $0 } }
 
     /// Writes the saved store, if there is a checkpoint. A failure is only logged.
-    func save(as life: Life, progress: () -> Void) {
+    package func save(as life: Life, progress: () -> Void) {
         guard let arena, let checkpoint = checkpoint.withLock({ $0 }) else { return }
         let began = SystemClock.monotonic()
         do throws(SystemError) {

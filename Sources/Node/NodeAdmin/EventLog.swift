@@ -1,39 +1,39 @@
 import CacheNode
 import ClusterControl
 import ClusterCore
-import Logging
+package import Logging
 import Membership
-import NodeRuntime
+package import NodeRuntime
 import Synchronization
 
 /// Turns a node's events into log lines.
-final class EventLog: Sendable {
+package final class EventLog: Sendable {
     private let logger: Logger
     /// The data directory, which some lines name.
     private let directory: String
     /// The node serves and is not about to end.
     private let isSettled = Atomic<Bool>(false)
 
-    init(logger: Logger, dataDirectory: String) {
+    package init(logger: Logger, dataDirectory: String) {
         self.logger = logger
         directory = dataDirectory
     }
 
-    func serving() {
+    package func serving() {
         isSettled.store(true, ordering: .relaxed)
         logger.notice("serving clients")
     }
 
-    func stopping() {
+    package func stopping() {
         isSettled.store(false, ordering: .relaxed)
         logger.notice("stopping")
     }
 
-    func exitingAtOnce() {
+    package func exitingAtOnce() {
         logger.warning("second signal received; exiting immediately")
     }
 
-    func log(_ event: NodeEvent) {
+    package func log(_ event: NodeEvent) {
         switch event {
         case .drainRefused(let reason):
             logger.warning("drain refused; stopping without a drain", metadata: ["reason": "\(reason)"])

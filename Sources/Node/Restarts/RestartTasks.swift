@@ -1,12 +1,12 @@
-import AdminServer
+package import AdminServer
 import ClusterControl
 import ClusterCore
 import FoundationEssentials
 import HengeCommands
-import Logging
+package import Logging
 import Membership
-import NodeRuntime
-import PeerProtocol
+package import NodeRuntime
+package import PeerProtocol
 import Reactor
 import Synchronization
 
@@ -14,9 +14,9 @@ import Synchronization
 ///
 /// Each node keeps the tasks of its own restarts and passes them to its successor. The node that is asked to restart all
 /// keeps that task too, and restarts itself last.
-final class RestartTasks: Sendable {
+package final class RestartTasks: Sendable {
     /// Begins a member's question that asks for a restart. No route does, so the admin port cannot forward one.
-    static let questionPrefix = "restart "
+    package static let questionPrefix = "restart "
 
     private static let checking = "checking the new program"
     private static let pollMilliseconds = 50
@@ -33,7 +33,7 @@ final class RestartTasks: Sendable {
     private let tasks: Mutex<[TaskReport]>
 
     /// - Parameter inherited: what `encoded` returned in the previous process.
-    init(node: Node, name: String, restart: HotRestart, inherited: [UInt8], logger: Logger) {
+    package init(node: Node, name: String, restart: HotRestart, inherited: [UInt8], logger: Logger) {
         self.node = node
         self.name = name
         self.restart = restart
@@ -43,17 +43,17 @@ final class RestartTasks: Sendable {
         )
     }
 
-    var all: [TaskReport] { tasks.withLock { $0 } }
+    package var all: [TaskReport] { tasks.withLock { $0 } }
 
     /// - Parameter failure: ends the running tasks.
-    func encoded(failure: String?) -> [UInt8] {
+    package func encoded(failure: String?) -> [UInt8] {
         if let failure { for task in all { end(task.id, failure: failure) } }
         return (try? JSONEncoder().encode(all)).map(Array.init) ?? []
     }
 
     // MARK: - Requests
 
-    func start(_ request: RestartRequest) async throws(AdministrationError) -> TaskReport {
+    package func start(_ request: RestartRequest) async throws(AdministrationError) -> TaskReport {
         var request = request
         request.caller += " at \(name)"
         if request.isAll { return try await startAll(request) }
@@ -79,7 +79,7 @@ final class RestartTasks: Sendable {
     }
 
     /// Answers a member's question that begins with `questionPrefix`.
-    func answer(_ question: String) -> PeerAnswer {
+    package func answer(_ question: String) -> PeerAnswer {
         let text = Data(question.dropFirst(Self.questionPrefix.count).utf8)
         guard let request = try? JSONDecoder().decode(RestartRequest.self, from: text),
             let body = try? JSONEncoder().encode(beginOwn(request))
@@ -88,14 +88,14 @@ final class RestartTasks: Sendable {
     }
 
     /// SIGUSR2. systemd waits for the process to end, so there a refusal means a plain stop.
-    func startBySignal(isBySystemd: Bool) {
+    package func startBySignal(isBySystemd: Bool) {
         let request = RestartRequest(node: nil, isForced: isBySystemd, caller: isBySystemd ? "systemd" : "SIGUSR2")
         let task = beginOwn(request, isBySystemd: isBySystemd)
         if isBySystemd, task.state == .failed { node.stopByHandOver() }
     }
 
     /// Ends the tasks that the previous process has left running, once this node is in sync.
-    func finishInherited() async {
+    package func finishInherited() async {
         let running = all.filter { $0.state == .running }
         if running.isEmpty { return }
         for task in running { update(task.id) { $0.step = task.node == name ? "resyncing" : "\(name): resyncing" } }

@@ -1,13 +1,15 @@
 import AdminServer
-import CacheNode
+package import CacheNode
 import Glibc
-import Logging
-import NodeRuntime
+package import Logging
+package import NodeRuntime
+package import Restarts
+package import Startup
 import Synchronization
-import SystemdSupport
+package import SystemdSupport
 
 /// Keeps a gateway's condition, and reports it to the log and the service manager.
-final class GatewayStatus: GatewayObserver {
+package final class GatewayStatus: GatewayObserver {
     private let running: RunningSettings
     private let restart: GatewayRestart
     private let notifier: ServiceNotifier
@@ -15,7 +17,7 @@ final class GatewayStatus: GatewayObserver {
     private let events: EventLog
     private let state = Mutex((condition: TopologyFollower.Condition.starting, text: "connecting", isStopping: false))
 
-    init(running: RunningSettings, restart: GatewayRestart, notifier: ServiceNotifier, logger: Logger) {
+    package init(running: RunningSettings, restart: GatewayRestart, notifier: ServiceNotifier, logger: Logger) {
         (self.running, self.restart, self.notifier, self.logger) = (running, restart, notifier, logger)
         events = EventLog(logger: logger, dataDirectory: "")
     }
@@ -28,9 +30,9 @@ final class GatewayStatus: GatewayObserver {
         return Readiness(ready: condition == .following, reasons: condition == .following ? [] : [text])
     }
 
-    func log(_ event: NodeEvent) { events.log(event) }
+    package func log(_ event: NodeEvent) { events.log(event) }
 
-    func changed(to condition: TopologyFollower.Condition, lastFailure: String) {
+    package func changed(to condition: TopologyFollower.Condition, lastFailure: String) {
         let text: String
         switch condition {
         case .starting: return
@@ -49,25 +51,25 @@ final class GatewayStatus: GatewayObserver {
         restart.finishInherited()
     }
 
-    func reload(_ done: @escaping @Sendable (LiveSettings?) -> Void) {
+    package func reload(_ done: @escaping @Sendable (LiveSettings?) -> Void) {
         running.reload { result in done(try? result.get().live) }
     }
 
-    func stopping() {
+    package func stopping() {
         state.withLock { $0.isStopping = true }
         events.stopping()
         notifier.stopping(status: "stopping")
     }
 
-    func restartRequested() { restart.startBySignal(isBySystemd: notifier.isActive) }
+    package func restartRequested() { restart.startBySignal(isBySystemd: notifier.isActive) }
 
-    func endsAtOnce() {
+    package func endsAtOnce() {
         events.exitingAtOnce()
         _exit(1)
     }
 
     /// Tells the service manager that the gateway has started, and then that its loops run.
-    func report(on gateway: Gateway) async {
+    package func report(on gateway: Gateway) async {
         notifier.ready(status: state.withLock { $0.text })
         guard let microseconds = notifier.watchdogMicroseconds else { return }
         while !Task.isCancelled {

@@ -1,5 +1,5 @@
 import Accounts
-import AdminServer
+package import AdminServer
 import CacheNode
 import CacheStore
 import ClusterControl
@@ -10,7 +10,7 @@ import Settings
 // What an operator asks about one key, and does with items.
 
 extension Administration {
-    func inspect(_ key: NamedKey, _ reach: Reach) async throws(AdministrationError) -> KeyReport {
+    package func inspect(_ key: NamedKey, _ reach: Reach) async throws(AdministrationError) -> KeyReport {
         guard let place = await node.placement(of: key.stored) else { throw .unavailable("the node has stopped") }
         if reach == .cluster, !nodeSettings.isWitness { try check(tenant: key.tenant) }
         let own = nodeSettings.name
@@ -46,7 +46,7 @@ extension Administration {
         }
     }
 
-    func run(_ request: ItemRequest) async throws(AdministrationError) -> [UInt8] {
+    package func run(_ request: ItemRequest) async throws(AdministrationError) -> [UInt8] {
         switch request {
         case .get(let key), .set(let key, _, _, _), .delete(let key):
             try await checkService(tenant: key.tenant)

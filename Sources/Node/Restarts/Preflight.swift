@@ -1,19 +1,21 @@
 import ClusterCore
 import FoundationEssentials
 import Glibc
-import HengeCommands
+package import HengeCommands
 import Logging
 import Membership
-import NodeRuntime
+package import NodeRuntime
+import Persistence
 import Reactor
 import Sealing
-import Settings
+package import Settings
+import Startup
 
 /// Asks the installed program whether it would start in this process's place.
 ///
 /// The node runs it with its own arguments, after `--preflight=REQUEST`. Request and reply are JSON, and other releases
 /// read them, so fields may only be added.
-enum Preflight {
+package enum Preflight {
     struct Request: Codable {
         var manifestVersion: UInt16
         var storeFormat: UInt64
@@ -31,12 +33,12 @@ enum Preflight {
         var flags: String?
     }
 
-    static let flag = "--preflight="
+    package static let flag = "--preflight="
     private static let timeoutMilliseconds: UInt64 = 10_000
     private static let replyPrefix = "preflight: "
 
     /// With these, the next process would be another node, or could not reach the cluster at once.
-    static func fixed(_ settings: NodeSettings, _ configuration: RuntimeConfiguration) -> [String: String] {
+    package static func fixed(_ settings: NodeSettings, _ configuration: RuntimeConfiguration) -> [String: String] {
         if settings.isGateway { return ["cluster.name": settings.clusterName] }
         return [
             "name": settings.name, "data-dir": settings.dataDirectory, "witness": "\(settings.isWitness)",
@@ -83,7 +85,7 @@ enum Preflight {
     // MARK: - The installed program
 
     /// Checks all that a start checks, changes nothing, and prints the reply.
-    static func answer(_ text: Substring, _ resolved: ResolvedSettings) throws(CommandError) {
+    package static func answer(_ text: Substring, _ resolved: ResolvedSettings) throws(CommandError) {
         guard let request = try? JSONDecoder().decode(Request.self, from: Data(text.utf8)),
             RestartManifest.versions.contains(request.manifestVersion)
         else {
@@ -124,7 +126,7 @@ enum Preflight {
     }
 
     /// `henge config check`: the same checks beside a node that may be running, and perhaps as another user.
-    static func check(_ resolved: ResolvedSettings) throws(CommandError) {
+    package static func check(_ resolved: ResolvedSettings) throws(CommandError) {
         let directory = resolved.settings.dataDirectory
         var stored: KeyRing?
         if !resolved.settings.isGateway, access(directory, R_OK | X_OK) == 0 {

@@ -1,4 +1,4 @@
-import AdminServer
+package import AdminServer
 import ClusterControl
 import ClusterCore
 import NodeRuntime
@@ -6,12 +6,12 @@ import NodeRuntime
 // The routes under /v1/upgrade.
 
 extension Administration {
-    func upgradeState() async throws(AdministrationError) -> UpgradeReport {
+    package func upgradeState() async throws(AdministrationError) -> UpgradeReport {
         guard let snapshot = await node.snapshot() else { throw .unavailable("the node has stopped") }
         return UpgradeReport(snapshot.upgrade)
     }
 
-    func upgrade(_ request: UpgradeRequest) async throws(AdministrationError) -> UpgradeReport {
+    package func upgrade(_ request: UpgradeRequest) async throws(AdministrationError) -> UpgradeReport {
         let order: UpgradeOrder =
             switch request {
             case .finalize: .finalize

@@ -1,23 +1,23 @@
-import AdminServer
-import ClusterCore
+package import AdminServer
+package import ClusterCore
 import Glibc
-import HengeCommands
-import NodeRuntime
-import Reactor
-import Settings
+package import HengeCommands
+package import NodeRuntime
+package import Reactor
+package import Settings
 import Synchronization
 
 /// Binds the sockets of a node, or takes those that the previous process had at the same places.
-final class Listeners: ClientListenerSource {
+package final class Listeners: ClientListenerSource {
     /// A place to listen at.
-    enum Place {
+    package enum Place {
         case tcp(Endpoint)
         case udp(Endpoint)
         case admin(HostAndPort)
         case unix(path: String)
 
         /// As the restart manifest and the preflight know it.
-        var name: String {
+        package var name: String {
             switch self {
             case .tcp(let endpoint): "tcp \(endpoint)"
             case .udp(let endpoint): "udp \(endpoint)"
@@ -34,7 +34,7 @@ final class Listeners: ClientListenerSource {
         }
 
         /// Throws if this host does not have the address. The port is left alone, because a node may be about to take it.
-        func probeAddress() throws(CommandError) {
+        package func probeAddress() throws(CommandError) {
             switch self {
             case .tcp(let endpoint), .udp(let endpoint): try Place.tcp(Endpoint(endpoint.address, port: 0)).probe()
             case .admin(let address): try Place.tcp(try Endpoint(resolving: address)).probeAddress()
@@ -45,7 +45,7 @@ final class Listeners: ClientListenerSource {
         /// Throws if it cannot be opened.
         ///
         /// - Parameter mayBeInUse: a port that is in use is no error.
-        func probe(mayBeInUse: Bool = false) throws(CommandError) {
+        package func probe(mayBeInUse: Bool = false) throws(CommandError) {
             var place = self
             if case .admin(let address) = self { place = .tcp(try Endpoint(resolving: address)) }
             do throws(SystemError) {
@@ -66,7 +66,7 @@ final class Listeners: ClientListenerSource {
     private let clientBacklog: Int32
 
     /// Closes the inherited sockets that are not wanted any more.
-    init(inherited: [String: Int32], wanted: [Place], clientBacklog: Int) {
+    package init(inherited: [String: Int32], wanted: [Place], clientBacklog: Int) {
         self.clientBacklog = Int32(clientBacklog)
         let names = Set(wanted.map(\.name))
         for (name, descriptor) in inherited where !names.contains(name) {
@@ -77,7 +77,7 @@ final class Listeners: ClientListenerSource {
     }
 
     /// All places of a node or gateway with these settings.
-    static func places(_ settings: NodeSettings, _ configuration: RuntimeConfiguration) -> [Place] {
+    package static func places(_ settings: NodeSettings, _ configuration: RuntimeConfiguration) -> [Place] {
         let cluster = configuration.clusterListen
         var places: [Place] = (settings.gossip == .tcp ? [] : [.udp(cluster)]) + [.tcp(cluster)]
         if settings.isGateway { places = [] }
@@ -87,7 +87,7 @@ final class Listeners: ClientListenerSource {
     }
 
     /// The sockets that were handed out. They are all open as long as the node accepts clients.
-    var inUse: [String: Int32] { sockets.withLock { $0.used } }
+    package var inUse: [String: Int32] { sockets.withLock { $0.used } }
 
     private func take(_ place: Place) -> Int32? { sockets.withLock { $0.unused.removeValue(forKey: place.name) } }
 
@@ -104,7 +104,7 @@ final class Listeners: ClientListenerSource {
     }
 
     /// Binds the cluster port: UDP unless gossip uses TCP only, and TCP.
-    func clusterSockets(_ configuration: RuntimeConfiguration) throws(SystemError) -> ClusterSockets {
+    package func clusterSockets(_ configuration: RuntimeConfiguration) throws(SystemError) -> ClusterSockets {
         let endpoint = configuration.clusterListen
         var datagrams = take(.udp(endpoint))
         if datagrams == nil, configuration.gossip != .tcp { datagrams = try Socket.bindDatagrams(to: endpoint) }
@@ -114,7 +114,7 @@ final class Listeners: ClientListenerSource {
         )
     }
 
-    func listener(at place: ClientPlace) throws(SystemError) -> ClientListener {
+    package func listener(at place: ClientPlace) throws(SystemError) -> ClientListener {
         let listener = try bind(place)
         // On a socket that listens already, this only changes the length of its queue.
         _ = Glibc.listen(listener.descriptor, clientBacklog)
@@ -132,7 +132,7 @@ final class Listeners: ClientListenerSource {
         }
     }
 
-    func adminListener(at place: AdminPlace, mode: mode_t) throws(ListenError) -> AdminListener {
+    package func adminListener(at place: AdminPlace, mode: mode_t) throws(ListenError) -> AdminListener {
         let own: Place =
             switch place {
             case .address(let address), .secured(let address): .admin(address)
@@ -146,7 +146,7 @@ final class Listeners: ClientListenerSource {
     /// Shows now whether the client port can be opened.
     ///
     /// - Parameter staysOpen: connections wait in the kernel from now on, until the node asks for the listeners.
-    func openClientPorts(_ places: [ClientPlace], staysOpen: Bool) throws(SystemError) {
+    package func openClientPorts(_ places: [ClientPlace], staysOpen: Bool) throws(SystemError) {
         for place in places {
             let listener = try listener(at: place)
             let name = Place(place).name
@@ -159,7 +159,7 @@ final class Listeners: ClientListenerSource {
     }
 
     /// Whether the admin port can be opened, before the node says anything to anybody.
-    func probeAdminPorts(_ settings: NodeSettings) throws(CommandError) {
+    package func probeAdminPorts(_ settings: NodeSettings) throws(CommandError) {
         for place in [settings.adminListen, settings.metricsListen].compactMap({ $0.map(Place.admin) })
         where sockets.withLock({ $0.unused[place.name] == nil }) {
             try place.probe()
@@ -170,7 +170,7 @@ final class Listeners: ClientListenerSource {
 extension CommandError {
     /// Why the node does not start. A port may be free in a moment, and an address may come up, so a service manager tries
     /// again.
-    init(cannotStart error: SystemError) {
+    package init(cannotStart error: SystemError) {
         self.init(error.code == EADDRINUSE || error.code == EADDRNOTAVAIL ? .portTaken : .usage, "\(error)")
     }
 }
