@@ -132,7 +132,7 @@ package final class Listeners: ClientListenerSource {
         }
     }
 
-    package func adminListener(at place: AdminPlace, mode: mode_t) throws(ListenError) -> AdminListener {
+    package func adminListener(at place: AdminPlace, mode: UInt32) throws(ListenError) -> AdminListener {
         let own: Place =
             switch place {
             case .address(let address), .secured(let address): .admin(address)
