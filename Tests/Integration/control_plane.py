@@ -90,7 +90,7 @@ class ControlPlane(contextlib.ExitStack):
             f"--token-auth-file={self.directory}/tokens",
             "--authorization-mode=RBAC",
         )
-        nodes.poll("the API server", time.monotonic() + 120, lambda: self.ask("/api/v1/namespaces/default"), 0.5)
+        nodes.poll("the API server", time.monotonic() + 120, self._is_ready, 0.5)
         self._spawn(
             "kube-controller-manager",
             f"--kubeconfig={self.configuration}",
@@ -98,6 +98,12 @@ class ControlPlane(contextlib.ExitStack):
             "--leader-elect=false",
             "--secure-port=0",
         )
+
+    def _is_ready(self) -> bool:
+        # It answers requests before it is healthy, for which the controller manager waits only 10 s.
+        request = urllib.request.Request(f"{self.server}/readyz", headers={"Authorization": f"Bearer {TOKEN}"})
+        self._opener.open(request, timeout=20).close()
+        return bool(self.ask("/api/v1/namespaces/default"))
 
     def _environment(self) -> dict[str, str]:
         path = f"{PROGRAMS}:{os.environ['PATH']}"

@@ -9,6 +9,7 @@ import shutil
 import subprocess
 import tempfile
 
+import jobs
 import skips
 import support
 from documents import TOP, blocks
@@ -99,7 +100,8 @@ class ContainersTest(ClusterTest):
         subprocess.run(["tar", "-C", clean_debian(tree, []), "-cf", tree / "debian.tar", "."], check=True)
         run("podman import debian.tar localhost/debian")
         (build,), (start,) = (blocks("docs/install.md", heading) for heading in HEADINGS)
-        run(build.text)
+        with jobs.machine_network():
+            run(build.text)
         try:
             self.assertIn("n1 *", run(start.text, offline=True))
             self.assertEqual(run("podman inspect --type container -f '{{.Config.User}}' henge").strip(), "10001:10001")
