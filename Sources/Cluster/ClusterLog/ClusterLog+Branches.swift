@@ -28,6 +28,8 @@ struct Branching: Sendable {
     var majorityHeard: Instant
     /// When somebody spoke who hears no majority either and should begin the branch.
     var betterHeard = Instant(nanoseconds: 0)
+    /// When this node last waited for a voter that may have saved its store.
+    var savedVoterAwaited = Instant(nanoseconds: 0)
     /// Others that hear no majority, and when they said so.
     var lonely: [(life: Life, heard: Instant)] = []
     /// Nodes that spoke last from another branch: members may be there, with all that they have.
@@ -115,6 +117,9 @@ extension ClusterLog {
             }
         }
         guard mayBranch else { return }
+        if (appliedVoters.all + raft.newestVoters.all).contains(where: { $0 != id && savedSlices.awaits($0) }) {
+            branching.savedVoterAwaited = now
+        }
         let silence = now.milliseconds(since: branching.majorityHeard)
         guard silence * 2 >= branchMilliseconds else { return }
         if isDue {
@@ -122,7 +127,11 @@ extension ClusterLog {
                 send(.lonely(appliedIndex: appliedIndex), to: member.life.node, &effects)
             }
         }
-        guard silence >= branchMilliseconds, now.milliseconds(since: branching.betterHeard) >= 1000 else { return }
+        // A fork would void the saved stores of both sides. A voter that is back gets the usual time to answer.
+        let silentSince = max(branching.majorityHeard, branching.savedVoterAwaited)
+        guard now.milliseconds(since: silentSince) >= branchMilliseconds,
+            now.milliseconds(since: branching.betterHeard) >= 1000
+        else { return }
         branching.isOver = true
         effects.append(.separate)
     }

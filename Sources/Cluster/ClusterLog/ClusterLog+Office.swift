@@ -93,7 +93,6 @@ extension ClusterLog {
                 entries.append(.end(life, isOver: false, heirs: heirs(of: life)))
             }
         }
-        if savedSlices.expire(now: now) { mayLackCopies = true }
         if entries.isEmpty, mayLackCopies {
             let gifts = emptyStarts()
             mayLackCopies = !gifts.isEmpty

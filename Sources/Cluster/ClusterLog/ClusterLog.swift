@@ -348,6 +348,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         }
         if look.mayRun(at: now) {
             look.repeats(after: configuration.lookMilliseconds, from: now)
+            if savedSlices.expire(now: now) { mayLackCopies = true }
             lookAfterBranch(now, &effects)
             lookAfterOwnLog(now, &effects)
             lookAfterQuorum(now, &effects)

@@ -1,8 +1,9 @@
 package import ClusterCore
 
-/// After a stop of all nodes, keeps a slice from starting empty while the node that has saved it may still come back.
+/// After a stop of all nodes, keeps a slice from starting empty, and the log from forking, while a node with a saved
+/// store may still come back.
 ///
-/// The log does not record who saved its store, so a leader that saves its own assumes that the others do too. The wait
+/// The log does not record who saved its store, so a node that saves its own assumes that the others do too. The wait
 /// affects only which items survive, never which are served.
 package struct SavedSliceWait: Sendable {
     private var until: Instant?

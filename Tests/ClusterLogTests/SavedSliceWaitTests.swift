@@ -1,0 +1,45 @@
+import ClusterCore
+import Raft
+import SliceTable
+import Testing
+
+@testable import ClusterLog
+
+/// The node of a pair that has no vote starts first. A fork of the log would void both saved stores.
+@Suite struct SavedSliceWaitTests {
+    private static func at(_ seconds: UInt64) -> Instant { Instant(nanoseconds: seconds * 1_000_000_000) }
+
+    /// After how many whole seconds it forks the log, if the voter never answers.
+    ///
+    /// - Parameter voterSeenAfter: after how many seconds gossip shows the voter alive.
+    private func secondsUntilFork(waits: Bool, voterSeenAfter: UInt64? = nil) throws -> UInt64? {
+        let (own, voter) = (
+            Life(node: NodeID(high: 0, low: 1), generation: 1), Life(node: NodeID(high: 0, low: 2), generation: 1)
+        )
+        var configuration = ClusterLogConfiguration()
+        (configuration.branchMilliseconds, configuration.sliceCount) = (3000, 16)
+        let stored = ClusterLog.founding([voter.node], configuration)
+        var now = Self.at(0)
+        var log = try ClusterLog(life: own, stored: stored, configuration: configuration, now: now, randomSeed: 1)
+        if waits { log.savedSlices = SavedSliceWait(until: Self.at(30)) }
+        while now < Self.at(60) {
+            now = now.advanced(byMilliseconds: 10)
+            if now == voterSeenAfter.map(Self.at) {
+                log.update(members: [LogMember(life: own), LogMember(life: voter)], wish: .none, now: now)
+            }
+            var effects: [ClusterLogEffect] = []
+            log.advance(to: now, effects: &effects)
+            if effects.contains(.separate) { return (now.milliseconds(since: Self.at(0)) + 500) / 1000 }
+        }
+        return nil
+    }
+
+    @Test func `a node does not fork the log while it waits for a voter with a saved store`() throws {
+        #expect(try secondsUntilFork(waits: false) == 3)
+        #expect(try secondsUntilFork(waits: true) == 33)
+    }
+
+    @Test func `a voter that has come back gets the usual time to answer`() throws {
+        #expect(try secondsUntilFork(waits: true, voterSeenAfter: 5) == 8)
+    }
+}
