@@ -15,6 +15,8 @@ package enum ExitStatus: Int32, CaseIterable, Hashable, Sendable {
     case unreachable = 5
     /// `serve`: a port is taken or an address is missing, perhaps only for a moment.
     case portTaken = 6
+    /// `serve`, `gateway`: systemd is to start the next process. The shipped unit names this number.
+    case restarting = 75
     /// Waiting took too long; what was begun goes on.
     case timedOut = 124
     /// Interrupted; what was begun goes on.
@@ -31,6 +33,7 @@ package enum ExitStatus: Int32, CaseIterable, Hashable, Sendable {
         case .unreachable: "No node could be reached."
         case .portTaken:
             "For 'serve': a port is in use, an address is not up, or the name server is unreachable. A retry may succeed."
+        case .restarting: "For 'serve' and 'gateway': systemd has sent SIGUSR2, and is to start the next process."
         case .timedOut: "The --timeout expired. An operation that has started continues."
         case .interrupted: "Interrupted. An operation that has started continues."
         }

@@ -39,9 +39,8 @@ enum ManualText {
         (
             "SIGUSR2",
             """
-            Restart without closing client connections, like 'henge restart'. Under systemd, the main process exits, and \
-            an interim process serves the clients until systemd has started the next one. That is how 'systemctl \
-            restart' works.
+            Restart without closing client connections, like 'henge restart'. If systemd sends it, as for 'systemctl \
+            restart', the main process exits with 75, and an interim process serves the clients until the next one runs.
             """
         ),
     ]

@@ -151,9 +151,13 @@ const char *clinux_error_description(int number) { return strerrordesc_np(number
 static int signal_pipe[2] = {-1, -1};
 static _Atomic int signal_pipe_input = -1;
 static struct sigaction previous_action[NSIG];
+// Process ids plus one, so that 0 means that the signal has not arrived.
+static _Atomic int last_sender[NSIG];
 
-static void note_signal(int signal) {
+static void note_signal(int signal, siginfo_t *info, void *context) {
+    (void)context;
     int saved = errno;
+    atomic_store(&last_sender[signal], info->si_pid + 1);
     unsigned char number = (unsigned char)signal;
     // A full pipe holds 65,536 signals that nobody has looked at; one more says nothing new.
     ssize_t written = write(atomic_load(&signal_pipe_input), &number, 1);
@@ -175,13 +179,15 @@ int clinux_signal_pipe(void) {
 int clinux_signal_watch(int signal) {
     struct sigaction action;
     memset(&action, 0, sizeof action);
-    action.sa_handler = note_signal;
-    action.sa_flags = SA_RESTART;
+    action.sa_sigaction = note_signal;
+    action.sa_flags = SA_RESTART | SA_SIGINFO;
     sigemptyset(&action.sa_mask);
     return sigaction(signal, &action, &previous_action[signal]);
 }
 
 int clinux_signal_restore(int signal) { return sigaction(signal, &previous_action[signal], NULL); }
+
+int clinux_signal_sender(int signal) { return atomic_load(&last_sender[signal]) - 1; }
 
 int clinux_signal_ignore_pipe(void) {
     struct sigaction action;

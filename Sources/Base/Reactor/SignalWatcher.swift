@@ -25,6 +25,12 @@ package enum ProcessSignal: Hashable, Sendable, CaseIterable {
         case .user2: SIGUSR2
         }
     }
+
+    /// The process that last sent it to a `SignalWatcher`: 0 if that is outside this pid namespace, nil if none has.
+    package var lastSender: Int32? {
+        let sender = clinux_signal_sender(number)
+        return sender < 0 ? nil : sender
+    }
 }
 
 /// Turns signals into events of a loop.

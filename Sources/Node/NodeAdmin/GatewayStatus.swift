@@ -61,7 +61,7 @@ package final class GatewayStatus: GatewayObserver {
         notifier.stopping(status: "stopping")
     }
 
-    package func restartRequested() { restart.startBySignal(isBySystemd: notifier.isActive) }
+    package func restartRequested() { restart.startBySignal(isBySystemd: RestartSignal.isFromServiceManager) }
 
     package func endsAtOnce() {
         events.exitingAtOnce()

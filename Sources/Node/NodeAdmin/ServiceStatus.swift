@@ -33,8 +33,6 @@ package final class ServiceStatus: Sendable {
 
     package func stopping() { notifier.stopping(status: stopStatus) }
 
-    package var isManaged: Bool { notifier.isActive }
-
     package func restarting() { notifier.status("restarting") }
 
     /// A start or a stop is making progress. It may be called often.

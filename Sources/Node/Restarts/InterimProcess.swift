@@ -1,6 +1,7 @@
 import ClusterCore
 import Dispatch
 import Glibc
+import HengeCommands
 import Reactor
 import Synchronization
 
@@ -84,7 +85,7 @@ package final class InterimProcess: Sendable {
                 if hasExited { exit(0) }
             } else if sigismember(&pending, SIGUSR2) == 1 {
                 // The descriptor store has everything for another main process.
-                exit(0)
+                exit(ExitStatus.restarting.rawValue)
             }
         }
         return !isOverdue

@@ -11,7 +11,11 @@ package import SystemdSupport
 package struct Successor: Sendable {
     /// When the main process exits, systemd sets up the next sandbox, which would compete for the processor with the start
     /// of the interim process. Waiting as another program ends all threads and closes all sockets at once.
-    private static let exitDelay = Program(path: "/bin/sleep", arguments: ["sleep", "0.1"], environment: [:])
+    private static let exitDelay = Program(
+        path: "/bin/sh",
+        arguments: ["sh", "-c", "/bin/sleep 0.1; exit \(ExitStatus.restarting.rawValue)"],
+        environment: [:]
+    )
 
     let image: ProcessImage
     let notifier: ServiceNotifier
@@ -48,7 +52,7 @@ package struct Successor: Sendable {
                     return CommandError(.failed, "cannot pass the connections to systemd; the node will start empty")
                 }
                 if hasInterim { _ = Self.exitDelay.execute(keeping: [], parentDeathSignal: 0) }
-                _exit(0)
+                _exit(ExitStatus.restarting.rawValue)
             }
             notifier.watchdog()
             let error = image.execute(passing: bundle)

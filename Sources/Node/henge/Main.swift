@@ -19,7 +19,11 @@ enum Main {
             let image = ProcessImage()
             let predecessor = Predecessor(image)
             flags = predecessor.flags
-            start = { try await ($0.settings.isGateway ? GatewayServer.run : Server.run)($0, image, predecessor) }
+            start = { resolved in
+                try await (resolved.settings.isGateway ? GatewayServer.run : Server.run)(resolved, image, predecessor)
+                guard RestartSignal.isFromServiceManager else { return }
+                throw CommandError(.restarting, "stopped without a hot restart; systemd starts the next process")
+            }
         } else {
             start = { _ in preconditionFailure("only 'serve' and 'gateway' start a process") }
         }

@@ -39,8 +39,9 @@ final class Observer: NodeObserver {
     }
 
     func restartRequested() {
-        if service.isManaged { service.restarting() }
-        admin.withLock { $0 }?.restarts.startBySignal(isBySystemd: service.isManaged)
+        let isBySystemd = RestartSignal.isFromServiceManager
+        if isBySystemd { service.restarting() }
+        admin.withLock { $0 }?.restarts.startBySignal(isBySystemd: isBySystemd)
     }
 
     func checkpointed(_ checkpoint: StoreCheckpoint) {

@@ -96,6 +96,8 @@ int clinux_signal_pipe(void);
 // Has `signal` write its number, one byte, into the signal pipe; `clinux_signal_restore` undoes it. 0, or -1.
 int clinux_signal_watch(int signal);
 int clinux_signal_restore(int signal);
+// The process that last sent a watched signal: 0 if it is outside this pid namespace, -1 if none has.
+int clinux_signal_sender(int signal);
 // Ignores SIGPIPE. 0, or -1.
 int clinux_signal_ignore_pipe(void);
 
