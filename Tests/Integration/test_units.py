@@ -111,6 +111,47 @@ class UnitsTest(Units):
         self.assertEqual(talk.socket.recv(1), b"")
         self.assertIn("restart refused", self.inside("journalctl", "-u", "henge", "-o", "cat"))
 
+    def test_SIGUSR2_restarts_the_node_whoever_sends_it(self) -> None:
+        talk = Talk(self.served_at())
+        self.addCleanup(talk.close)
+        talk.set("key", "value")
+
+        def show(name: str) -> str:
+            return self.inside("systemctl", "show", "-P", name, "henge")
+
+        def wait_logged(words: str, count: int) -> None:
+            journal = ("journalctl", "-u", "henge", "-o", "cat")
+            nodes.poll(words, time.monotonic() + 30, lambda: self.inside(*journal).count(words) == count)
+
+        process, file = show("MainPID"), self.root / "etc/henge/henge.toml"
+        settings = file.read_text()
+        file.write_text("nonsense")
+        self.inside("kill", "-USR2", process)
+        wait_logged("restart refused", 1)
+        file.write_text(settings)
+        self.inside("kill", "-USR2", process)
+        wait_logged("serving clients", 2)
+        self.assertEqual((show("MainPID"), talk.get("key")), (process, "value"))
+
+        self.assertEqual(self.machine.run("henge", "status", "--wait", "--timeout", "30s").returncode, 0)
+        self.inside("systemctl", "kill", "--kill-whom=main", "--signal=USR2", "henge")
+        nodes.poll("the next main process", time.monotonic() + 30, lambda: show("MainPID") not in ("0", process))
+        self.wait_for("henge", "running")
+        self.assertEqual(self.machine.run("henge", "status", "--wait", "--timeout", "30s").returncode, 0)
+        self.assertEqual((talk.get("key"), show("Result")), ("value", "success"))
+
+    def test_an_upgrade_of_the_package_restarts_a_node_only_if_the_policy_allows_it(self) -> None:
+        self.served_at()
+        shutil.copy(UNITS.parent / "debian/postinst", self.root / "root")
+        policy = self.root / "usr/sbin/policy-rc.d"
+        for code, restarts in ((101, 0), (0, 1)):
+            policy.unlink(missing_ok=True)
+            policy.write_text(f'#!/bin/sh\n[ "$*" = "henge.service restart" ] && exit {code}\nexit 0\n')
+            policy.chmod(0o755)
+            said = self.inside("sh", "/root/postinst", "configure", "0.3")
+            self.assertEqual("policy-rc.d" in said, restarts == 0, said)
+            self.assertEqual(self.inside("journalctl", "-u", "henge", "-o", "cat").count("took over"), restarts)
+
     def test_the_gateway_unit_keeps_connections_through_restarts_and_a_stop_of_the_node(self) -> None:
         host = self.served_at()[0]
         unit = subprocess.run([UNITS / "gateway-unit"], capture_output=True, check=True).stdout
