@@ -1,7 +1,7 @@
 import ClusterCore
 import Glibc
 
-/// Anonymous mappings. They come zeroed, and the system commits only the pages that are touched.
+/// Anonymous mappings. They come zeroed, and the system commits only the pages that are touched. Core dumps omit them.
 ///
 /// A region of many megabytes asks for huge pages, which save a level of address translation on a random access.
 package struct MappedMemory: MemorySource {
@@ -19,6 +19,7 @@ package struct MappedMemory: MemorySource {
         guard let raw = mmap(nil, byteCount + extra, PROT_READ | PROT_WRITE, flags, -1, 0), raw != MAP_FAILED else {
             preconditionFailure("the system has no \(byteCount) bytes of address space for a shard (errno \(errno))")
         }
+        madvise(raw, byteCount + extra, MADV_DONTDUMP)
         guard isHuge else { return UnsafeMutableRawBufferPointer(start: raw, count: byteCount) }
         let skip = Self.hugePageBytes - Int(bitPattern: raw) & (Self.hugePageBytes - 1)
         munmap(raw, skip)

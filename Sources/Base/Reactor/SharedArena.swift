@@ -5,7 +5,8 @@ import Synchronization
 
 /// Equal regions of one memfd, so that the next process can map the same memory. `allocate` returns them in order.
 ///
-/// The kernel gives shared memory no huge pages by default, but `prepare` can ask for them without privileges.
+/// The kernel gives shared memory no huge pages by default, but `prepare` can ask for them without privileges. Core dumps
+/// omit the regions: they would take long to write, and hold the clients' data.
 package final class SharedArena: MemorySource {
     /// From this size on huge pages are worth their zeroing.
     private static let hugePagesFromBytes = 32 << 20
@@ -21,13 +22,23 @@ package final class SharedArena: MemorySource {
     private let regionBytes: Int
     private let stride: Int
     private let state: Mutex<(next: Int, regions: [Region])>
+    private let lacksHugePages: @Sendable (SystemError) -> Void
+    private let hasReportedHugePages = Atomic(false)
 
-    /// - Parameter inherited: the memfd of an arena of the same sizes; nil for a new one.
-    package init(regions: Int, regionBytes: Int, inherited: Int32? = nil) throws(SystemError) {
+    /// - Parameters:
+    ///   - inherited: the memfd of an arena of the same sizes; nil for a new one.
+    ///   - lacksHugePages: called once, when the kernel first refuses a huge page.
+    package init(
+        regions: Int,
+        regionBytes: Int,
+        inherited: Int32? = nil,
+        lacksHugePages: @escaping @Sendable (SystemError) -> Void = { _ in }
+    ) throws(SystemError) {
         let stride = (regionBytes + Self.hugePageBytes - 1) & -Self.hugePageBytes
         descriptor = if let inherited { inherited } else { try Self.create(bytes: regions * stride) }
         self.regionBytes = regionBytes
         self.stride = stride
+        self.lacksHugePages = lacksHugePages
         state = Mutex((0, Array(repeating: Region(), count: regions)))
     }
 
@@ -48,6 +59,12 @@ package final class SharedArena: MemorySource {
     }
 
     deinit { close(descriptor) }
+
+    /// The memory that the arena occupies, whether or not this process has touched it.
+    package var occupiedBytes: Int {
+        var status = stat()
+        return fstat(descriptor, &status) == 0 ? Int(status.st_blocks) * 512 : 0
+    }
 
     package func allocate(byteCount: Int) -> UnsafeMutableRawBufferPointer {
         precondition(byteCount <= regionBytes, "\(byteCount) bytes in a region of \(regionBytes)")
@@ -82,18 +99,19 @@ package final class SharedArena: MemorySource {
     /// Backs the start of an allocated region with huge pages. Each new one takes a fraction of a millisecond.
     package func prepare(_ index: Int, bytes: Int) {
         guard regionBytes >= Self.hugePagesFromBytes else { return }
-        var isDone = false
+        var (isDone, code) = (false, Int32(0))
         while !isDone {
             isDone = state.withLock { state in
                 let region = state.regions[index]
                 guard let address = region.address, region.preparedBytes < bytes,
                     region.preparedBytes + Self.hugePageBytes <= regionBytes
                 else { return true }
-                // Without huge pages the memory works all the same.
-                _ = clinux_collapse_huge_page(UnsafeMutableRawPointer(bitPattern: address + UInt(region.preparedBytes)))
+                let page = UnsafeMutableRawPointer(bitPattern: address + UInt(region.preparedBytes))
+                code = clinux_collapse_huge_page(page) == 0 ? 0 : errno
                 state.regions[index].preparedBytes += Self.hugePageBytes
                 return false
             }
+            noteCollapse(code)
         }
     }
 
@@ -101,8 +119,16 @@ package final class SharedArena: MemorySource {
     package func prepare(_ part: UnsafeMutableRawBufferPointer) {
         guard regionBytes >= Self.hugePagesFromBytes, let start = part.baseAddress else { return }
         for page in 0..<(part.count / Self.hugePageBytes) {
-            _ = clinux_collapse_huge_page(start + page * Self.hugePageBytes)
+            noteCollapse(clinux_collapse_huge_page(start + page * Self.hugePageBytes) == 0 ? 0 : errno)
         }
+    }
+
+    /// The memory works without huge pages too. `EAGAIN` and `EBUSY` concern only one page at one moment.
+    private func noteCollapse(_ code: Int32) {
+        guard ![0, EAGAIN, EBUSY].contains(code), !hasReportedHugePages.exchange(true, ordering: .relaxed) else {
+            return
+        }
+        lacksHugePages(SystemError(.other("get a huge page with MADV_COLLAPSE"), code))
     }
 
     /// Returns all memory to the kernel. No region may be in use.
@@ -121,6 +147,7 @@ package final class SharedArena: MemorySource {
         precondition(mapped == start, "cannot map \(stride) bytes of shared memory (errno \(errno))")
         munmap(room, skip)
         if skip < extra { munmap(start + stride, extra - skip) }
+        madvise(start, stride, MADV_DONTDUMP)
         if regionBytes >= Self.hugePagesFromBytes { madvise(start, stride, MADV_HUGEPAGE) }
         return start
     }

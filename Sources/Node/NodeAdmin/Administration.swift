@@ -5,7 +5,7 @@ import ClusterCore
 import Membership
 package import NodeRuntime
 import PeerProtocol
-import Reactor
+package import Reactor
 import Release
 package import Restarts
 import Sealing
@@ -23,6 +23,7 @@ package final class Administration: NodeAdministration {
     let nodeSettings: NodeSettings
     let others: MemberReports
     private let writer: LogWriter
+    private let arena: SharedArena?
     private let allowedBytes = NodeSettings(host: .current(environment: [:])).memoryBytesUnthrottled
     private let running: RunningSettings
     private let restarts: RestartTasks
@@ -41,12 +42,14 @@ package final class Administration: NodeAdministration {
         settings: NodeSettings,
         running: RunningSettings,
         restarts: RestartTasks,
+        arena: SharedArena?,
         writer: LogWriter
     ) {
         self.restarts = restarts
         self.node = node
         self.nodeSettings = settings
         self.running = running
+        self.arena = arena
         self.writer = writer
         others = MemberReports(node: node)
         recorder = FiguresRecorder(node: node, name: settings.name, separator: settings.prefixSeparator)
@@ -413,7 +416,8 @@ package final class Administration: NodeAdministration {
             condition,
             node.shared,
             settingsHash: running.comparedHash,
-            allowedBytes: allowedBytes
+            allowedBytes: allowedBytes,
+            storeBytes: arena?.occupiedBytes ?? 0
         )
     }
 

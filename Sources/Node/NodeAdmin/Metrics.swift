@@ -3,7 +3,6 @@ import CacheNode
 import CacheStore
 import ClusterControl
 import ClusterCore
-import Glibc
 import Membership
 import NodeRuntime
 import PeerProtocol
@@ -17,12 +16,14 @@ enum Metrics {
     /// - Parameters:
     ///   - settingsHash: of the settings that should be equal on all nodes.
     ///   - allowedBytes: the memory that the process may have.
+    ///   - storeBytes: what the store's shared memory occupies.
     static func text(
         _ snapshot: ClusterSnapshot,
         _ condition: ClusterCondition?,
         _ shared: SharedState,
         settingsHash: UInt64,
-        allowedBytes: Int
+        allowedBytes: Int,
+        storeBytes: Int
     ) -> String {
         var snapshot = snapshot
         var page = Page()
@@ -53,7 +54,7 @@ enum Metrics {
         peers(snapshot.members.filter { !$0.isOwn }, shared, &page)
         task(snapshot.ownDrain, &page)
         gateways(shared.gateways.figures, facts.commands, &page)
-        process(allowedBytes: allowedBytes, &page)
+        process(allowedBytes: allowedBytes, storeBytes: storeBytes, &page)
         page.family("henge_node_info", "gauge", "Always 1. The labels give the names of the cluster and of this node.")
         page.sample(
             "henge_node_info",
@@ -300,7 +301,7 @@ enum Metrics {
         page.sample("henge_task_progress_ratio", [], task.map { Double($0.done) / Double(max(1, $0.total)) } ?? 0)
     }
 
-    static func process(allowedBytes: Int, _ page: inout Page) {
+    static func process(allowedBytes: Int, storeBytes: Int = 0, _ page: inout Page) {
         page.family("henge_clock_seconds", "gauge", "Wall-clock time of this node, in seconds since the Unix epoch.")
         page.sample("henge_clock_seconds", [], seconds(microseconds: SystemClock.read().unixMilliseconds * 1000))
         page.gauge(
@@ -308,15 +309,11 @@ enum Metrics {
             "Memory available to the process, in bytes: the machine's memory, or the cgroup limit if that is lower.",
             UInt64(allowedBytes)
         )
-        // proc_pid_statm(5): the second number, in pages.
-        let numbers = String(decoding: (try? WholeFile.read("/proc/self/statm")) ?? [], as: UTF8.self).split(
-            separator: " "
-        )
-        guard let pages = numbers.dropFirst().first.flatMap({ UInt64($0) }) else { return }
+        guard let resident = ResidentMemory.bytes(storeBytes: storeBytes) else { return }
         page.gauge(
             "process_resident_memory_bytes",
-            "Resident memory of the process, in bytes.",
-            pages * UInt64(sysconf(Int32(_SC_PAGESIZE)))
+            "Resident memory of the process, including its whole store, in bytes.",
+            UInt64(resident)
         )
     }
 

@@ -67,9 +67,9 @@ package final class StoreMemory: Sendable {
         do throws(Refusal) {
             let file = try SavedStore(in: settings.dataDirectory).take()
             defer { if let file { close(file) } }
-            if let manifest, manifest.store != nil { return try inherit(manifest, settings, after: last) }
+            if let manifest, manifest.store != nil { return try inherit(manifest, settings, after: last, logger) }
             if let file {
-                let opened = try load(file, settings, after: last, progress: progress)
+                let opened = try load(file, settings, after: last, logger, progress: progress)
                 logger.notice("loaded the saved store")
                 return opened
             }
@@ -80,7 +80,7 @@ package final class StoreMemory: Sendable {
         }
         let shardCount = newShardCount(settings)
         do throws(SystemError) {
-            return Opened(shardCount: shardCount, arena: try arena(shardCount: shardCount, settings))
+            return Opened(shardCount: shardCount, arena: try arena(shardCount: shardCount, settings, logger))
         } catch {
             logger.warning("the items of this node will not survive a restart", metadata: ["reason": "\(error)"])
             return Opened(shardCount: shardCount)
@@ -90,15 +90,23 @@ package final class StoreMemory: Sendable {
     private static func arena(
         shardCount: Int,
         _ settings: NodeSettings,
+        _ logger: Logger,
         inherited: Int32? = nil
     ) throws(SystemError) -> SharedArena {
-        try SharedArena(regions: shardCount, regionBytes: settings.memoryBytes / shardCount, inherited: inherited)
+        try SharedArena(regions: shardCount, regionBytes: settings.memoryBytes / shardCount, inherited: inherited) {
+            error in
+            logger.notice(
+                "the store may lack huge pages, which makes requests slower; they need Linux 6.1 and free memory",
+                metadata: ["reason": "\(error)"]
+            )
+        }
     }
 
     private static func inherit(
         _ manifest: RestartManifest,
         _ settings: NodeSettings,
-        after last: Life?
+        after last: Life?,
+        _ logger: Logger
     ) throws(Refusal) -> Opened {
         guard let store = manifest.store else { preconditionFailure("the manifest has no store") }
         let validUntil = try check(
@@ -114,7 +122,7 @@ package final class StoreMemory: Sendable {
             else { preconditionFailure("cannot read the previous process's checkpoint of the format \(store.format)") }
             return checkpoint
         }
-        let arena = try? arena(shardCount: store.shardCount, settings, inherited: store.arena)
+        let arena = try? arena(shardCount: store.shardCount, settings, logger, inherited: store.arena)
         return Opened(shardCount: store.shardCount, arena: arena, kept: kept)
     }
 
@@ -122,6 +130,7 @@ package final class StoreMemory: Sendable {
         _ file: Int32,
         _ settings: NodeSettings,
         after last: Life?,
+        _ logger: Logger,
         progress: () -> Void
     ) throws(Refusal) -> Opened {
         let header = try SavedStore.readHeader(from: file)
@@ -140,7 +149,7 @@ package final class StoreMemory: Sendable {
         }
         let memory: SharedArena
         do throws(SystemError) {
-            memory = try arena(shardCount: header.shardCount, settings)
+            memory = try arena(shardCount: header.shardCount, settings, logger)
         } catch {
             throw Refusal(description: "\(error)")
         }

@@ -131,6 +131,7 @@ enum Server {
             settings: settings,
             running: running,
             restarts: restarts,
+            arena: memory.arena,
             writer: writer
         )
         observer.answers(
