@@ -202,8 +202,8 @@ let package = Package(
             "Node/Restarts",
             [
                 "AdminServer", "CacheNode", "ClusterControl", "ClusterCore", "HengeCommands", "Membership",
-                "NodeRuntime", "PeerProtocol", "Persistence", "Reactor", "Sealing", "Settings", "Startup",
-                "SystemdSupport", logging,
+                "NodeRuntime", "PeerProtocol", "Persistence", "Reactor", "Settings", "Startup", "SystemdSupport",
+                logging,
             ]
         ),
         shell(
@@ -287,6 +287,13 @@ let package = Package(
         tests("RaftTests", ["ClusterCore", "Raft", "RaftSimulation"]),
         tests("ReactorTests", ["ClusterCore", "Reactor"]),
         tests("SealingTests", ["ClusterCore", "Membership", "Sealing"]),
+        tests(
+            "ServerTests",
+            [
+                "AdminServer", "CacheNode", "ClusterControl", "ClusterCore", "HengeCommands", "Membership", "NodeAdmin",
+                "NodeRuntime", "Persistence", "Reactor", "Restarts", "Sealing", "Settings", "Startup", logging,
+            ]
+        ),
         tests("SettingsTests", ["ClusterCore", "Settings"]),
         tests("SimulationSupportTests", ["ClusterCore", "SimulationSupport"]),
         tests(

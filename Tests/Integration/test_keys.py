@@ -308,6 +308,22 @@ class KeysTest(ClusterTest):
         cluster.wait_settled()
         self.assertIn("the key in --cluster-key-file is not in the node's keyring", cluster.node("n2").log.read_text())
 
+    def test_a_node_that_has_never_joined_uses_its_corrected_key_file(self) -> None:
+        cluster = self.sealed(2, start=False)
+        first, new = cluster.nodes
+        first.seeds = new.seeds = first.cluster_address
+        cluster.start("n1")
+        right = pathlib.Path(self.key).read_text()
+        cluster.wait_ready(["n1"])
+        pathlib.Path(self.key).write_text(pathlib.Path(self.key_file()).read_text())
+        cluster.start("n2")
+        nodes.poll("a refusal", time.monotonic() + 20, lambda: self.refused(cluster, "n1", "packet"))
+        self.assertEqual(cluster.stop("n2"), 0)
+        pathlib.Path(self.key).write_text(right)
+        cluster.start("n2")
+        nodes.poll("the join", time.monotonic() + 30, lambda: len(cluster.status("n2")["members"]) == 2)
+        self.assertIn("has never joined a cluster", new.log.read_text())
+
     def test_an_operators_mistakes_are_named(self) -> None:
         cluster = self.sealed(1)
         key = self.keyring(cluster, "list")["keys"][0]

@@ -51,8 +51,8 @@ class ProcessTest(ClusterTest):
                 node = cluster.nodes[0]
                 taken = getattr(node, which)
                 with socket.create_server(taken):
-                    node.data.mkdir(parents=True)
                     self.assert_one_line_and(6, self.serve(*cluster.command(node)[2:]), str(taken[1]))
+                self.assertFalse(node.data.exists())
 
     def test_memory_that_the_machine_does_not_have_is_one_line_and_exit_2(self) -> None:
         self.assert_one_line_and_2(self.serve("--memory", "999GiB"), "memory 999GiB", "MiB that this machine")

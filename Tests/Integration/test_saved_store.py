@@ -8,6 +8,8 @@ import socket
 import stat
 import time
 
+import support
+import test_formats
 from harness import load, nodes, ports
 from harness.nodes import Cluster
 from support import ClusterTest
@@ -106,6 +108,39 @@ class SavedStoreTest(ClusterTest):
             (outlive, "older than store.saved-lifetime"),
         ):
             self.assertRegex(restart_with(change), f"(?s)^EN .*starting empty.*{words}")
+
+    def test_a_start_that_fails_changes_no_file_and_keeps_the_saved_store(self) -> None:
+        cluster = self.cluster(1, arguments=SAVING)
+        node, junk = cluster.node("n1"), cluster.directory / "junk"
+        self.assertEqual(self.ask(cluster, "ms key 1\r\nx"), "HD")
+        self.stop_all(cluster)
+        before, command = test_formats.files(node), cluster.command(node)[2:]
+        for port in (node.client, node.cluster, node.admin):
+            with socket.create_server(port):
+                self.assert_one_line_and(6, self.serve(*command), str(port[1]))
+        junk.write_text("junk\n")
+        junk.chmod(0o600)
+        for flag in ("--admin-socket", "--unix-socket", "--users-file", "--tokens-file", "--cluster-key-file"):
+            done = self.serve(*command, flag, str(junk))
+            self.assertEqual((done.returncode, str(junk) in done.stderr), (2, True), done.stderr)
+        self.assertEqual((test_formats.files(node), list(node.data.glob("*.sock"))), (before, []))
+        self.start_all(cluster)
+        self.assertEqual(self.ask(cluster, "mg key"), "HD")
+
+    @support.long
+    def test_a_pair_keeps_its_items_if_one_node_starts_long_before_the_other(self) -> None:
+        cluster = self.cluster(2, arguments=SAVING)
+        checker, keys = self.filled(cluster, 1_000)
+        # The node that stops first passes on its vote, and has no quorum when it starts first.
+        for first, second in (("n1", "n2"), ("n2", "n1")):
+            self.assertEqual((cluster.stop(first), cluster.stop(second)), (0, 0))
+            cluster.start(first)
+            # The delay is the fault: it is longer than a node waits for a quorum.
+            time.sleep(5)
+            cluster.start(second)
+            cluster.wait_ready()
+            cluster.wait_settled()
+            self.assert_all_there(cluster, checker, keys)
 
     def test_a_failed_write_does_not_block_the_stop(self) -> None:
         cluster = self.cluster(1, arguments=SAVING)

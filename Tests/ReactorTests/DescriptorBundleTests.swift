@@ -26,6 +26,21 @@ import Testing
         #expect(try other.peek() == nil)
     }
 
+    @Test func `a bundle takes as many descriptors as its capacity says, and no more`() throws {
+        #expect(try DescriptorBundle.capacity(upTo: 300) == 300)
+        let capacity = try DescriptorBundle.capacity(upTo: .max)
+        let file = try [UInt8(1)].withUnsafeBytes { try MemoryFile.create(named: "sample", $0) }
+        defer { close(file) }
+        func fits(_ count: Int) throws -> Bool {
+            let (bundle, sender) = try DescriptorBundle.make()
+            defer { for socket in [bundle.socket, sender.socket] { close(socket) } }
+            let descriptors = Array(repeating: file, count: count)
+            return [UInt8(1)].withUnsafeBytes { (try? sender.send($0, descriptors: descriptors)) != nil }
+        }
+        let results = [try fits(capacity), try fits(capacity + 1)]
+        #expect(results == [true, false])
+    }
+
     @Test func `a bundle can be filled again, and outlasts a sender with unread input`() throws {
         let (bundle, sender) = try DescriptorBundle.make()
         defer { bundle.discard() }

@@ -256,7 +256,7 @@ import Testing
         defer { [first, second].forEach(Socket.close) }
         let file = open("/dev/null", O_RDONLY | O_CLOEXEC)
         let null = Handler { _ in }
-        #expect(throws: SystemError(.other("watch descriptor \(file)"), EPERM)) {
+        #expect(throws: SystemError(.watch(file), EPERM)) {
             try loop.add(file, interest: .readable, handler: null)
         }
         Socket.close(file)

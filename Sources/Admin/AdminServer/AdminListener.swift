@@ -8,15 +8,19 @@ private import struct Reactor.SystemError
 /// The port could not be opened.
 package struct ListenError: Error, Hashable, Sendable, CustomStringConvertible {
     package let description: String
+    /// The error number, if a system call failed.
+    package var code: Int32?
 }
 
 extension ListenError {
     init(_ error: any Error, at place: AdminPlace) {
         if let error = error as? SystemError {
             description = "\(error)"
+            code = error.code
         } else {
             let reason = (error as? IOError).map { String(cString: strerror($0.errnoCode)) } ?? "\(error)"
             description = "cannot listen on \(place) for the admin port: \(reason)"
+            code = (error as? IOError)?.errnoCode
         }
     }
 }

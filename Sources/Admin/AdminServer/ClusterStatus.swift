@@ -332,6 +332,8 @@ package struct TaskReport: Codable, Hashable, Sendable {
     package var secondsLeft: Int?
     /// What a running restart is doing, in words.
     package var step: String?
+    /// The node's admin addresses after a restart that changes them, as `AdminPlace` reads them.
+    package var adminAddresses: [String]?
 
     package static let restartKind = "restart"
 

@@ -47,7 +47,7 @@ struct Restart: ContextCommand {
         while task.state == .running, !detach {
             try await Task.sleep(for: .milliseconds(min(context.pollMilliseconds, Self.pollMilliseconds)))
             // A node does not answer while its program is replaced.
-            if let newer = try? await asked.tasks().tasks.first(where: { $0.id == task.id }) {
+            if let newer = await Self.news(of: task, from: asked) {
                 if newer != task { try show(newer, in: context) }
                 (task, lastSeen) = (newer, .now)
             } else if lastSeen.duration(to: .now) > .seconds(Self.silenceSecondsMax) {
@@ -69,6 +69,36 @@ struct Restart: ContextCommand {
             context.output("✔ \(all ? "all nodes" : PlainText.safe(task.node)) restarted in \(seconds) s\n")
         }
         return .done
+    }
+
+    /// The task's present state, also from an admin address that the restart has moved.
+    private static func news(of task: TaskReport, from asked: AdminClient) async -> TaskReport? {
+        for place in [asked.place] + places(task.adminAddresses ?? [], after: asked.place) {
+            if let newer = try? await asked.at(place).tasks().tasks.first(where: { $0.id == task.id }) { return newer }
+        }
+        return nil
+    }
+
+    /// Where to look for a node that was reached at `old`. Its host comes first, because a certificate may name only that.
+    static func places(_ addresses: [String], after old: AdminPlace) -> [AdminPlace] {
+        var places = addresses.compactMap { AdminPlace($0, defaultPort: nil) }
+        let host: String
+        switch old {
+        case .socket: return places
+        case .address(let address): host = address.host
+        case .secured(let address):
+            host = address.host
+            // The token must not travel unencrypted.
+            places.removeAll { if case .address = $0 { true } else { false } }
+        }
+        let atOldHost: [AdminPlace] = places.compactMap { place in
+            switch place {
+            case .socket: return nil
+            case .address(let address): return .address(HostAndPort(host: host, port: address.port))
+            case .secured(let address): return .secured(HostAndPort(host: host, port: address.port))
+            }
+        }
+        return atOldHost + places.filter { !atOldHost.contains($0) }
     }
 
     private func show(_ task: TaskReport, in context: CommandContext) throws(CommandError) {

@@ -82,7 +82,7 @@ package struct NodeSettings: Hashable, Sendable {
     package var clusterName = "henge"
 
     /// The file with the cluster key, 32 bytes in base64: whoever has it is a member. Nil: nodes talk in the clear, and
-    /// on loopback only unless `isInsecure`. It counts at the first start; from then on the data directory has the keys.
+    /// on loopback only unless `isInsecure`. It counts until the node has joined; then the data directory has the keys.
     package var clusterKeyFile: String?
     /// The file with the keys of the gateways that may connect, the same on all nodes.
     package var gatewaysFile: String?

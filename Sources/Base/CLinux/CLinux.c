@@ -225,12 +225,12 @@ int clinux_send_descriptors(int socket, const int *descriptors, int count) {
     return sendmsg(socket, &message, MSG_DONTWAIT | MSG_NOSIGNAL) == 1 ? 0 : -1;
 }
 
-int clinux_peek_descriptors(int socket, int *descriptors) {
+int clinux_receive_descriptors(int socket, int *descriptors, int peeks) {
     union descriptor_room room;
     char byte;
     struct iovec part = {&byte, 1};
     struct msghdr message = {.msg_iov = &part, .msg_iovlen = 1, .msg_control = room.bytes, .msg_controllen = sizeof room};
-    long received = recvmsg(socket, &message, MSG_PEEK | MSG_DONTWAIT | MSG_CMSG_CLOEXEC);
+    long received = recvmsg(socket, &message, (peeks ? MSG_PEEK : 0) | MSG_DONTWAIT | MSG_CMSG_CLOEXEC);
     if (received <= 0) return received == 0 || errno == EAGAIN ? 0 : -1;
     struct cmsghdr *header = CMSG_FIRSTHDR(&message);
     int count = header == NULL || header->cmsg_type != SCM_RIGHTS ? 0 : (header->cmsg_len - CMSG_LEN(0)) / sizeof(int);

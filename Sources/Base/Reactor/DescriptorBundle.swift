@@ -1,7 +1,7 @@
 import CLinux
 import Glibc
 
-/// Bytes and any number of descriptors, queued in a unix socket. The socket is all that has to be passed to the next process.
+/// Bytes and many descriptors, queued in a unix socket. The socket is all that has to be passed to the next process.
 ///
 /// systemd's descriptor store would take each descriptor separately, but that takes 0.7 s for a thousand.
 package struct DescriptorBundle: Sendable {
@@ -25,6 +25,9 @@ package struct DescriptorBundle: Sendable {
         }
     }
 
+    /// Each message takes about 768 bytes of the send buffer. The kernel lowers this to `net.core.wmem_max`.
+    private static let sendBufferBytes: Int32 = 4 << 20
+
     package let socket: Int32
 
     package init(socket: Int32) { self.socket = socket }
@@ -35,16 +38,50 @@ package struct DescriptorBundle: Sendable {
         guard socketpair(AF_UNIX, Int32(SOCK_SEQPACKET.rawValue | SOCK_CLOEXEC.rawValue), 0, &pair) == 0 else {
             throw .last(.other("create a socket for the next process"))
         }
+        _ = set(SO_SNDBUF, to: sendBufferBytes, on: pair[1])
         return (DescriptorBundle(socket: pair[0]), Sender(socket: pair[1]))
     }
 
-    /// Opens the content and leaves it in the bundle, so that a process that fails early loses nothing. Nil if it is empty.
+    /// How many of `wanted` descriptors a bundle can take now. The send buffer and the user's limit on descriptors in
+    /// transit decide that, so it fills one to find out.
+    package static func capacity(upTo wanted: Int) throws(SystemError) -> Int {
+        let (bundle, sender) = try make()
+        defer { for socket in [bundle.socket, sender.socket] { close(socket) } }
+        let file = try MemoryFile.create(named: "henge-trial", UnsafeRawBufferPointer(start: nil, count: 0))
+        defer { close(file) }
+        let part = [Int32](repeating: file, count: Int(CLINUX_DESCRIPTORS_MAX))
+        // The file with the bytes takes one place.
+        var count = -1
+        while count < wanted, clinux_send_descriptors(sender.socket, part, Int32(part.count)) == 0 {
+            count += part.count
+        }
+        guard count >= 0 else { throw .last(.other("pass descriptors to the next process")) }
+        return min(count, wanted)
+    }
+
+    /// Whether the kernel can peek at one message after the other. gVisor accepts `SO_PEEK_OFF` and ignores it.
+    private static var canPeekInOrder: Bool {
+        guard let (bundle, sender) = try? make() else { return false }
+        defer { for socket in [bundle.socket, sender.socket] { close(socket) } }
+        let numbers: [UInt8] = [1, 2]
+        for number in numbers { _ = write(sender.socket, [number], 1) }
+        return set(SO_PEEK_OFF, to: 0, on: bundle.socket)
+            && numbers.allSatisfy { number in
+                var byte: UInt8 = 0
+                return recv(bundle.socket, &byte, 1, Int32(MSG_PEEK | MSG_DONTWAIT)) == 1 && byte == number
+            }
+    }
+
+    private static func set(_ option: Int32, to value: Int32, on socket: Int32) -> Bool {
+        var value = value
+        return setsockopt(socket, SOL_SOCKET, option, &value, socklen_t(MemoryLayout<Int32>.size)) == 0
+    }
+
+    /// Opens the content; nil if there is none. Where the kernel allows it, the content stays in the bundle, so that a
+    /// process that fails early loses nothing.
     package func peek() throws(SystemError) -> (bytes: [UInt8], descriptors: [Int32])? {
         let operation = SystemError.Operation.other("receive the descriptors of the previous process")
-        var offset: Int32 = 0
-        guard setsockopt(socket, SOL_SOCKET, SO_PEEK_OFF, &offset, socklen_t(MemoryLayout<Int32>.size)) == 0 else {
-            throw .last(operation)
-        }
+        let peeks = Self.canPeekInOrder && Self.set(SO_PEEK_OFF, to: 0, on: socket)
         // A sender that was closed with unread input leaves ECONNRESET behind. Reading the error clears it.
         var (code, length) = (Int32(0), socklen_t(MemoryLayout<Int32>.size))
         getsockopt(socket, SOL_SOCKET, SO_ERROR, &code, &length)
@@ -52,7 +89,7 @@ package struct DescriptorBundle: Sendable {
         var part = [Int32](repeating: -1, count: Int(CLINUX_DESCRIPTORS_MAX))
         var count: Int32
         repeat {
-            count = clinux_peek_descriptors(socket, &part)
+            count = clinux_receive_descriptors(socket, &part, peeks ? 1 : 0)
             all += part.prefix(Int(max(0, count)))
         } while count > 0
         if count == 0, all.isEmpty { return nil }

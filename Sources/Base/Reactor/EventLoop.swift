@@ -105,7 +105,7 @@ public final class EventLoop {
         guard epoll >= 0 else { throw .last(.other("create an event loop")) }
         // Edge-triggered: each write to the eventfd is an event of its own, and nobody has to read it.
         guard clinux_epoll_add_edge(epoll, waker.descriptor, Self.wakerToken) == 0 else {
-            let error = SystemError.last(.other("watch an event loop's eventfd"))
+            let error = SystemError.last(.watch(waker.descriptor))
             Glibc.close(epoll)
             throw error
         }
@@ -175,7 +175,7 @@ public final class EventLoop {
         let index = freeSlot()
         let registration = Registration(slot: index, generation: slots[index].generation)
         guard clinux_epoll_add(epoll, descriptor, interest.rawValue, registration.token) == 0 else {
-            throw .last(.other("watch descriptor \(descriptor)"))
+            throw .last(.watch(descriptor))
         }
         firstFree = slots[index].nextFree
         slots[index].handler = .passRetained(handler)

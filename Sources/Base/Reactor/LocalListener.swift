@@ -17,10 +17,9 @@ package struct LocalListener: Sendable {
     /// - Parameter mode: who may connect, as permissions of a file: whoever may write to it.
     package init(path: String, mode: mode_t, backlog: Int32 = Socket.backlogDefault) throws(SystemError) {
         let operation = SystemError.Operation.listenLocally(path)
-        guard path.utf8.count <= Self.pathBytesMax else { throw SystemError(operation, ENAMETOOLONG) }
+        try Self.check(path: path)
         var status = stat()
         if lstat(path, &status) == 0 {
-            guard status.st_mode & S_IFMT == S_IFSOCK else { throw SystemError(operation, EEXIST) }
             guard try !Self.isInUse(path, operation) else { throw SystemError(operation, EADDRINUSE) }
             guard unlink(path) == 0 || errno == ENOENT else { throw .last(operation) }
         }
@@ -43,6 +42,30 @@ package struct LocalListener: Sendable {
         self.path = path
         device = status.st_dev
         number = status.st_ino
+    }
+
+    /// Throws if the path is too long, another kind of file is there, or its directory is missing. Changes nothing.
+    package static func check(path: String) throws(SystemError) {
+        let operation = SystemError.Operation.listenLocally(path)
+        guard path.utf8.count <= pathBytesMax else { throw SystemError(operation, ENAMETOOLONG) }
+        var status = stat()
+        if lstat(path, &status) == 0 {
+            guard status.st_mode & S_IFMT == S_IFSOCK else { throw SystemError(operation, EEXIST) }
+        } else if let slash = path.lastIndex(of: "/"), stat(String(path[...slash]), &status) != 0 {
+            throw .last(operation)
+        }
+    }
+
+    /// The path of the listener that accepted a connection; nil if it is not a unix socket.
+    package static func path(ofConnection descriptor: Int32) -> String? {
+        var (address, length) = (sockaddr_un(), socklen_t(MemoryLayout<sockaddr_un>.size))
+        let result = withUnsafeMutablePointer(to: &address) { pointer in
+            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { getsockname(descriptor, $0, &length) }
+        }
+        guard result == 0, address.sun_family == sa_family_t(AF_UNIX) else { return nil }
+        return withUnsafeBytes(of: &address.sun_path) { bytes in
+            String(decoding: bytes.prefix(while: { $0 != 0 }), as: UTF8.self)
+        }
     }
 
     /// Continues with a listener of the previous process.

@@ -20,6 +20,8 @@ public struct SystemError: Error, Hashable, Sendable {
         case accept
         /// Finding out which address of this host packets to an address come from.
         case findRoute(Endpoint)
+        /// Adding a descriptor to an event loop.
+        case watch(Int32)
         /// Starting a thread of that name.
         case startThread(String)
         /// Anything else, as a phrase that follows "cannot": `create an event loop`.
@@ -77,7 +79,8 @@ extension SystemError: CustomStringConvertible {
         case (.connect, ETIMEDOUT), (.connect, EHOSTUNREACH), (.connect, ENETUNREACH), (.findRoute, ENETUNREACH):
             "check the route and the firewall between the two hosts"
         case (.startThread, EAGAIN): "raise the thread limit (TasksMax, ulimit -u)"
-        case (.other, ENOSPC): "raise the epoll watch limit (sysctl fs.epoll.max_user_watches)"
+        case (.watch, ENOSPC): "raise the epoll watch limit (sysctl fs.epoll.max_user_watches)"
+        case (_, ENOSPC), (_, EDQUOT): "free space on that file system"
         default: nil
         }
     }
@@ -93,6 +96,7 @@ extension SystemError.Operation: CustomStringConvertible {
         case .connect(let endpoint): "connect to \(endpoint)"
         case .accept: "accept a connection"
         case .findRoute(let endpoint): "find the local address for the route to \(endpoint)"
+        case .watch(let descriptor): "watch descriptor \(descriptor)"
         case .startThread(let name): "start the thread \(name)"
         case .other(let phrase): phrase
         }

@@ -44,7 +44,9 @@ package enum WholeFile {
             _ = fchmod(descriptor, status.st_mode & 0o777)
         }
         guard write(bytes, to: descriptor), fsync(descriptor) == 0, rename(beside, path) == 0 else {
-            throw .last(operation)
+            let error = SystemError.last(operation)
+            unlink(beside)
+            throw error
         }
         let slash = path.lastIndex(of: "/")
         try sync(slash.map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? ".", operation)

@@ -1,6 +1,6 @@
 import ClusterCore
 import FoundationEssentials
-package import HengeCommands
+import HengeCommands
 import Reactor
 import Synchronization
 
@@ -8,7 +8,7 @@ import Synchronization
 ///
 /// A change never waits for the disk, so the control thread may make it. Any queue may save: saves run one at a time,
 /// and each writes the newest value.
-package final class IdentityFile: Sendable {
+final class IdentityFile: Sendable {
     private static let name = "node.json"
 
     private let path: String
@@ -17,7 +17,7 @@ package final class IdentityFile: Sendable {
     private let saved: Mutex<NodeIdentity?>
 
     /// The stored identity; nil if there is no file.
-    package static func read(in directory: String) throws(CommandError) -> NodeIdentity? {
+    static func read(in directory: String) throws(CommandError) -> NodeIdentity? {
         let path = directory + "/" + name
         guard let bytes = try DataDirectory.contents(of: path) else { return nil }
         do {

@@ -1,10 +1,10 @@
 import Glibc
-package import HengeCommands
+import HengeCommands
 import Reactor
-package import Sealing
+import Sealing
 
 /// The cluster keys in a node's data directory; readable by its user only.
-package enum KeyRingFile {
+enum KeyRingFile {
     private static let name = "keyring"
 
     static func save(_ encoded: [UInt8], in directory: String) throws(SystemError) {
@@ -18,7 +18,7 @@ package enum KeyRingFile {
     }
 
     /// The keys of an earlier start; nil where there are none.
-    package static func load(from directory: String) throws(CommandError) -> KeyRing? {
+    static func load(from directory: String) throws(CommandError) -> KeyRing? {
         let path = directory + "/" + name
         guard let bytes = try DataDirectory.contents(of: path) else { return nil }
         if let found = bytes.first, found > KeyRing.version {

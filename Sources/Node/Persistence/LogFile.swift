@@ -1,14 +1,14 @@
 import ClusterLog
 import Glibc
-package import HengeCommands
-package import Raft
+import HengeCommands
+import Raft
 import Reactor
 import Synchronization
 
 /// The cluster log in a node's data directory (`LogJournal`).
-package final class LogFile: Sendable {
+final class LogFile: Sendable {
     /// What a start finds.
-    package enum Contents {
+    enum Contents {
         case missing
         /// The node may have voted by it, so it must not vote again under the same id.
         case damaged
@@ -37,7 +37,7 @@ package final class LogFile: Sendable {
     /// Reads the directory's log and changes nothing. Throws if it cannot be read or has a newer format.
     ///
     /// - Parameter wasRead: see `ClusterLog.checkFormat`.
-    package static func read(in directory: String, wasRead: Bool = false) throws(CommandError) -> Contents {
+    static func read(in directory: String, wasRead: Bool = false) throws(CommandError) -> Contents {
         let path = directory + "/" + name
         guard let bytes = try DataDirectory.contents(of: path) else { return .missing }
         let decoded = bytes.withUnsafeBytes { bytes in
@@ -66,6 +66,12 @@ package final class LogFile: Sendable {
                 )
             }
         }
+    }
+
+    /// Throws if there is a log that this process may not write to.
+    static func requireWritable(in directory: String) throws(SystemError) {
+        let path = directory + "/" + name
+        guard access(path, W_OK) == 0 || errno == ENOENT else { throw .last(.other("write \(path)")) }
     }
 
     /// Keeps a damaged log for diagnosis, in place of an earlier one.

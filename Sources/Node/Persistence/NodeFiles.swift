@@ -5,7 +5,7 @@ package import HengeCommands
 package import Logging
 import NodeRuntime
 package import Raft
-import Reactor
+package import Reactor
 package import Sealing
 
 /// A node's files (identity, cluster log and keyring) and the queues that write them.
@@ -18,49 +18,27 @@ package final class NodeFiles: NodeStorage {
     /// The cluster log waits for nothing else.
     private let logDisk = DispatchQueue(label: "henge.log")
 
-    /// Locks the directory and stores the node's next generation. Every error has exit code 2.
-    package init(
-        opening directory: String,
-        after manifest: RestartManifest?,
-        waitMilliseconds: UInt64,
-        logger: Logger
-    ) throws(CommandError) {
-        data = try DataDirectory(
-            opening: directory,
-            after: manifest,
-            waitMilliseconds: waitMilliseconds,
-            logger: logger
-        )
-        self.directory = directory
+    /// Stores the node's next generation and its keys, so call it only when nothing can refuse the start any more. Every
+    /// error has exit code 2.
+    ///
+    /// - Parameter lock: what `DirectoryLock.takeExisting` returned before the contents were read.
+    package init(_ contents: DirectoryContents, lock: Int32?, keyRing: KeyRing?, logger: Logger) throws(CommandError) {
+        data = try DataDirectory(contents, lock: lock, keyRing: keyRing, logger: logger)
+        directory = contents.path
         self.logger = logger
     }
 
     // MARK: - Before the node starts
 
-    package var identity: NodeIdentity { data.identity.value }
+    private var identity: NodeIdentity { data.identity.value }
 
     /// The node, with the newest generation that it has drawn.
     package var life: Life { identity.life }
-
-    /// The same before this start; nil at the first start, and if the node has had to take a new id.
-    package var lastLife: Life? { data.lastLife }
 
     /// The descriptor that holds the directory's lock.
     package var lock: Int32 { data.lock }
 
     package var storedLog: StoredLog { data.log.stored }
-
-    /// The cluster keys that the directory held when it was opened; nil if there were none.
-    package var keyRingAtStart: KeyRing? { data.keyRing }
-
-    /// Saves the keyring of a first start, and waits for the disk.
-    package func createKeyRing(_ ring: KeyRing) throws(CommandError) {
-        do {
-            try KeyRingFile.save(ring.encoded, in: directory)
-        } catch {
-            throw CommandError(.usage, "cannot write the keyring in \(directory): \(error)")
-        }
-    }
 
     // MARK: - While the node runs
 
@@ -158,14 +136,15 @@ package final class NodeFiles: NodeStorage {
         }
     }
 
-    /// Stores a generation for the next process, so that it need not wait for the disk. Waits for it; nil if that fails.
-    package func reserveGeneration() -> UInt64? {
+    /// Stores a generation for the next process, so that it does not need the disk. Waits for that.
+    package func reserveGeneration() throws(SystemError) -> UInt64 {
         var generation: UInt64 = 0
         data.identity.change {
             $0.raiseGeneration()
             generation = $0.generation
         }
-        return (try? data.identity.save()) == nil ? nil : generation
+        try data.identity.save()
+        return generation
     }
 
     // MARK: - After the node has ended
@@ -174,6 +153,8 @@ package final class NodeFiles: NodeStorage {
     package func finishSaving() {
         disk.sync {}
         logDisk.sync {}
+        // After a failed save, a saved store would name a generation that the disk does not have.
+        try? data.identity.save()
     }
 
     /// Prepares the data directory for a start as a new node. Throws if the node must not restart itself.

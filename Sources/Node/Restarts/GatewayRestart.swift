@@ -1,6 +1,6 @@
 package import AdminServer
+import CacheNode
 package import ClusterCore
-import Dispatch
 import FoundationEssentials
 package import HengeCommands
 import Logging
@@ -28,13 +28,12 @@ package final class GatewayRestart: Sendable {
     private let name: String
     private let successor: Successor
     private let listeners: Listeners
-    private let fixed: [String: String]
+    private let preflight: Preflight
     private let state: Mutex<State>
 
     /// - Parameter inherited: the tasks of the previous process's manifest.
-    package init(name: String, successor: Successor, listeners: Listeners, fixed: [String: String], inherited: [UInt8])
-    {
-        (self.name, self.successor, self.listeners, self.fixed) = (name, successor, listeners, fixed)
+    package init(name: String, successor: Successor, listeners: Listeners, preflight: Preflight, inherited: [UInt8]) {
+        (self.name, self.successor, self.listeners, self.preflight) = (name, successor, listeners, preflight)
         state = Mutex(State(task: (try? JSONDecoder().decode([TaskReport].self, from: Data(inherited)))?.last))
     }
 
@@ -53,8 +52,9 @@ package final class GatewayRestart: Sendable {
         guard !request.isAll, request.node ?? name == name else {
             throw .refused(check: "restart", detail: "a gateway can only restart itself; ask a node to restart nodes")
         }
-        let reply = try await check()
+        let reply = try await check(isForced: request.isForced || isBySystemd)
         var task = TaskReport.restart(of: name, total: 1, by: request.caller)
+        task.adminAddresses = reply.adminAddresses
         if request.isDryRun {
             task.state = .done
             return task
@@ -123,23 +123,12 @@ package final class GatewayRestart: Sendable {
         state.withLock { if $0.task?.state == .running { $0.task?.endRestart(failure: failure) } }
     }
 
-    private func check() async throws(AdministrationError) -> Preflight.Reply {
-        let request = Preflight.Request(
-            manifestVersion: RestartManifest.versions.upperBound,
-            storeFormat: 0,
-            shardCount: 0,
-            sockets: Array(listeners.inUse.keys),
-            fixed: fixed
-        )
-        let program = successor.image.program
-        // The preflight blocks.
-        let result = await withCheckedContinuation { continuation in
-            DispatchQueue.global().async {
-                continuation.resume(
-                    returning: Result { () throws(CommandError) in try Preflight.ask(program, request) }
-                )
-            }
+    private func check(isForced: Bool) async throws(AdministrationError) -> Preflight.Reply {
+        let connections = isForced ? 0 : state.withLock({ $0.gateway })?.shared.facts().process.connections ?? 0
+        do throws(CommandError) {
+            return try await preflight.run(memory: nil, connections: Int(connections))
+        } catch {
+            throw .refused(check: "restart", detail: error.description)
         }
-        return try result.mapError { AdministrationError.refused(check: "restart", detail: $0.description) }.get()
     }
 }

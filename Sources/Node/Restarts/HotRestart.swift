@@ -1,3 +1,4 @@
+import CacheNode
 package import ClusterControl
 import ClusterCore
 import Dispatch
@@ -18,18 +19,18 @@ package final class HotRestart: Sendable {
         var isBySystemd: Bool
         var wantsInterim: Bool
         /// The generation that is on disk for the next process.
-        var generation: UInt64?
+        var generation: UInt64
     }
 
     private let image: ProcessImage
     private let files: NodeFiles
     private let listeners: Listeners
     private let memory: StoreMemory
-    private let fixed: [String: String]
+    private let preflight: Preflight
     private let notifier: ServiceNotifier
     private let logger: Logger
     private let plan = Mutex<Plan?>(nil)
-    /// The preflight and the disk block.
+    /// The disk blocks.
     private let queue = DispatchQueue(label: "henge.restart")
 
     package init(
@@ -37,7 +38,7 @@ package final class HotRestart: Sendable {
         files: NodeFiles,
         listeners: Listeners,
         memory: StoreMemory,
-        fixed: [String: String],
+        preflight: Preflight,
         notifier: ServiceNotifier,
         logger: Logger
     ) {
@@ -45,7 +46,7 @@ package final class HotRestart: Sendable {
         self.files = files
         self.listeners = listeners
         self.memory = memory
-        self.fixed = fixed
+        self.preflight = preflight
         self.notifier = notifier
         self.logger = logger
     }
@@ -55,17 +56,12 @@ package final class HotRestart: Sendable {
 
     /// Throws why the node cannot restart now.
     func check(_ node: Node, mayLoseItems: Bool) async throws(CommandError) -> Preflight.Reply {
-        let request = Preflight.Request(
-            manifestVersion: RestartManifest.versions.upperBound,
-            storeFormat: memory.format,
-            shardCount: memory.shardCount,
-            sockets: Array(listeners.inUse.keys),
-            fixed: fixed
+        let snapshot = await node.snapshot()
+        var reply = try await preflight.run(
+            memory: memory,
+            connections: mayLoseItems ? 0 : Int(node.shared.facts().process.connections),
+            needsEqualSettings: snapshot.map { $0.upgrade.version == .first && $0.members.count > 1 } ?? false
         )
-        let result = await offThread { [image] in
-            Result { () throws(CommandError) in try Preflight.ask(image.program, request) }
-        }
-        var reply = try result.get()
         if memory.arena == nil { reply.keepsStore = false }
         if let obstacle = await node.restartObstacle(keepsStore: reply.keepsStore, mayLoseItems: mayLoseItems) {
             throw CommandError(.refused, obstacle)
@@ -77,7 +73,8 @@ package final class HotRestart: Sendable {
     func begin(_ node: Node, _ reply: Preflight.Reply, mayLoseItems: Bool, isBySystemd: Bool) async throws(CommandError)
     {
         let keepsStore = reply.keepsStore
-        let generation = await offThread { [files] in files.reserveGeneration() }
+        let reserved = await offThread { [files] in Result { () throws(SystemError) in try files.reserveGeneration() } }
+        let generation = try reserved.mapError { CommandError(.refused, "\($0)") }.get()
         // An interim process must become ready soon: it cannot pass on items that it has not checked against the log.
         let wantsInterim = isBySystemd && keepsStore ? await node.snapshot()?.isReady == true : false
         let next = Plan(reply: reply, isBySystemd: isBySystemd, wantsInterim: wantsInterim, generation: generation)

@@ -74,15 +74,16 @@ package struct Predecessor: Sendable {
         for name in [InterimProcess.storedName, Self.storedName] { notifier.removeStoredDescriptor(named: name) }
     }
 
-    /// The client connections that can be continued. The others are closed.
-    package func connections(itemBytesMax: Int, logger: Logger) -> [KeptConnection] {
+    /// The client connections that can be continued, and that this process would accept. The others are closed.
+    package func connections(for configuration: RuntimeConfiguration, logger: Logger) -> [KeptConnection] {
         guard let manifest else { return [] }
         let age = SystemClock.monotonic().milliseconds(since: manifest.madeAt)
         let kept = manifest.connections.compactMap { descriptor, state in
             let connection = try? ByteReader.read(state) { reader throws(MalformedBytes) in
-                try KeptConnection(&reader, descriptor: descriptor, itemBytesMax: itemBytesMax)
+                try KeptConnection(&reader, descriptor: descriptor, itemBytesMax: configuration.itemBytesMax)
             }
-            if let connection, age <= Self.connectionMillisecondsMax { return connection }
+            let isAdmitted = Self.hasListener(for: descriptor, among: configuration.clientPlaces)
+            if let connection, isAdmitted, age <= Self.connectionMillisecondsMax { return connection }
             close(descriptor)
             return nil as KeptConnection?
         }
@@ -94,5 +95,22 @@ package struct Predecessor: Sendable {
             ]
         )
         return kept
+    }
+
+    /// Whether one of the places accepts unencrypted connections at the address that this one came to.
+    static func hasListener(for descriptor: Int32, among places: [ClientPlace]) -> Bool {
+        let local = try? Socket.localEndpoint(of: descriptor)
+        return places.contains { place in
+            switch place {
+            case .secured: return false
+            case .local(let path, _): return local == nil && path == LocalListener.path(ofConnection: descriptor)
+            case .open(let endpoint):
+                guard let local, endpoint.port == local.port || endpoint.port == 0 else { return false }
+                switch (endpoint.address, local.address) {
+                case (.v4, .v4), (.v6, .v6): return endpoint.address.isUnspecified || endpoint.address == local.address
+                default: return false
+                }
+            }
+        }
     }
 }

@@ -1,29 +1,29 @@
 import ClusterCore
+import Dispatch
 import FoundationEssentials
-import Glibc
 package import HengeCommands
-import Logging
 import Membership
-package import NodeRuntime
+import NodeRuntime
 import Persistence
 import Reactor
-import Sealing
 package import Settings
-import Startup
+package import Startup
 
 /// Asks the installed program whether it would start in this process's place.
 ///
 /// The node runs it with its own arguments, after `--preflight=REQUEST`. Request and reply are JSON, and other releases
-/// read them, so fields may only be added.
-package enum Preflight {
+/// read them, so only optional fields may be added.
+package struct Preflight: Sendable {
     struct Request: Codable {
-        var manifestVersion: UInt16
+        var manifestVersion = RestartManifest.versions.upperBound
         var storeFormat: UInt64
         var shardCount: Int
         /// The names of the sockets that the node has.
         var sockets: [String]
         /// The settings that a hot restart cannot change.
         var fixed: [String: String]
+        /// `MembershipConfiguration.settings`, if the members would refuse a node with others.
+        var requiredSettings: String?
     }
 
     struct Reply: Codable {
@@ -31,14 +31,33 @@ package enum Preflight {
         /// `NodeFlags` as JSON, which the running node passes on unread. Parsing the command line would take the next
         /// process milliseconds, in which clients wait.
         var flags: String?
+        /// `StartPlan.adminAddresses`. `run` returns them only if they change.
+        var adminAddresses: [String]?
     }
 
     package static let flag = "--preflight="
     private static let timeoutMilliseconds: UInt64 = 10_000
     private static let replyPrefix = "preflight: "
+    /// The lock, the store and its checkpoint.
+    private static let otherDescriptorCount = 3
+
+    private let program: Program
+    private let listeners: Listeners
+    private let fixed: [String: String]
+    private let clusterSettings: String
+    private let adminAddresses: [String]
+
+    /// - Parameter plan: what the running process started with.
+    package init(image: ProcessImage, plan: StartPlan, listeners: Listeners) {
+        (program, self.listeners) = (image.program, listeners)
+        fixed = Self.fixedSettings(of: plan)
+        clusterSettings = plan.configuration.membership.settings
+        adminAddresses = plan.adminAddresses
+    }
 
     /// With these, the next process would be another node, or could not reach the cluster at once.
-    package static func fixed(_ settings: NodeSettings, _ configuration: RuntimeConfiguration) -> [String: String] {
+    static func fixedSettings(of plan: StartPlan) -> [String: String] {
+        let (settings, configuration) = (plan.settings, plan.configuration)
         if settings.isGateway { return ["cluster.name": settings.clusterName] }
         return [
             "name": settings.name, "data-dir": settings.dataDirectory, "witness": "\(settings.isWitness)",
@@ -49,8 +68,54 @@ package enum Preflight {
 
     // MARK: - The running node
 
-    /// Runs the preflight and waits for it. The error says why the program would not start.
-    static func ask(_ program: Program, _ request: Request) throws(CommandError) -> Reply {
+    /// Throws why a restart would fail.
+    ///
+    /// - Parameters:
+    ///   - memory: nil for a gateway.
+    ///   - connections: how many client connections must survive.
+    ///   - needsEqualSettings: whether the members refuse a node whose cluster-wide settings differ from theirs.
+    func run(
+        memory: StoreMemory?,
+        connections: Int,
+        needsEqualSettings: Bool = false
+    ) async throws(CommandError) -> Reply {
+        let request = Request(
+            storeFormat: memory?.format ?? 0,
+            shardCount: memory?.shardCount ?? 0,
+            sockets: Array(listeners.inUse.keys),
+            fixed: fixed,
+            requiredSettings: needsEqualSettings ? clusterSettings : nil
+        )
+        try Self.requireRoom(for: connections, beside: request.sockets.count + Self.otherDescriptorCount)
+        let result: Result<Reply, CommandError> = await withCheckedContinuation { continuation in
+            DispatchQueue.global().async { [program] in
+                continuation.resume(returning: Result { () throws(CommandError) in try Self.ask(program, request) })
+            }
+        }
+        var reply = try result.get()
+        if reply.adminAddresses == adminAddresses { reply.adminAddresses = nil }
+        return reply
+    }
+
+    static func requireRoom(for connections: Int, beside others: Int) throws(CommandError) {
+        let room: Int
+        do throws(SystemError) {
+            room = try DescriptorBundle.capacity(upTo: connections + others) - others
+        } catch {
+            throw CommandError(.refused, "\(error)")
+        }
+        guard room < connections else { return }
+        throw CommandError(
+            .refused,
+            """
+            a restart can pass on only \(room) of the \(connections) client connections; raise sysctl net.core.wmem_max \
+            and the open file limit, or pass --force to close the others
+            """
+        )
+    }
+
+    /// Runs the program and waits for it. The error says why it would not start.
+    private static func ask(_ program: Program, _ request: Request) throws(CommandError) -> Reply {
         guard let encoded = try? JSONEncoder().encode(request) else { preconditionFailure("cannot encode \(request)") }
         var child = program
         child.arguments.insert(flag + String(decoding: encoded, as: UTF8.self), at: 1)
@@ -91,6 +156,12 @@ package enum Preflight {
         else {
             throw CommandError(.usage, "it cannot take over from the running program; stop and start the node instead")
         }
+        let reply = try Self.reply(to: request, resolved)
+        guard let encoded = try? JSONEncoder().encode(reply) else { preconditionFailure("cannot encode \(reply)") }
+        print(replyPrefix + String(decoding: encoded, as: UTF8.self))
+    }
+
+    static func reply(to request: Request, _ resolved: ResolvedSettings) throws(CommandError) -> Reply {
         let given = resolved.settings
         func requireUnchanged(_ name: String, _ value: String) throws(CommandError) {
             guard let running = request.fixed[name], running != value else { return }
@@ -100,56 +171,38 @@ package enum Preflight {
             )
         }
         try requireUnchanged("data-dir", given.dataDirectory)
-        var (identity, stored): (NodeIdentity, KeyRing?) = (NodeIdentity(), nil)
-        if !given.isGateway {
-            identity = try IdentityFile.read(in: given.dataDirectory) ?? identity
-            _ = try LogFile.read(in: given.dataDirectory)
-            stored = try KeyRingFile.load(from: given.dataDirectory)
-        }
-        let (settings, configuration) = try load(resolved, identity, stored)
-        for (name, value) in fixed(settings, configuration).sorted(by: { $0.key < $1.key }) {
+        let directory = given.isGateway ? nil : try DirectoryContents(reading: given.dataDirectory)
+        let plan = try StartPlan(resolved, directory: directory)
+        for (name, value) in fixedSettings(of: plan).sorted(by: { $0.key < $1.key }) {
             try requireUnchanged(name, value)
         }
-        let places = Listeners.places(settings, configuration)
-        let freed = Set(request.sockets).subtracting(places.map(\.name)).map { $0.split(separator: ":").last }
-        for place in places where !request.sockets.contains(place.name) {
-            // The node itself may have the port under another address, which it closes first.
-            try place.probe(mayBeInUse: freed.contains(place.name.split(separator: ":").last))
+        if let required = request.requiredSettings, required != plan.configuration.membership.settings {
+            throw CommandError(
+                .usage,
+                """
+                at cluster version 1, the members refuse a change from \(required) to \
+                \(plan.configuration.membership.settings); undo it, or run 'henge upgrade finalize' first
+                """
+            )
         }
-        let reply = Reply(
-            keepsStore: !given.isGateway
-                && StoreMemory.canUse(format: request.storeFormat, shardCount: request.shardCount, settings),
-            flags: (try? JSONEncoder().encode(resolved.flags)).map { String(decoding: $0, as: UTF8.self) }
+        try probe(plan, beside: request.sockets)
+        return Reply(
+            // A node that would take a new id discards its items.
+            keepsStore: directory?.lastLife != nil
+                && StoreMemory.canUse(format: request.storeFormat, shardCount: request.shardCount, plan.settings),
+            flags: (try? JSONEncoder().encode(resolved.flags)).map { String(decoding: $0, as: UTF8.self) },
+            adminAddresses: plan.adminAddresses
         )
-        guard let encoded = try? JSONEncoder().encode(reply) else { preconditionFailure("cannot encode \(reply)") }
-        print(replyPrefix + String(decoding: encoded, as: UTF8.self))
     }
 
-    /// `henge config check`: the same checks beside a node that may be running, and perhaps as another user.
-    package static func check(_ resolved: ResolvedSettings) throws(CommandError) {
-        let directory = resolved.settings.dataDirectory
-        var stored: KeyRing?
-        if !resolved.settings.isGateway, access(directory, R_OK | X_OK) == 0 {
-            _ = try IdentityFile.read(in: directory)
-            stored = try KeyRingFile.load(from: directory)
+    /// Binds the places that the running process does not have, and closes them again.
+    private static func probe(_ plan: StartPlan, beside running: [String]) throws(CommandError) {
+        let listeners = Listeners(inherited: [:], wanted: [], clientBacklog: plan.settings.backlog)
+        defer { listeners.closeUnused() }
+        let freedPorts = Set(running).subtracting(plan.places.map(\.name)).map { $0.split(separator: ":").last }
+        // The running process may have the port under another address, which is closed first.
+        try listeners.bind(plan.placesToBind.filter { !running.contains($0.name) }) { place in
+            freedPorts.contains(place.name.split(separator: ":").last)
         }
-        let (settings, configuration) = try load(resolved, NodeIdentity(), stored)
-        for place in Listeners.places(settings, configuration) { try place.probeAddress() }
-    }
-
-    private static func load(
-        _ resolved: ResolvedSettings,
-        _ identity: NodeIdentity,
-        _ stored: KeyRing?
-    ) throws(CommandError) -> (NodeSettings, RuntimeConfiguration) {
-        let (given, logger) = (resolved.settings, Logger(label: "henge") { _ in SwiftLogNoOpLogHandler() })
-        if given.isGateway {
-            let live = RunningSettings.live(given, resolved, try AccessFiles(given))
-            return (given, try RuntimeConfiguration.make(gateway: given, live))
-        }
-        let keyRing = try ClusterSecurity.keyRing(stored: stored, given, logger)
-        let settings = try ClusterSecurity.settings(given.isWitness ? given.reducedToWitness : given, keyRing, logger)
-        let live = RunningSettings.live(settings, resolved, try AccessFiles(settings))
-        return (settings, try RuntimeConfiguration.make(settings, identity, keyRing, live))
     }
 }

@@ -25,6 +25,8 @@ package final class RestartTasks: Sendable {
     /// How long a node may take to be in sync again, and how long it may be silent, before its restart has failed.
     private static let syncSecondsMax = 600
     private static let silenceSecondsMax = 15
+    /// How long a restart of all nodes waits for a drain or a join that has begun meanwhile.
+    private static let changeSecondsMax = 600
 
     private let node: Node
     private let name: String
@@ -131,7 +133,7 @@ package final class RestartTasks: Sendable {
         Task { [id = task.id] in
             do throws(CommandError) {
                 let reply = try await restart.check(node, mayLoseItems: request.isForced)
-                update(id) { $0.step = "handing off slices" }
+                update(id) { ($0.step, $0.adminAddresses) = ("handing off slices", reply.adminAddresses) }
                 // Whoever waits for the preflight must get the answer from this process. A handoff leaves time for that.
                 if !isBySystemd, await !willHandOff() {
                     try? await Task.sleep(for: .milliseconds(2 * Self.pollMilliseconds))
@@ -154,7 +156,7 @@ package final class RestartTasks: Sendable {
     /// Whether replicas will take this node's slices. It then forwards requests for at least 100 ms before it is replaced.
     private func willHandOff() async -> Bool {
         guard let snapshot = await node.snapshot(), snapshot.replicas > 0, snapshot.ringSize > 1 else { return false }
-        return await trouble() == nil
+        return await turn(of: name) == .restart
     }
 
     /// Polls a node's task until it has ended or `isEnough` says so. It counts as failed if the node is silent for long.
@@ -199,20 +201,21 @@ package final class RestartTasks: Sendable {
     // MARK: - All nodes
 
     private func startAll(_ request: RestartRequest) async throws(AdministrationError) -> TaskReport {
-        if !request.isForced, let trouble = await trouble() {
+        if !request.isForced, let trouble = await turn(of: name).obstacle {
             throw .refused(check: "restart", detail: "\(trouble); wait until the cluster is healthy, or pass --force")
         }
         let others = await node.members().filter { !$0.isOwn && $0.record.isLiving }.map(\.record.name)
-        let task = TaskReport.restart(of: "all", total: others.count + 1, by: request.caller)
+        var task = TaskReport.restart(of: "all", total: others.count + 1, by: request.caller)
+        // The caller must know by this node's turn where to follow the task. A refusal is reported in that turn.
+        task.adminAddresses = try? await restart.check(node, mayLoseItems: true).adminAddresses
         guard add(task, isExclusive: true) else {
             throw .refused(check: "restart", detail: "a restart is already running")
         }
-        Task {
+        Task { [id = task.id] in
             for member in others + [name] {
-                if let failure = await restartInTurn(member, request, of: task.id) {
-                    return end(task.id, failure: "\(member): \(failure)")
+                if let failure = await restartInTurn(member, request, of: id) {
+                    return end(id, failure: "\(member): \(failure)")
                 }
-                update(task.id) { $0.done += 1 }
             }
         }
         return task
@@ -220,12 +223,39 @@ package final class RestartTasks: Sendable {
 
     /// Returns why the member's restart has failed. This node's own restart returns only if it fails.
     private func restartInTurn(_ member: String, _ request: RestartRequest, of id: String) async -> String? {
-        // Reports of the last restart may still be on their way.
-        let deadline = ContinuousClock.now + .seconds(Self.silenceSecondsMax)
-        while !request.isForced, let trouble = await trouble() {
-            guard ContinuousClock.now < deadline else { return "not restarted, because \(trouble)" }
+        while true {
+            let turn = await awaitTurn(of: member, isForced: request.isForced, task: id)
+            if let obstacle = turn.obstacle { return "not restarted, because \(obstacle)" }
+            if turn == .skip {
+                update(id) { $0.total -= 1 }
+                return nil
+            }
+            guard let failure = await restartAndFollow(member, request, of: id) else {
+                update(id) { $0.done += 1 }
+                return nil
+            }
+            // It has not failed if it has begun to drain, or has left.
+            if await self.turn(of: member, isForced: true) == .restart { return failure }
+        }
+    }
+
+    /// Waits while there is an obstacle, for a limited time.
+    private func awaitTurn(of member: String, isForced: Bool, task id: String) async -> RestartTurn {
+        let changeDeadline = ContinuousClock.now + .seconds(Self.changeSecondsMax)
+        // Reports of the last restart or change may still be on their way.
+        var deadline = ContinuousClock.now + .seconds(Self.silenceSecondsMax)
+        while true {
+            let turn = await self.turn(of: member, isForced: isForced)
+            if case .awaitChange = turn {
+                deadline = min(changeDeadline, ContinuousClock.now + .seconds(Self.silenceSecondsMax))
+            }
+            guard let obstacle = turn.obstacle, ContinuousClock.now < deadline else { return turn }
+            update(id) { $0.step = "\(member): waiting, because \(obstacle)" }
             try? await Task.sleep(for: .milliseconds(Self.pollMilliseconds))
         }
+    }
+
+    private func restartAndFollow(_ member: String, _ request: RestartRequest, of id: String) async -> String? {
         do throws(AdministrationError) {
             let task = await follow(try await begin(at: member, request)) { task in
                 update(id) { $0.step = "\(member): \(task.step ?? "")" }
@@ -240,13 +270,14 @@ package final class RestartTasks: Sendable {
         }
     }
 
-    /// Why no node should restart now.
-    private func trouble() async -> String? {
-        guard let snapshot = await node.snapshot() else { return "\(name) has stopped" }
-        if let member = snapshot.members.first(where: { !$0.record.isLiving || $0.record.lifecycle != .up }) {
-            return "\(member.record.name) is \(member.record.isLiving ? "\(member.record.lifecycle)" : "down")"
-        }
-        return snapshot.short + snapshot.unavailable > 0 ? "some slices are under-replicated" : nil
+    private func turn(of member: String, isForced: Bool = false) async -> RestartTurn {
+        guard let snapshot = await node.snapshot() else { return .awaitHealth("\(name) has stopped") }
+        return RestartTurn(
+            of: member,
+            among: snapshot.members.map(\.record),
+            isUnderReplicated: snapshot.short + snapshot.unavailable > 0,
+            isForced: isForced
+        )
     }
 
     // MARK: - The list

@@ -38,6 +38,7 @@ package struct Successor: Sendable {
         failedTasks: (_ failure: String) -> [UInt8],
         flushLog: () -> Void
     ) -> CommandError {
+        dropSurplusConnections(of: &manifest)
         do throws(SystemError) {
             if let interim = image.interim {
                 try send(manifest, to: interim.sender)
@@ -65,6 +66,15 @@ package struct Successor: Sendable {
         } catch {
             return CommandError(.failed, "restart failed: \(error); start henge again")
         }
+    }
+
+    /// After a forced restart, or if clients have connected since the preflight. They are closed with this program.
+    private func dropSurplusConnections(of manifest: inout RestartManifest) {
+        let wanted = manifest.descriptors.count
+        guard let room = try? DescriptorBundle.capacity(upTo: wanted), room < wanted else { return }
+        let surplus = min(wanted - room, manifest.connections.count)
+        manifest.connections.removeLast(surplus)
+        logger.warning("too many client connections for a restart; closing some", metadata: ["closed": "\(surplus)"])
     }
 
     /// Returns whether it runs. Without an interim process the restart still works, with a longer pause.

@@ -1,8 +1,8 @@
 package import Accounts
 import Glibc
-package import HengeCommands
+import HengeCommands
 import Sealing
-package import Settings
+import Settings
 package import TLS
 
 /// What the files say that are about who is let in, and by what.
@@ -23,7 +23,7 @@ package struct AccessFiles: Sendable {
     let names: [String]
 
     /// Reads all of them. Throws what is wrong with one, and where.
-    package init(_ settings: NodeSettings) throws(CommandError) {
+    init(_ settings: NodeSettings) throws(CommandError) {
         users = try Self.read(settings.usersFile, "users file") { text throws(UsersError) in try Users(text) }
         tokens = try Self.read(settings.tokensFile, "tokens file") { text throws(UsersError) in try Tokens(text) }
         if let path = settings.gatewaysFile { try Self.requirePrivate(path, "gateways file") }

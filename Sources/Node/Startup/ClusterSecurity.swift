@@ -1,14 +1,15 @@
 import ClusterCore
-package import HengeCommands
-package import Logging
-package import Sealing
-package import Settings
+import HengeCommands
+import Logging
+import Persistence
+import Sealing
+import Settings
 
 /// Which cluster keys a node starts with, and where it may listen if it has none.
-package enum ClusterSecurity {
-    /// The keys of the data directory; at the first start the one of the settings; nil where there is neither.
-    package static func keyRing(
-        stored: KeyRing?,
+enum ClusterSecurity {
+    /// The keys of the data directory or of the settings; nil where there are none.
+    static func keyRing(
+        in directory: DirectoryContents,
         _ settings: NodeSettings,
         _ logger: Logger
     ) throws(CommandError) -> KeyRing? {
@@ -22,26 +23,26 @@ package enum ClusterSecurity {
                 throw CommandError(.usage, "cannot read the cluster key: \(error)")
             }
         }
-        if let stored {
-            if let configured, stored[configured.id] == nil {
-                logger.warning(
-                    """
-                    the key in --cluster-key-file is not in the node's keyring, which takes precedence: update the \
-                    file
-                    """,
-                    metadata: [
-                        "file-key": "\(configured)",
-                        "ring-keys": "\(stored.ids.map(\.description).joined(separator: " "))",
-                    ]
-                )
-            }
-            return stored
+        let keyRing = directory.keyRingToUse(configured: configured)
+        if let stored = directory.keyRing, keyRing != stored {
+            logger.notice(
+                "this node has never joined a cluster, so --cluster-key-file takes precedence over its keyring",
+                metadata: ["old-key": "\(stored.primary)", "file-key": "\(configured?.description ?? "none")"]
+            )
+        } else if let keyRing, let configured, keyRing[configured.id] == nil {
+            logger.warning(
+                "the key in --cluster-key-file is not in the node's keyring, which takes precedence: update the file",
+                metadata: [
+                    "file-key": "\(configured)",
+                    "ring-keys": "\(keyRing.ids.map(\.description).joined(separator: " "))",
+                ]
+            )
         }
-        return configured.map { KeyRing($0) }
+        return keyRing
     }
 
     /// Without a key, nobody beyond this machine is listened to unless the operator says so.
-    package static func settings(
+    static func settings(
         _ settings: NodeSettings,
         _ keyRing: KeyRing?,
         _ logger: Logger

@@ -4,13 +4,13 @@ import Glibc
 package import HengeCommands
 package import NodeRuntime
 package import Reactor
-package import Settings
+import Settings
 import Synchronization
 
 /// Binds the sockets of a node, or takes those that the previous process had at the same places.
 package final class Listeners: ClientListenerSource {
     /// A place to listen at.
-    package enum Place {
+    package enum Place: Sendable {
         case tcp(Endpoint)
         case udp(Endpoint)
         case admin(HostAndPort)
@@ -33,30 +33,49 @@ package final class Listeners: ClientListenerSource {
             }
         }
 
-        /// Throws if this host does not have the address. The port is left alone, because a node may be about to take it.
-        package func probeAddress() throws(CommandError) {
+        /// Throws if this host does not have the address. The place is left alone, because a node may be about to take it.
+        func checkAddress() throws(CommandError) {
             switch self {
-            case .tcp(let endpoint), .udp(let endpoint): try Place.tcp(Endpoint(endpoint.address, port: 0)).probe()
-            case .admin(let address): try Place.tcp(try Endpoint(resolving: address)).probeAddress()
-            case .unix: break
+            case .tcp(let endpoint), .udp(let endpoint):
+                if let descriptor = try Place.tcp(Endpoint(endpoint.address, port: 0)).bind() {
+                    Socket.close(descriptor)
+                }
+            case .admin(let address): try Place.tcp(try Endpoint(resolving: address)).checkAddress()
+            case .unix(let path):
+                do throws(SystemError) {
+                    try LocalListener.check(path: path)
+                } catch {
+                    // The node may run as another user, and a service manager creates directories below /run for it.
+                    let mayAppear = error.code == ENOENT && (path.hasPrefix("/run/") || path.hasPrefix("/var/run/"))
+                    guard mayAppear || error.code == EACCES else { throw CommandError(cannotStart: error) }
+                }
             }
         }
 
-        /// Throws if it cannot be opened.
+        /// Returns a listening socket. Only its owner can reach a unix socket until it is handed out.
         ///
-        /// - Parameter mayBeInUse: a port that is in use is no error.
-        package func probe(mayBeInUse: Bool = false) throws(CommandError) {
-            var place = self
-            if case .admin(let address) = self { place = .tcp(try Endpoint(resolving: address)) }
+        /// - Parameter mayBeInUse: a port that is in use is no error, and the result is nil.
+        func bind(mayBeInUse: Bool = false) throws(CommandError) -> Int32? {
+            if case .admin(let address) = self {
+                let endpoint = try Endpoint(resolving: address)
+                do throws(ListenError) {
+                    return try AdminListener(binding: .address(address)).descriptor
+                } catch {
+                    if mayBeInUse, error.code == EADDRINUSE { return nil }
+                    guard let code = error.code else { throw CommandError(.usage, error.description) }
+                    throw CommandError(cannotStart: SystemError(.listen(endpoint), code))
+                }
+            }
             do throws(SystemError) {
-                switch place {
-                case .tcp(let endpoint): Socket.close(try Socket.listen(on: endpoint))
-                case .udp(let endpoint): Socket.close(try Socket.bindDatagrams(to: endpoint))
-                case .unix(let path): try LocalListener(path: path, mode: 0o600).close()
-                case .admin: break
+                switch self {
+                case .tcp(let endpoint): return try Socket.listen(on: endpoint)
+                case .udp(let endpoint): return try Socket.bindDatagrams(to: endpoint)
+                case .unix(let path): return try LocalListener(path: path, mode: 0o600).descriptor
+                case .admin: return nil
                 }
             } catch {
-                guard mayBeInUse, error.code == EADDRINUSE else { throw CommandError(cannotStart: error) }
+                if mayBeInUse, error.code == EADDRINUSE { return nil }
+                throw CommandError(cannotStart: error)
             }
         }
     }
@@ -69,15 +88,33 @@ package final class Listeners: ClientListenerSource {
     package init(inherited: [String: Int32], wanted: [Place], clientBacklog: Int) {
         self.clientBacklog = Int32(clientBacklog)
         let names = Set(wanted.map(\.name))
-        for (name, descriptor) in inherited where !names.contains(name) {
-            Socket.close(descriptor)
-            if name.hasPrefix("unix ") { unlink(String(name.dropFirst("unix ".count))) }
-        }
+        for (name, descriptor) in inherited where !names.contains(name) { Self.close(descriptor, named: name) }
         sockets = Mutex((inherited.filter { names.contains($0.key) }, [:]))
     }
 
+    private static func close(_ descriptor: Int32, named name: String) {
+        Socket.close(descriptor)
+        if name.hasPrefix("unix ") { unlink(String(name.dropFirst("unix ".count))) }
+    }
+
+    /// Binds the places that were not inherited. Connections wait in the kernel until the sockets are handed out.
+    ///
+    /// - Parameter mayBeInUse: whether a place is to be skipped if its port is in use.
+    package func bind(_ places: [Place], mayBeInUse: (Place) -> Bool = { _ in false }) throws(CommandError) {
+        for place in places where sockets.withLock({ $0.unused[place.name] == nil }) {
+            let descriptor = try place.bind(mayBeInUse: mayBeInUse(place))
+            sockets.withLock { $0.unused[place.name] = descriptor }
+        }
+    }
+
+    /// Closes the sockets that were not handed out, and removes their files.
+    package func closeUnused() {
+        let unused = sockets.withLock { exchange(&$0.unused, with: [:]) }
+        for (name, descriptor) in unused { Self.close(descriptor, named: name) }
+    }
+
     /// All places of a node or gateway with these settings.
-    package static func places(_ settings: NodeSettings, _ configuration: RuntimeConfiguration) -> [Place] {
+    static func places(_ settings: NodeSettings, _ configuration: RuntimeConfiguration) -> [Place] {
         let cluster = configuration.clusterListen
         var places: [Place] = (settings.gossip == .tcp ? [] : [.udp(cluster)]) + [.tcp(cluster)]
         if settings.isGateway { places = [] }
@@ -115,13 +152,13 @@ package final class Listeners: ClientListenerSource {
     }
 
     package func listener(at place: ClientPlace) throws(SystemError) -> ClientListener {
-        let listener = try bind(place)
+        let listener = try open(place)
         // On a socket that listens already, this only changes the length of its queue.
         _ = Glibc.listen(listener.descriptor, clientBacklog)
         return listener
     }
 
-    private func bind(_ place: ClientPlace) throws(SystemError) -> ClientListener {
+    private func open(_ place: ClientPlace) throws(SystemError) -> ClientListener {
         switch place {
         case .open(let endpoint), .secured(let endpoint): return ClientListener(descriptor: try listen(on: endpoint))
         case .local(let path, let mode):
@@ -143,26 +180,19 @@ package final class Listeners: ClientListenerSource {
         return listener
     }
 
-    /// Shows now whether the client port can be opened.
-    ///
-    /// - Parameter staysOpen: connections wait in the kernel from now on, until the node asks for the listeners.
-    package func openClientPorts(_ places: [ClientPlace], staysOpen: Bool) throws(SystemError) {
+    /// Gives the client ports their backlog and permissions. Clients wait in the kernel until the listeners are handed out.
+    package func queueClients(at places: [ClientPlace]) throws(SystemError) {
         for place in places {
-            let listener = try listener(at: place)
+            _ = try listener(at: place)
             let name = Place(place).name
-            sockets.withLock { sockets in
-                let descriptor = sockets.used.removeValue(forKey: name)
-                if staysOpen { sockets.unused[name] = descriptor }
-            }
-            if !staysOpen { listener.close() }
+            sockets.withLock { sockets in sockets.unused[name] = sockets.used.removeValue(forKey: name) }
         }
     }
 
-    /// Whether the admin port can be opened, before the node says anything to anybody.
-    package func probeAdminPorts(_ settings: NodeSettings) throws(CommandError) {
-        for place in [settings.adminListen, settings.metricsListen].compactMap({ $0.map(Place.admin) })
-        where sockets.withLock({ $0.unused[place.name] == nil }) {
-            try place.probe()
+    /// Closes the client ports until their listeners are asked for.
+    package func refuseClients(at places: [ClientPlace]) {
+        for place in places.map(Place.init) {
+            if let descriptor = take(place) { Self.close(descriptor, named: place.name) }
         }
     }
 }

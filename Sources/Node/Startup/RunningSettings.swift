@@ -122,7 +122,7 @@ package final class RunningSettings: Sendable {
     }
 
     /// What the node's threads are told.
-    package static func live(
+    static func live(
         _ settings: NodeSettings,
         _ resolved: ResolvedSettings,
         _ access: AccessFiles

@@ -1,18 +1,18 @@
 import CacheNode
 import ClusterControl
 import ClusterCore
-package import HengeCommands
+import HengeCommands
 import Membership
-package import NodeRuntime
+import NodeRuntime
 import PeerProtocol
-package import Persistence
+import Persistence
 import Reactor
-package import Sealing
-package import Settings
+import Sealing
+import Settings
 
 extension RuntimeConfiguration {
     /// Resolves addresses and checks what the settings cannot check alone.
-    package static func make(
+    static func make(
         _ settings: NodeSettings,
         _ identity: NodeIdentity,
         _ keyRing: KeyRing?,
@@ -100,7 +100,7 @@ extension RuntimeConfiguration {
     }
 
     /// For a gateway, which has a new id at each start.
-    package static func make(
+    static func make(
         gateway settings: NodeSettings,
         _ live: LiveSettings
     ) throws(CommandError) -> RuntimeConfiguration {

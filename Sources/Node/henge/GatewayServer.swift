@@ -30,9 +30,9 @@ enum GatewayServer {
         var logger = Logger(label: "henge")
         logger[metadataKey: "gateway"] = "\(settings.name)"
 
-        let access = try AccessFiles(settings)
-        let live = RunningSettings.live(settings, resolved, access)
-        var configuration = try RuntimeConfiguration.make(gateway: settings, live)
+        let plan = try StartPlan(resolved, directory: nil)
+        let (access, live) = (plan.access, plan.configuration.live)
+        var configuration = plan.configuration
         configuration.remembered = manifest?.nodes ?? []
         let gate = AdminGate(
             access.tokens,
@@ -50,24 +50,23 @@ enum GatewayServer {
         )
         let listeners = Listeners(
             inherited: manifest?.sockets ?? [:],
-            wanted: Listeners.places(settings, configuration),
+            wanted: plan.places,
             clientBacklog: settings.backlog
         )
+        defer { listeners.closeUnused() }
         predecessor.consume(notifier: notifier, logger: logger)
-        try listeners.probeAdminPorts(settings)
-        try Server.starting { () throws(SystemError) in
-            try listeners.openClientPorts(configuration.clientPlaces, staysOpen: true)
-        }
+        try listeners.bind(plan.placesToBind)
+        try Server.starting { () throws(SystemError) in try listeners.queueClients(at: configuration.clientPlaces) }
         let restart = GatewayRestart(
             name: settings.name,
             successor: Successor(image: image, notifier: notifier, logger: logger),
             listeners: listeners,
-            fixed: Preflight.fixed(settings, configuration),
+            preflight: Preflight(image: image, plan: plan, listeners: listeners),
             inherited: manifest?.tasks ?? []
         )
         let status = GatewayStatus(running: running, restart: restart, notifier: notifier, logger: logger)
         Node.prepareProcess(for: live, status.log)
-        let kept = predecessor.connections(itemBytesMax: settings.itemBytesMax, logger: logger)
+        let kept = predecessor.connections(for: configuration, logger: logger)
         let gateway = try Server.starting { () throws(SystemError) in
             try Gateway(configuration, clients: listeners, kept: kept, observer: status)
         }

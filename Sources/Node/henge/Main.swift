@@ -4,6 +4,7 @@ import PeerProtocol
 import Release
 import Restarts
 import Settings
+import Startup
 
 /// The program: every command but the node itself is `HengeCommands`'; the node is `Server`.
 @main
@@ -29,7 +30,7 @@ enum Main {
         }
         var context = CommandContext.process(version: Release.version, start: start)
         context.commit = Release.commit
-        context.checkStart = { resolved throws(CommandError) in try Preflight.check(resolved) }
+        context.checkStart = { resolved throws(CommandError) in try StartPlan.check(resolved) }
         context.protocolVersions = Int(Frame.oldestVersion)...Int(Frame.version)
         if let flags { exit(await HengeProgram.serve(flags, in: context)) }
         exit(await HengeProgram.run(arguments, in: context))

@@ -23,41 +23,43 @@ enum Server {
 
     /// Runs a node until it is stopped or drained. Throws what ends the process with a code other than 0.
     static func run(_ resolved: ResolvedSettings, _ image: ProcessImage, _ predecessor: Predecessor) async throws {
-        try await runNode(resolved.settings, resolved, image, predecessor)
-    }
-
-    private static func runNode(
-        _ settings: NodeSettings,
-        _ resolved: ResolvedSettings,
-        _ image: ProcessImage,
-        _ predecessor: Predecessor
-    ) async throws {
-        let manifest = predecessor.manifest
+        let (given, manifest) = (resolved.settings, predecessor.manifest)
         // A file size limit must fail a write, and a request to restart must not kill a node that is starting.
         for number in [SIGXFSZ, SIGUSR2] { signal(number, SIG_IGN) }
         let notifier = ServiceNotifier()
         let writer = LogOutput.bootstrap(
-            level: settings.logLevel.level,
+            level: given.logLevel.level,
             environment: ProcessInfo.processInfo.environment
         )
         defer { writer.flush() }
         var logger = Logger(label: "henge")
-        logger[metadataKey: "node"] = "\(settings.name)"
+        logger[metadataKey: "node"] = "\(given.name)"
 
         // After a stop or a kill during a restart, systemd does not wait for the interim process to exit.
-        let files = try NodeFiles(
-            opening: settings.dataDirectory,
-            after: manifest,
+        let lock = try DirectoryLock.takeExisting(
+            in: given.dataDirectory,
+            inherited: manifest?.lock,
             waitMilliseconds: image.allowsInterim ? InterimProcess.lifetimeMillisecondsMax : 0,
             logger: logger
         )
-        let keyRing = try ClusterSecurity.keyRing(stored: files.keyRingAtStart, settings, logger)
-        if let keyRing, files.keyRingAtStart == nil { try files.createKeyRing(keyRing) }
-        let reduced = settings.isWitness ? settings.reducedToWitness : settings
-        let settings = try ClusterSecurity.settings(reduced, keyRing, logger)
-        let access = try AccessFiles(settings)
-        let live = RunningSettings.live(settings, resolved, access)
-        var configuration = try RuntimeConfiguration.make(settings, files.identity, keyRing, live)
+        let directory = try DirectoryContents(reading: given.dataDirectory, after: manifest)
+        let plan = try StartPlan(resolved, directory: directory, logger: logger)
+        let (settings, access) = (plan.settings, plan.access)
+        var configuration = plan.configuration
+        let listeners = Listeners(
+            inherited: manifest?.sockets ?? [:],
+            wanted: plan.places,
+            clientBacklog: settings.backlog
+        )
+        defer { listeners.closeUnused() }
+        // From here on a failure loses the connections and the memory of a hot restart.
+        predecessor.consume(notifier: notifier, logger: logger)
+        try listeners.bind(plan.placesToBind)
+        let queuesClients = configuration.opensPortFirst || manifest != nil
+        if !queuesClients { listeners.refuseClients(at: configuration.clientPlaces) }
+
+        // Every check has passed. From here on a failure loses a saved store.
+        let files = try NodeFiles(directory, lock: lock, keyRing: configuration.keyRing, logger: logger)
         configuration.storedLog = files.storedLog
         let gate = AdminGate(
             access.tokens,
@@ -68,7 +70,7 @@ enum Server {
         let running = RunningSettings(
             resolved,
             as: settings,
-            compared: live.control.compared,
+            compared: configuration.live.control.compared,
             gate: gate,
             writer: writer,
             notifier: notifier,
@@ -76,34 +78,24 @@ enum Server {
         )
         let service = ServiceStatus(notifier: notifier, settings: settings)
         let events = EventLog(logger: logger, dataDirectory: settings.dataDirectory)
-        let listeners = Listeners(
-            inherited: manifest?.sockets ?? [:],
-            wanted: Listeners.places(settings, configuration),
-            clientBacklog: settings.backlog
-        )
-        // From here on a failure loses the connections and the memory of a hot restart.
-        predecessor.consume(notifier: notifier, logger: logger)
-        try listeners.probeAdminPorts(settings)
         let cluster = try starting { () throws(SystemError) in
-            let cluster = try listeners.clusterSockets(configuration)
-            let staysOpen = configuration.opensPortFirst || manifest != nil
-            try listeners.openClientPorts(configuration.clientPlaces, staysOpen: staysOpen)
-            return cluster
+            if queuesClients { try listeners.queueClients(at: configuration.clientPlaces) }
+            return try listeners.clusterSockets(configuration)
         }
-        let opened = StoreMemory.open(settings, after: files.lastLife, manifest, logger: logger) {
+        let opened = StoreMemory.open(settings, after: directory.lastLife, manifest, logger: logger) {
             service.extendTimeout("loading the saved store")
         }
         let memory = StoreMemory(opened, settings, logger: logger)
         configuration.shards = opened.shardCount
         var inheritance = Inheritance()
         (inheritance.arena, inheritance.store, inheritance.routes) = (opened.arena, opened.kept, manifest?.routes)
-        inheritance.connections = predecessor.connections(itemBytesMax: settings.itemBytesMax, logger: logger)
+        inheritance.connections = predecessor.connections(for: configuration, logger: logger)
         let restart = HotRestart(
             image: image,
             files: files,
             listeners: listeners,
             memory: memory,
-            fixed: Preflight.fixed(settings, configuration),
+            preflight: Preflight(image: image, plan: plan, listeners: listeners),
             notifier: notifier,
             logger: logger
         )

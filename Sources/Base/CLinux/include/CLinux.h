@@ -110,9 +110,9 @@ int clinux_collapse_huge_page(void *address);
 #define CLINUX_DESCRIPTORS_MAX 253
 // Sends descriptors on a unix socket, without waiting. 0, or -1.
 int clinux_send_descriptors(int socket, const int *descriptors, int count);
-// Receives the descriptors of the next message and leaves it in the socket; see SO_PEEK_OFF. They are closed on exec.
-// Returns their number, or 0 at the end. Fails with EMFILE if not all could be opened.
-int clinux_peek_descriptors(int socket, int *descriptors);
+// Receives the descriptors of the next message, which stays in the socket if `peeks` is not 0; see SO_PEEK_OFF. They are
+// closed on exec. Returns their number, or 0 at the end. Fails with EMFILE if not all could be opened.
+int clinux_receive_descriptors(int socket, int *descriptors, int peeks);
 
 // Starts a program with /dev/null as its input, `output` as its output and error, no other descriptor and no blocked
 // signal. If `output` is negative, it inherits the descriptors instead. Returns its process id, or -1.

@@ -1,0 +1,77 @@
+import AdminServer
+import ClusterCore
+import Glibc
+package import HengeCommands
+package import Logging
+import Membership
+package import NodeRuntime
+package import Persistence
+import Reactor
+package import Settings
+
+/// All that a node or a gateway reads and checks before it starts.
+///
+/// A start, the preflight of a hot restart and `henge config check` each make one, so they refuse the same things.
+/// Making one changes nothing. A start then binds the places, and only after that writes to the data directory.
+package struct StartPlan {
+    package let settings: NodeSettings
+    package let access: AccessFiles
+    package let configuration: RuntimeConfiguration
+    /// Where the process listens.
+    package let places: [Listeners.Place]
+
+    /// - Parameters:
+    ///   - directory: nil for a gateway.
+    ///   - logger: for warnings about the settings; by default they are dropped.
+    package init(
+        _ resolved: ResolvedSettings,
+        directory: DirectoryContents?,
+        logger: Logger? = nil
+    ) throws(CommandError) {
+        let given = resolved.settings
+        if let directory {
+            let logger = logger ?? Logger(label: "henge") { _ in SwiftLogNoOpLogHandler() }
+            let keyRing = try ClusterSecurity.keyRing(in: directory, given, logger)
+            settings = try ClusterSecurity.settings(given.isWitness ? given.reducedToWitness : given, keyRing, logger)
+            access = try AccessFiles(settings)
+            let live = RunningSettings.live(settings, resolved, access)
+            configuration = try RuntimeConfiguration.make(settings, directory.identity, keyRing, live)
+        } else {
+            settings = given
+            access = try AccessFiles(given)
+            configuration = try RuntimeConfiguration.make(gateway: given, RunningSettings.live(given, resolved, access))
+        }
+        places = Listeners.places(settings, configuration)
+        var names: Set<String> = []
+        for place in places where !names.insert(place.name).inserted {
+            throw CommandError(.usage, "two listeners are set to \(place.name): change one of them")
+        }
+    }
+
+    /// The places, except sockets in a data directory that the start has yet to create.
+    package var placesToBind: [Listeners.Place] {
+        guard !settings.isGateway, Glibc.access(settings.dataDirectory, F_OK) != 0 else { return places }
+        let directory = settings.dataDirectory.split(separator: "/")
+        return places.filter { place in
+            guard case .unix(let path) = place else { return true }
+            return !path.split(separator: "/").dropLast().elementsEqual(directory)
+        }
+    }
+
+    /// Where commands reach the process, as `AdminPlace` reads them.
+    package var adminAddresses: [String] {
+        let port = (access.adminCertificates == nil ? "" : "https://") + "\(configuration.own.admin)"
+        guard !settings.adminSocket.isEmpty else { return [port] }
+        guard let path = realpath(".", nil) else { return ["unix:" + settings.adminSocket, port] }
+        defer { free(path) }
+        let directory = settings.adminSocket.hasPrefix("/") ? "" : String(cString: path) + "/"
+        return ["unix:" + directory + settings.adminSocket, port]
+    }
+
+    /// `henge config check`: beside a node that may be running, and perhaps as another user.
+    package static func check(_ resolved: ResolvedSettings) throws(CommandError) {
+        let given = resolved.settings
+        let directory = given.isGateway ? nil : try DirectoryContents(checking: given.dataDirectory)
+        for place in try StartPlan(resolved, directory: directory).placesToBind { try place.checkAddress() }
+    }
+}

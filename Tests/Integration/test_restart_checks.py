@@ -1,0 +1,188 @@
+"""Hot restarts on full disks and limited kernels, with changed listeners, and beside a drain."""
+
+from __future__ import annotations
+
+import json
+import pathlib
+import re
+import signal
+import ssl
+import time
+
+import support
+import test_disks
+import test_upgrade
+from harness import clocks, nodes, ports
+from harness.gateways import Gateway
+from harness.nodes import Cluster
+from released import directories
+from test_hot_restart import HotRestarts
+from test_tls import Authority, SecuredTalk
+from test_users import Talk, is_closed
+
+LIMITED_KERNEL = pathlib.Path(__file__).resolve().with_name("limited_kernel.c")
+REFUSED = 4
+
+
+def answers(talk: Talk) -> bool:
+    try:
+        return talk.ask("mn") == "MN"
+    except (EOFError, ConnectionError):
+        return False
+
+
+class FullDiskTest(HotRestarts):
+    def make(self, count: int, **options) -> Cluster:
+        return test_disks.SmallDisks(support.henge, count, **options)
+
+    def test_a_restart_on_a_full_disk_is_refused_until_there_is_space(self) -> None:
+        cluster = self.cluster(1)
+        node, filler = cluster.node("n1"), cluster.inside("n1") / "filler"
+        talk = self.talk(node.client)
+        talk.set("key", "value")
+        with self.assertRaisesRegex(OSError, "No space left"), open(filler, "wb", buffering=0) as file:
+            while True:
+                file.write(bytes(4096))
+        for flag in ("--dry-run", "--force"):
+            self.assertIn("(ENOSPC); free space", self.restart(cluster, flag, code=REFUSED))
+        cluster.signal("n1", signal.SIGUSR2)
+        nodes.poll("the refusal", time.monotonic() + 30, lambda: node.log.read_text().count("restart refused") == 2)
+        filler.unlink()
+        self.restart(cluster)
+        self.assertEqual((self.takeovers(cluster, "n1"), talk.get("key")), (1, "value"))
+
+
+class ClusterVersion1Test(test_upgrade.RollingTest):
+    def test_a_restart_with_settings_that_the_members_would_refuse_is_refused(self) -> None:
+        directories.restore("0.2", self.cluster(start=False))
+        self.start(*test_upgrade.NAMES)
+        for settings in ({"replicas": 2}, {"partition": "available"}):
+            self.nodes.configure("n1", **settings)
+            self.assertIn("henge upgrade finalize", self.henge("restart", code=REFUSED))
+        self.until("nothing blocks the upgrade", lambda: not self.nodes.status("n1")["upgrade"]["blockers"])
+        self.henge("upgrade", "finalize")
+        self.henge("restart", "--dry-run")
+
+
+class LimitedKernelTest(HotRestarts):
+    def lacking(self, feature: str) -> Cluster:
+        cluster = self.cluster(1, start=False)
+        library = clocks.build(cluster.directory, LIMITED_KERNEL)
+        cluster.launcher = lambda _: ["env", f"LD_PRELOAD={library}", f"LACKS={feature}"]
+        return self.up(cluster)
+
+    def crowd(self, cluster: Cluster) -> list[Talk]:
+        """More connections than one message can pass on."""
+        talks = [self.talk(cluster.node("n1").client) for _ in range(300)]
+        self.assertTrue(all(map(answers, talks)))
+        self.assertEqual(talks[0].set("key", "value"), "STORED")
+        return talks
+
+    def test_a_restart_works_where_the_peek_offset_is_ignored(self) -> None:
+        cluster = self.lacking("peek-offset")
+        talks = self.crowd(cluster)
+        self.restart(cluster, "--timeout", "30s")
+        self.assertEqual({talk.get("key") for talk in talks}, {"value"})
+
+    def test_too_many_connections_are_refused_and_force_closes_only_the_surplus(self) -> None:
+        cluster = self.lacking("send-buffer")
+        talks = self.crowd(cluster)
+        refusal = re.search(r"only (\d+) of the 300 client connections", self.restart(cluster, code=REFUSED))
+        self.assertTrue(refusal and all(map(answers, talks)))
+        self.restart(cluster, "--force")
+        self.assertEqual(sum(map(answers, talks)), int(refusal[1]))
+        self.assertEqual(self.talk(cluster.node("n1").client).get("key"), "value")
+
+    def test_the_store_counts_as_resident_without_huge_pages_and_is_not_dumped(self) -> None:
+        cluster = self.lacking("collapse")
+        node = cluster.node("n1")
+        talk = self.talk(node.client)
+        for index in range(100):
+            self.assertEqual(talk.set(f"key:{index}", "x" * 1_000_000), "STORED")
+        nodes.poll("the notice", time.monotonic() + 30, lambda: "huge pages" in node.log.read_text())
+        self.assertEqual(node.log.read_text().count("huge pages"), 1)
+        before = cluster.metrics("n1")["process_resident_memory_bytes"]
+        self.restart(cluster)
+        self.assertAlmostEqual(cluster.metrics("n1")["process_resident_memory_bytes"], before, delta=50e6)
+        self.assertGreater(before, 100e6)
+        mappings = pathlib.Path(f"/proc/{node.process.pid}/smaps").read_text()
+        flags = re.findall(r"memfd:henge-store.*?VmFlags:([^\n]*)", mappings, re.S)
+        self.assertEqual({"dd" in each.split() for each in flags}, {True})
+
+
+class ChangedListenersTest(HotRestarts):
+    def test_nodes_and_gateways_close_the_connections_of_a_listener_that_is_gone(self) -> None:
+        cluster, file, _ = self.configured(1)
+        gateway_file = cluster.directory / "gateway.toml"
+        gateway_file.touch()
+        gateway = self.enterContext(Gateway(cluster, arguments=("--config", str(gateway_file))))
+        authority = Authority(cluster.directory, "authority")
+        certificate, trust = authority.sign("server"), ssl.create_default_context(cafile=str(authority.certificate))
+        tls = f'tls-certificate = "{certificate}"\ntls-key = "{certificate}"\n'
+        for settings, client, restart in (
+            (file, cluster.node("n1").client, lambda: self.restart(cluster)),
+            (gateway_file, gateway.client, lambda: gateway.run("restart")),
+        ):
+            path, secured = f"{settings}.sock", ("127.0.0.1", ports.free(1)[0])
+            settings.write_text(f'[client]\nunix-socket = "{path}"\n')
+            restart()
+            local, plain = self.talk(path), self.talk(client)
+            self.assertEqual((local.set("key", "value"), plain.get("key")), ("STORED", "value"))
+            settings.write_text(f'[client]\nlisten-tls = "{ports.text_of(secured)}"\n{tls}')
+            restart()
+            self.assertTrue(is_closed(local.socket, 10))
+            private = SecuredTalk(secured, trust)
+            self.addCleanup(private.close)
+            self.assertEqual((plain.get("key"), private.get("key")), ("value", "value"))
+
+    def test_a_plain_port_that_becomes_a_tls_port_keeps_no_plain_connection(self) -> None:
+        cluster = self.cluster(1, start=False)
+        node, file, usual = cluster.node("n1"), cluster.directory / "henge.toml", cluster.command
+        file.write_text(f'[client]\nlisten = "{node.client_address}"\n')
+        flag = ("--listen", node.client_address)
+        cluster.command = lambda each: [*(word for word in usual(each) if word not in flag), "--config", str(file)]
+        self.up(cluster)
+        plain = self.talk(node.client)
+        self.assertEqual(plain.set("key", "value"), "STORED")
+        certificate = Authority(cluster.directory, "authority").sign("server")
+        file.write_text(
+            f'[client]\nlisten = "none"\nlisten-tls = "{node.client_address}"\n'
+            f'tls-certificate = "{certificate}"\ntls-key = "{certificate}"\n'
+        )
+        self.restart(cluster)
+        self.assertTrue(is_closed(plain.socket, 10))
+
+    def test_the_command_follows_a_restart_that_moves_the_admin_socket(self) -> None:
+        cluster, file, _ = self.configured(1)
+        for number, flags in enumerate(([], ["--all"])):
+            path = cluster.directory / f"moved{number}.sock"
+            file.write_text(f'[admin]\nsocket = "{path}"\n')
+            self.restart(cluster, *flags)
+            cluster.socket = lambda _, path=path: f"unix:{path}"
+        self.assertEqual(self.takeovers(cluster, "n1"), 2)
+
+
+class RestartBesideDrainTest(HotRestarts):
+    def test_a_restart_of_all_nodes_skips_a_node_that_is_drained_meanwhile(self) -> None:
+        cluster = self.cluster(start=False)
+        # The preflight of n2, whose turn is first, takes until the drain has begun.
+        program, hold, usual = cluster.directory / "henge", cluster.directory / "hold", cluster.command
+        program.symlink_to(cluster.henge)
+        cluster.command = lambda node: [str(program) if node.name == "n2" else cluster.henge, *usual(node)[1:]]
+        self.up(cluster)
+        program.unlink()
+        program.write_text(f'#!/bin/sh\nwhile [ -e {hold} ]; do sleep 0.02; done\nexec {cluster.henge} "$@"\n')
+        program.chmod(0o755)
+        hold.touch()
+        self.restart(cluster, "--all", "--detach")
+        self.assertEqual(cluster.run("drain", "n3", "--force", "--detach", via="n1").returncode, 0)
+        hold.unlink()
+        self.assertEqual(cluster.wait_exit("n3", 120), 0)
+
+        def ended() -> list[dict]:
+            tasks = json.loads(nodes.http_get(cluster.node("n1").admin, "/v1/tasks")[1])["tasks"]
+            return [task for task in tasks if task["node"] == "all" and task["state"] != "running"]
+
+        (task,) = nodes.poll("the end of the task", time.monotonic() + 120, ended)
+        self.assertEqual((task["state"], task["done"], task["total"]), ("done", 2, 2), task)
+        self.assertEqual([self.takeovers(cluster, name) for name in ("n1", "n2", "n3")], [1, 1, 0])

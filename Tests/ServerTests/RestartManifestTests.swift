@@ -1,0 +1,93 @@
+import CacheNode
+import ClusterControl
+import ClusterCore
+import NodeRuntime
+import Testing
+
+@testable import Persistence
+
+@Suite struct RestartManifestTests {
+    /// The magic text, the version and the checksum.
+    private static let headBytes = 13 + 2 + 8
+
+    private var sample: RestartManifest {
+        var manifest = RestartManifest(life: sampleLife, madeAt: Instant(nanoseconds: 9))
+        let origin = StoreCheckpoint.Origin(life: sampleLife, branch: 4, appliedIndex: 5, clusterMilliseconds: 6)
+        manifest.isGenerationUnused = true
+        manifest.sockets = ["tcp 127.0.0.1:11211": 20]
+        manifest.lock = 21
+        manifest.store = RestartManifest.Store(arena: 22, format: 7, shardCount: 4, origin: origin, checkpoint: 23)
+        manifest.connections = [(24, [1, 2]), (25, [])]
+        manifest.tasks = Array("[]".utf8)
+        manifest.nodes = [Endpoint(loopback, port: 11212)]
+        manifest.flags = (["henge", "serve"], "{}")
+        return manifest
+    }
+
+    private func encode(_ manifest: RestartManifest) -> (bytes: [UInt8], descriptors: [Int32]) {
+        var buffer = ByteBuffer()
+        let descriptors = manifest.append(to: &buffer)
+        return (buffer.array(), descriptors)
+    }
+
+    private func decode(_ bytes: [UInt8], _ descriptors: [Int32]) throws(MalformedBytes) -> RestartManifest {
+        try ByteReader.read(bytes) { reader throws(MalformedBytes) in
+            try RestartManifest(&reader, descriptors: descriptors)
+        }
+    }
+
+    @Test func `every field survives, and descriptors get the numbers of the next process`() throws {
+        let (bytes, descriptors) = encode(sample)
+        let read = try decode(bytes, descriptors.map { $0 + 100 })
+        #expect(read.life == sampleLife && read.isGenerationUnused)
+        #expect(read.descriptors == [120, 121, 122, 123, 124, 125])
+        #expect(read.store?.origin == sample.store?.origin)
+        #expect(read.connections.map(\.state) == [[1, 2], []])
+        #expect(read.flags?.arguments == ["henge", "serve"])
+        #expect(read.tasks == sample.tasks && read.nodes == sample.nodes)
+        #expect(encode(read).bytes == bytes)
+    }
+
+    @Test func `every truncation, every changed byte and a missing descriptor is refused`() {
+        let (bytes, descriptors) = encode(sample)
+        for index in bytes.indices {
+            var changed = bytes
+            changed[index] ^= 1
+            #expect(throws: MalformedBytes.self, "byte \(index)") { try decode(changed, descriptors) }
+            #expect(throws: MalformedBytes.self, "\(index) bytes") { try decode(Array(bytes[..<index]), descriptors) }
+        }
+        #expect(throws: MalformedBytes.self) { try decode(bytes, Array(descriptors.dropLast())) }
+    }
+
+    @Test func `a field of a later release is skipped`() throws {
+        let (bytes, descriptors) = encode(sample)
+        var buffer = ByteBuffer()
+        buffer.append(bytes)
+        buffer.append(200 as UInt8)
+        buffer.appendBlock { $0.append(bytes) }
+        let checksum = KeyHash.hash(Array(buffer.array()[Self.headBytes...]))
+        buffer.replaceInteger(at: Self.headBytes - 8, with: checksum)
+        let read = try decode(buffer.array(), descriptors)
+        #expect(encode(read).bytes == bytes)
+    }
+
+    @Test func `the manifest of release 0.3 is read, and written again in the same layout`() throws {
+        let (recorded, descriptors) = (RecordedManifest.bytes, Array(0..<RecordedManifest.descriptorCount))
+        let read = try decode(recorded, descriptors)
+        #expect(read.descriptors.sorted() == descriptors)
+        #expect(read.sockets["tcp 127.0.0.1:11211"] != nil)
+        #expect(read.isGenerationUnused && read.routes != nil)
+        #expect(read.store?.origin.life.node == read.life.node)
+        let connection = try #require(read.connections.first)
+        let kept = try ByteReader.read(connection.state) { reader throws(MalformedBytes) in
+            try KeptConnection(&reader, descriptor: connection.descriptor, itemBytesMax: 1 << 20)
+        }
+        #expect(kept.descriptor == connection.descriptor)
+
+        // The sockets come in any order, and the checksum depends on it.
+        let written = encode(read).bytes
+        let isSameAfterSockets =
+            written.dropFirst(RecordedManifest.socketsEnd) == recorded.dropFirst(RecordedManifest.socketsEnd)
+        #expect(isSameAfterSockets)
+    }
+}
