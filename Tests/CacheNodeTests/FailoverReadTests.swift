@@ -81,6 +81,16 @@ import Testing
         #expect(read(cluster, at: 2) == ["node 1", "node 2", "voters", "= a"])
     }
 
+    @Test(arguments: [RequestFrame.Verb.delete, .flush])
+    func `a removal that only one of two replicas has is not shown`(verb: RequestFrame.Verb) throws {
+        let cluster = try cluster(3, inSync: 3)
+        cluster.request(0, verb, key)
+        for entry in cluster.take(to: 1) { try cluster.deliver(entry) }
+        #expect(read(cluster, at: 1) == ["node 2", "voters", "= a"])
+        try cluster.run()
+        #expect(read(cluster, at: 1) == ["node 2", "voters", "= "])
+    }
+
     @Test(arguments: [false, true])
     func `a write that a joining replica may lack is not shown`(isOff: Bool) throws {
         let cluster = try cluster(3, inSync: 2, rules: isOff ? .without(\.failoverReadsSkipTentative) : .all)

@@ -66,6 +66,22 @@ extension TestCluster {
         #expect(try finish(cluster) == 0)
     }
 
+    @Test(arguments: [0, 1, 2])
+    func `a resync removes what the primary has evicted`(writeCount: Int) throws {
+        let cluster = try abandoned()
+        let (hash, now) = (KeyHash.hash(keys[0]), cluster.now)
+        cluster.change(0) { shard, _ in
+            var version: UInt64 = 0
+            shard.store.visit(hash: hash, now: now) { version = $0.version }
+            _ = shard.store.evict(Eviction(hash: hash, version: version), keepsRead: false, isRecorded: true, now: now)
+        }
+        cluster.advance(0)
+        for _ in 0..<writeCount { cluster.request(0, .set, keys[1], "new") }
+        try offerAgain(cluster)
+        #expect(try finish(cluster) == min(writeCount, 1))
+        #expect(cluster.content(1).count == keys.count - 1)
+    }
+
     @Test func `a replica fetches only the changed keys, and counts only once the log has added it`() throws {
         let cluster = try abandoned()
         cluster.request(0, .set, keys[0], "new")

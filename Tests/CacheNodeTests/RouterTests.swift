@@ -47,7 +47,7 @@ import Testing
 
         mutating func finishListing(_ tag: String, _ part: ListingPart?, hasRoom: Bool) { results.append(tag) }
 
-        func abandons(_ request: UnsafeMutablePointer<PendingRequest<Int>>, _ now: Instant) -> Bool { false }
+        func abandonment(of request: UnsafeMutablePointer<PendingRequest<Int>>, _ now: Instant) -> Abandonment? { nil }
 
         func admits(valueBytes: Int, for tag: Int) -> Bool { true }
 

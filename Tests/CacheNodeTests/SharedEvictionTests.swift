@@ -78,6 +78,16 @@ import Testing
         #expect(cluster.content(1) == cluster.content(0))
     }
 
+    @Test(arguments: [RequestFrame.Verb.replace, .append, .prepend, .compareAndSet, .increment, .decrement, .touch])
+    func `a write that is refused for an evicted key removes it at the replica first`(verb: RequestFrame.Verb) throws {
+        evict(at: 0)
+        cluster.network = []
+        #expect(cluster.request(0, verb, key, "1") == .pending)
+        try cluster.run()
+        #expect(cluster.content(1).isEmpty)
+        #expect(cluster.request(0, verb, key, "1") != .pending, "the tombstone shows that the replica has no item")
+    }
+
     @Test func `nothing is reported at cluster version 1`() {
         cluster.change(0) { shard, _ in shard.adopt(.first) }
         evict(at: 0)

@@ -56,6 +56,9 @@ import Testing
 
     @Test func `what changes nothing is answered at once and sends nothing`() throws {
         let cluster = try TestCluster.inSync(2)
+        // Without a tombstone, a refusal removes the key at the replica.
+        cluster.request(0, .delete, keys[0])
+        try cluster.run()
         #expect(cluster.request(0, .replace, keys[0], "a") == .done(.notStored, []))
         #expect(cluster.request(0, .increment, keys[0], delta: 1) == .done(.notFound, []))
         #expect(cluster.request(0, .touch, keys[0]) == .done(.notFound, []))

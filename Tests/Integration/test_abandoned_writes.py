@@ -84,6 +84,7 @@ class AbandonedWriteTest(support.ClusterTest):
         self.assertRaises(TimeoutError, connection.recv, 1)
         cluster.resume("n1")
         self.assertRaises(TimeoutError, connection.recv, 1)
+        self.client(cluster, "n1").set("k", b"new")
         # The rest and the end of the connection arrive in one segment, as from the queue of a closed socket.
         connection.sendall(request[-100:], socket.MSG_MORE)
         connection.shutdown(socket.SHUT_WR)
@@ -93,6 +94,9 @@ class AbandonedWriteTest(support.ClusterTest):
 
     def test_a_half_closed_client_of_a_paused_node_gets_its_replies(self) -> None:
         cluster = self.cluster(1, replicas=0)
+        # A primary knows nothing of the time before it began to serve.
+        client = self.client(cluster, "n1")
+        poll("n1 has served for a while", time.monotonic() + 30, lambda: client.stats()[b"uptime"] > 1)
         connection = self.connect(cluster)
         cluster.pause("n1")
         connection.sendall(store("k", b"old") + b"get k\r\n")
@@ -101,12 +105,8 @@ class AbandonedWriteTest(support.ClusterTest):
         self.assertRaises(TimeoutError, connection.recv, 1)
         connection.settimeout(10)
         cluster.resume("n1")
-        error, end = connection.makefile("rb").read().splitlines()
-        self.assertTrue(error.startswith(b"SERVER_ERROR write was overdue"), error)
-        self.assertEqual(end, b"END")
+        self.assertEqual(connection.makefile("rb").read(), b"STORED\r\nVALUE k 0 3\r\nold\r\nEND\r\n")
 
-    # A write that waits 75 ms counts as abandoned.
-    @support.quiet
     def test_noreply_and_a_close_store_the_value_on_a_healthy_node(self) -> None:
         cluster = self.cluster()
         for key in KEYS:

@@ -220,7 +220,7 @@ class RunTest(unittest.TestCase):
     @support.long
     @support.quiet
     def test_a_minute_of_chaos_returns_no_stale_value(self) -> None:
-        self.chaos("--minutes", "1", "--without", "noreply")
+        self.chaos("--minutes", "1")
 
     @support.long
     @support.quiet

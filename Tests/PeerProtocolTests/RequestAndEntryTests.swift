@@ -37,6 +37,38 @@ import Testing
         bytes.withUnsafeBytes { (try? RequestFrame($0)) != nil }
     }
 
+    @Test(arguments: 0..<32)
+    func `the fields of late writes are read back in every combination`(bits: Int) throws {
+        func value(_ bit: Int) -> UInt32 { bits >> bit & 1 == 0 ? 0 : UInt32(bit + 1) }
+        var buffer = ByteBuffer()
+        [UInt8(1)].withUnsafeBytes { key in
+            var frame = RequestFrame(id: 1, epoch: 1, verb: .discard, key: key)
+            (frame.abandonableAt, frame.writer) = (UInt64(value(0)), value(1))
+            (frame.sentAt, frame.abandonedAgeMilliseconds) = (UInt64(value(2)), value(3))
+            if value(4) != 0 { frame.terms.options = .creates }
+            frame.append(to: &buffer)
+        }
+        let fields = try body(buffer.array()).withUnsafeBytes {
+            let frame = try RequestFrame($0)
+            return [UInt32(frame.abandonableAt), frame.writer, UInt32(frame.sentAt), frame.abandonedAgeMilliseconds]
+        }
+        #expect(fields == (0..<4).map(value))
+        if value(0) != 0 { #expect(buffer.bytes[RequestFrame.abandonableOffset(inFrame: buffer.bytes)] == 1) }
+    }
+
+    @Test func `the terms that release 0_3 leaves in a removal are not taken for later fields`() throws {
+        var buffer = ByteBuffer()
+        [UInt8(1)].withUnsafeBytes { key in
+            var frame = RequestFrame(id: 1, epoch: 1, verb: .discard, key: key)
+            (frame.abandonableAt, frame.terms.options) = (7, .creates)
+            (frame.terms.creationExptime, frame.terms.newUnique, frame.terms.initial) = (-1, .max, .max)
+            frame.append(to: &buffer)
+        }
+        buffer.replaceInteger(at: RequestFrame.optionsOffset, with: UInt16(0))
+        let frame = try body(buffer.array()).withUnsafeBytes { try RequestFrame($0) }
+        #expect(frame.writer == 0 && frame.sentAt == 0 && frame.abandonedAgeMilliseconds == 0)
+    }
+
     @Test func `a key has 1 to 255 bytes, and in a flush it is nothing or a tenant`() {
         let get = RequestFrame.Verb.get.rawValue
         #expect(isRequest(requestBody(get, keyLength: 1, key: 1)))

@@ -38,6 +38,7 @@ private let others: [(key: String, text: String, toml: String)] = [
     ("client.listen", "10.0.0.7,[::1]:99", "[\"10.0.0.7\", \"[::1]:99\"]"),
     ("client.max-connections", "77", "77"), ("client.idle-timeout", "5m", "\"5m\""),
     ("client.read-timeout", "150ms", "\"150ms\""),
+    ("client.write-timeout", "150ms", "\"150ms\""),
     ("cluster.name", "prod", "\"prod\""), ("cluster.key-file", "/etc/key", "\"/etc/key\""),
     ("cluster.gateways-file", "/etc/gateways", "\"/etc/gateways\""),
     ("cluster.gateway-key-file", "/etc/web.key", "\"/etc/web.key\""),
@@ -75,6 +76,7 @@ private func expectOthers(_ settings: NodeSettings) {
     #expect(settings.maxConnections == 77)
     #expect(settings.idleTimeoutSeconds == 300)
     #expect(settings.readTimeoutMilliseconds == 150)
+    #expect(settings.writeTimeoutMilliseconds == 150)
     #expect(settings.clusterName == "prod")
     #expect(settings.clusterKeyFile == "/etc/key" && settings.isInsecure && settings.gossip == .tcp)
     #expect(settings.clusterListen.description == "10.0.0.7:11212")

@@ -28,6 +28,26 @@ import Testing
         #expect(judge(expected).count == 1)
     }
 
+    @Test(arguments: [false, true], [false, true])
+    func `a value may return after a miss if nodes have evicted, and never after a refusal`(
+        isRefusal: Bool,
+        hasEvicted: Bool
+    ) {
+        var failures: [String] = []
+        history.onFailure = { failures.append($0) }
+        history.mayNodesDiffer = { hasEvicted }
+        let number = write(1, from: 1, to: 10)
+        history.noteAbsence(of: "r1", Command(kind: isRefusal ? .touch(1) : .get([1]), invoked: 20), at: 30)
+        func read(at time: UInt64) {
+            let command = Command(kind: .get([1]), invoked: time)
+            _ = history.read(1, "1#\(number)", command, at: 50, excusedUntil: 0, node: "n1")
+        }
+        read(at: 25)
+        #expect(failures == [])
+        read(at: 40)
+        #expect(failures.count == (isRefusal || !hasEvicted ? 1 : 0))
+    }
+
     @Test func `a cas may come before what overlaps it`() {
         let expected = write(1, from: 0, to: 10)
         _ = write(1, isDelete: true, from: 30, to: 55)

@@ -47,6 +47,7 @@ struct GatewayCommand: ContextCommand {
     @Option(help: help("client.max-connections", "N")) var maxConnections: String?
     @Option(help: help("client.idle-timeout", "TIME")) var idleTimeout: String?
     @Option(help: help("client.read-timeout", "TIME")) var readTimeout: String?
+    @Option(help: help("client.write-timeout", "TIME")) var writeTimeout: String?
     @Option(help: help("client.backlog", "N")) var backlog: String?
     @Flag(help: ArgumentHelp("refuse flush_all from this gateway's clients")) var disableFlushAll = false
     @Option(help: ArgumentHelp("cluster addresses of some nodes (default port 11212)", valueName: "ADDR,…")) var seeds:
@@ -101,7 +102,7 @@ struct GatewayCommand: ContextCommand {
             ("client.tls-key", tlsKey), ("client.tls-client-ca", tlsClientCa), ("client.tls-minimum", tlsMinimum),
             ("client.unix-socket", unixSocket), ("client.unix-mode", unixMode), ("client.users-file", usersFile),
             ("client.max-connections", maxConnections), ("client.idle-timeout", idleTimeout),
-            ("client.read-timeout", readTimeout), ("client.backlog", backlog),
+            ("client.read-timeout", readTimeout), ("client.write-timeout", writeTimeout), ("client.backlog", backlog),
             ("client.disable-flush-all", disableFlushAll ? "true" : nil), ("cluster.seeds", Self.joined(seeds)),
             ("cluster.name", clusterName), ("cluster.gateway-key-file", gatewayKeyFile), ("workers", workers),
             ("store.buffer-memory", bufferMemory), ("store.max-item-size", maxItemSize), ("stop.delay", stopDelay),

@@ -29,6 +29,7 @@ struct SettingsFlags: ParsableArguments {
     @Option(name: .customLong("max-connections"), help: help("client.max-connections", "N")) var maxConnections: String?
     @Option(name: .customLong("idle-timeout"), help: help("client.idle-timeout", "TIME")) var idleTimeout: String?
     @Option(name: .long, help: help("client.read-timeout", "TIME")) var readTimeout: String?
+    @Option(name: .long, help: help("client.write-timeout", "TIME")) var writeTimeout: String?
     @Option(name: .long, help: help("client.backlog", "N")) var backlog: String?
     @Option(name: .long, help: help("client.listings", "SCOPE")) var listings: String?
     @Flag(name: .long, help: help("client.disable-flush-all", "")) var disableFlushAll = false
@@ -125,6 +126,7 @@ struct SettingsFlags: ParsableArguments {
         add("client.max-connections", "--max-connections", maxConnections)
         add("client.idle-timeout", "--idle-timeout", idleTimeout)
         add("client.read-timeout", "--read-timeout", readTimeout)
+        add("client.write-timeout", "--write-timeout", writeTimeout)
         add("client.backlog", "--backlog", backlog)
         add("client.listings", "--listings", listings)
         add("client.disable-flush-all", "--disable-flush-all", disableFlushAll ? "true" : nil)

@@ -127,6 +127,7 @@ package struct NodeSettings: Hashable, Sendable {
     /// connections that nobody uses, and disconnects pools of clients that keep some in reserve.
     package var idleTimeoutSeconds = 0
     package var readTimeoutMilliseconds: UInt64 = 5000
+    package var writeTimeoutMilliseconds: UInt64 = 5000
 
     /// Connections that the kernel queues at a client listener before they are accepted.
     package var backlog = 1024

@@ -220,6 +220,19 @@ package enum SettingsTable {
             }
         ),
         Setting(
+            "client.write-timeout",
+            "--write-timeout",
+            .milliseconds,
+            help: """
+                fail a write after it has waited this long for another node, 20ms to 5s; a delete that fails so is still \
+                carried out, and writes with noreply wait for 5s
+                """,
+            show: { quoted(Units.text(milliseconds: $0.writeTimeoutMilliseconds)) },
+            apply: { value, settings throws(SettingsError) in
+                settings.writeTimeoutMilliseconds = try value.asMilliseconds(in: 20...5000)
+            }
+        ),
+        Setting(
             "client.backlog",
             "--backlog",
             .integer,

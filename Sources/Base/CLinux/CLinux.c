@@ -98,13 +98,6 @@ int clinux_has_peer_closed(int descriptor) {
     return poll(&entry, 1, 0) > 0;
 }
 
-long clinux_input_age(int descriptor) {
-    struct tcp_info info;
-    socklen_t length = sizeof info;
-    if (getsockopt(descriptor, IPPROTO_TCP, TCP_INFO, &info, &length) != 0) return -1;
-    return info.tcpi_last_data_recv;
-}
-
 long clinux_receive(int descriptor, void *bytes, unsigned long count) {
     return syscall(SYS_recvfrom, descriptor, bytes, count, 0, NULL, NULL);
 }

@@ -36,8 +36,10 @@ package struct ReplicationConfiguration: Hashable, Sendable {
     package var resyncWindowBytes = (256 << 10)...(4 << 20)
     /// After this long, a replica asks again for a part of a slice.
     package var pullMilliseconds: UInt64 = 5000
-    /// Writes that a node's primaries remember for replicas that return; a power of two. Each takes 24 bytes.
+    /// Writes and evictions that a node's primaries remember for replicas that return; a power of two. Each takes 24 bytes.
     package var changedKeysMax = 1 << 18
+    /// Writes that they remember to judge abandoned ones; a power of two. Each takes 16 bytes.
+    package var recentWritesMax = 1 << 17
     /// Bytes of one batch of a snapshot.
     package var snapshotBytesMax = 256 * 1024
     /// Entries that a copy holds back, in one shard, because an earlier one is still under way.

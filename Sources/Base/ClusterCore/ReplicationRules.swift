@@ -10,13 +10,27 @@ package struct ReplicationRules: RuleSet {
     package var refusesLateWrites = true
     /// A retried request is not executed again.
     package var executesOnce = true
-    /// An overdue write whose client has closed the connection stores no value.
+    /// The time that a retry has spent on its way counts towards its age.
+    package var countsDelayOfRetries = true
+    /// A write is abandoned if it is overdue and its client has closed the connection.
     package var dropsAbandonedWrites = true
+    /// An abandoned write stores no value if its key has changed since the client sent it.
+    package var checksKeysOfAbandonedWrites = true
+    /// It is executed if its key has not changed.
+    package var keepsWritesOfUnchangedKeys = true
+    /// An abandoned `incr` or `decr` with `noreply` counts in any case.
+    package var countsQuietIncrements = true
+    /// A handoff tells the next primary which keys have changed recently.
+    package var handsOffRecentWrites = true
+    /// A checkpoint tells the next process the same.
+    package var checkpointsRecentWrites = true
+    /// A forwarded write is overdue before its coordinator reports a timeout.
+    package var writesAreOverdueAtTimeout = true
     /// A write that began to arrive during a stall is overdue, however late its last part arrives.
     package var keepsPartialWritesOverdue = true
     /// A write that is overdue when it reaches the router is forwarded without a new time allowance.
     package var forwardsWritesAsOverdue = true
-    /// A forwarded write is returned to its coordinator if the slice has been written since it became overdue.
+    /// A forwarded write is returned to its coordinator if its key has changed since it became overdue.
     package var refusesOvertakenWrites = true
     /// Requests of a node's earlier generation are not read after those of a later one.
     package var ignoresOldGenerations = true
@@ -24,6 +38,10 @@ package struct ReplicationRules: RuleSet {
     package var replicatesDeletes = true
     /// A delete is replicated even if the primary does not have the key.
     package var replicatesAbsentDeletes = true
+    /// A write that is refused because its key is missing removes that key at the replicas.
+    package var replicatesRefusals = true
+    /// A resync removes the items that the primary has evicted in the replica's absence.
+    package var resyncRepeatsEvictions = true
     /// A resyncing replica applies the writes that arrive before the primary waits for it.
     package var streamsDuringResync = true
     /// A resyncing replica drops the items that its primary does not have.
@@ -42,6 +60,8 @@ package struct ReplicationRules: RuleSet {
     package var failoverReadsNeedQuorum = true
     /// It answers only with a version that the other in-sync replicas have too, or have overwritten.
     package var failoverReadsCompareReplicas = true
+    /// That holds for a miss too.
+    package var failoverReadsCompareMisses = true
     /// It does not answer with a write that a replica may lack which is being added.
     package var failoverReadsSkipTentative = true
     /// A replica that keeps sending data is waited for, not removed.

@@ -101,11 +101,6 @@ package enum Socket {
     /// Whether the peer has closed at least its own side, even if some of its input is still unread.
     package static func hasPeerClosed(_ descriptor: Int32) -> Bool { clinux_has_peer_closed(descriptor) != 0 }
 
-    /// How long ago a TCP connection last received data, or was established. Nil for other sockets.
-    package static func inputAgeMilliseconds(_ descriptor: Int32) -> UInt64? {
-        UInt64(exactly: clinux_input_age(descriptor))
-    }
-
     /// Has the kernel find out whether a silent peer still exists: a probe after `idleSeconds` of silence, then one
     /// each `intervalSeconds`, and the connection fails after `probesMax` without an answer.
     package static func setKeepAlive(

@@ -123,7 +123,26 @@ package struct DataPlane: ~Copyable {
     }
 
     /// The worker has stalled, so the input of any client may be overdue.
-    package mutating func noteStall(now: Instant) { sessions.responder.abandonment.noteStall(now: now) }
+    ///
+    /// - Parameter wasFrozen: see `WorkerClock`.
+    package mutating func noteStall(now: Instant, wasFrozen: Bool = false) {
+        sessions.responder.abandonment.noteStall(now: now, wasFrozen: wasFrozen)
+    }
+
+    /// The shell has polled its sockets at that instant or later, and has handled all events.
+    package mutating func noteSocketsEmpty(at instant: Instant, now: Instant) {
+        sessions.responder.abandonment.noteSocketsEmpty(at: instant, now: now)
+    }
+
+    /// The session's socket was empty at the last `noteSocketsEmpty`, and the shell has no input of it left.
+    package func noteNoInput(of session: ClientSession, now: Instant) {
+        sessions.responder.abandonment.noteNoInput(of: session.storage, now: now)
+    }
+
+    /// The client has connected no earlier than `instant`; nil if the kernel does not say.
+    package func noteConnected(_ session: ClientSession, at instant: Instant?, now: Instant) {
+        sessions.responder.abandonment.noteConnected(session.storage, at: instant, now: now)
+    }
 
     /// A new session's input may be overdue: it has waited in the listener's queue, or through a restart.
     package func noteStall(of session: ClientSession, now: Instant) {

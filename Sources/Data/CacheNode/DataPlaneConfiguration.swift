@@ -8,6 +8,8 @@ package struct DataPlaneConfiguration: Sendable {
     package var requestMilliseconds: UInt64 = 5000
     /// The same for a read that changes nothing, which then is a miss.
     package var readMilliseconds: UInt64 = 5000
+    /// The same for any other request about a key whose client waits for the reply.
+    package var writeMilliseconds: UInt64 = 5000
     /// The same for one that has waited behind another of its session which was given up: a client that sends many at once
     /// does not wait so long for each.
     package var requestBehindMilliseconds: UInt64 = 500
@@ -32,9 +34,11 @@ package struct DataPlaneConfiguration: Sendable {
 
     /// How long a request may wait for other nodes.
     @inline(__always)
-    func timeoutMilliseconds(isRead: Bool) -> UInt64 { isRead ? readMilliseconds : requestMilliseconds }
+    func timeoutMilliseconds(isRead: Bool) -> UInt64 {
+        min(requestMilliseconds, isRead ? readMilliseconds : writeMilliseconds)
+    }
 
     /// How often pending requests are checked for their deadlines, and for silent nodes.
     @inline(__always)
-    var checkMilliseconds: UInt64 { min(20, readMilliseconds / 4) }
+    var checkMilliseconds: UInt64 { min(20, min(readMilliseconds, writeMilliseconds) / 4) }
 }

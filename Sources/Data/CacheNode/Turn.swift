@@ -23,8 +23,10 @@ package struct Context: Sendable {
     /// No earlier than the arrival of the input that is being handled, to within a kernel tick.
     var latestInstant: Instant { max(now.instant, readAt) }
 
+    var monotonicMilliseconds: UInt64 { latestInstant.nanoseconds / 1_000_000 }
+
     /// This process's *steady time*, which never stands still or goes back, but may jump forwards.
-    var steadyMilliseconds: UInt64 { latestInstant.nanoseconds / 1_000_000 &+ pausedMilliseconds }
+    var steadyMilliseconds: UInt64 { monotonicMilliseconds &+ pausedMilliseconds }
 }
 
 /// A turn of pure code: its moment, and what it wants done, which is frames to other nodes, answers to clients' requests, and

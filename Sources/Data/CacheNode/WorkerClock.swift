@@ -10,6 +10,8 @@ package struct WorkerClock: Sendable {
     package private(set) var suspectsPause = false
     /// Whether the last two readings were a stall apart. It goes by the wall clock, which counts every kind of pause.
     package private(set) var hasStalled = false
+    /// Whether the monotonic clock has missed a part of that stall.
+    package private(set) var wasFrozen = false
     private var lastUnixMilliseconds = UInt64.max
     private var readAt = Instant(nanoseconds: 0)
 
@@ -21,6 +23,8 @@ package struct WorkerClock: Sendable {
         suspectsPause = reading.origin > setting.wallOriginMax
         let gap = reading.unixMilliseconds - min(reading.unixMilliseconds, lastUnixMilliseconds)
         hasStalled = gap >= AbandonmentWatch.stallMilliseconds
+        wasFrozen =
+            hasStalled && gap > reading.instant.milliseconds(since: readAt) + 2 * AbandonedWrite.tickMilliseconds
         lastUnixMilliseconds = reading.unixMilliseconds
         readAt = reading.instant
     }

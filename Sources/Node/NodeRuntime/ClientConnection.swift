@@ -35,6 +35,8 @@ final class ClientConnection: EventHandler {
     private(set) var isClosed = false
     /// The kernel may have something to be read.
     private var isReadable = false
+    /// The loop has polled the socket. Its first event comes at once, since it is writable.
+    private var isPolled = false
     /// The kernel took less than was there; it says when it has room again.
     private var isBlocked = false
     /// The client has closed its side, and all it sent has been read.
@@ -114,6 +116,8 @@ final class ClientConnection: EventHandler {
             worker.close(self)
             return
         }
+        noteNoInput(worker)
+        isPolled = true
         if events.contains(.readable) || events.contains(.peerClosed) {
             isReadable = true
             if mayRead, !worker.isPaused { read(worker, isClosing: events.contains(.peerClosed)) }
@@ -122,6 +126,12 @@ final class ClientConnection: EventHandler {
             isBlocked = false
             worker.touch(self)
         }
+    }
+
+    /// Tells the data plane if the last poll found the socket empty, and no input is left here.
+    @inline(__always)
+    func noteNoInput(_ worker: Worker) {
+        if isPolled, !isReadable, input.pointee.isEmpty { worker.noteNoInput(of: session) }
     }
 
     /// Whether the client is not let in yet.

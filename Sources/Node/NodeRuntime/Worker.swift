@@ -128,15 +128,21 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     /// Runs until told to stop.
     func run() {
         var dueAt = Instant(nanoseconds: 0)
+        var beforePoll = loop.readMonotonicClock()
         loop.run { now in
             // An idle worker wakes often, to tell sleep from a stall. For that it only has to read its clocks.
             if loop.hasTimedOut, now.instant < dueAt { checkClocks() } else { dueAt = advance() }
+            if loop.eventCount < EventLoop.eventsPerTurnMax {
+                plane.pointee.noteSocketsEmpty(at: beforePoll, now: now.instant)
+            }
+            beforePoll = now.instant
             guard watchesStalls else { return dueAt }
             return min(dueAt, now.instant.advanced(byMilliseconds: AbandonmentWatch.sleepMillisecondsMax))
         }
         var kept: [KeptConnection] = []
         // Backwards, because the last connection takes the place of one that is closed.
         for connection in connections.reversed() {
+            connection.noteNoInput(self)
             if keepsClients, let exported = connection.export() { kept.append(exported) } else { close(connection) }
         }
         links.flush()
@@ -168,7 +174,8 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     }
 
     private func noteStall() {
-        if clock.pointee.hasStalled, watchesStalls { plane.pointee.noteStall(now: loop.readMonotonicClock()) }
+        guard clock.pointee.hasStalled, watchesStalls else { return }
+        plane.pointee.noteStall(now: loop.readMonotonicClock(), wasFrozen: clock.pointee.wasFrozen)
     }
 
     private var watchesStalls: Bool { !connections.isEmpty || hasLocalListener }
@@ -446,7 +453,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             case .administrator(let tenant): plane.pointee.open(connection.session, administrating: tenant)
             case .kept: break
             }
-            if hasWaited(client) { plane.pointee.noteStall(of: connection.session, now: loop.now.instant) }
+            dateInput(of: client, connection.session)
             connection.registration = try loop.add(
                 client.descriptor,
                 interest: [.readable, .writable, .peerClosed, .edges],
@@ -463,15 +470,24 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         }
     }
 
-    /// Whether a client may have timed out before this worker got its connection.
-    private func hasWaited(_ client: ArrivingClient) -> Bool {
+    /// Tells the data plane how long a client may have waited before this worker got its connection.
+    private func dateInput(of client: ArrivingClient, _ session: ClientSession) {
+        let now = loop.now.instant
         switch client.way {
-        case .kept: true
-        case .open: Socket.inputAgeMilliseconds(client.descriptor) ?? 0 >= AbandonmentWatch.overdueMilliseconds
-        // A TLS client sends no request before its handshake.
-        case .secured, .local, .administrator: false
+        case .kept: plane.pointee.noteStall(of: session, now: now)
+        case .local, .administrator: plane.pointee.noteConnected(session, at: nil, now: now)
+        case .open, .secured:
+            let ages = Socket.ages(client.descriptor)
+            let connectedAt = ages.map { now.nanoseconds - min(now.nanoseconds, $0.outputMilliseconds * 1_000_000) }
+            plane.pointee.noteConnected(session, at: connectedAt.map { Instant(nanoseconds: $0) }, now: now)
+            // A TLS client sends no request before its handshake.
+            if !session.isSecured, ages?.inputMilliseconds ?? 0 >= AbandonmentWatch.overdueMilliseconds {
+                plane.pointee.noteStall(of: session, now: now)
+            }
         }
     }
+
+    func noteNoInput(of session: ClientSession) { plane.pointee.noteNoInput(of: session, now: loop.now.instant) }
 
     func hasClientClosed(_ session: ClientSession) -> Bool {
         ClientConnection.of(session).map { Socket.hasPeerClosed($0.descriptor) } ?? true

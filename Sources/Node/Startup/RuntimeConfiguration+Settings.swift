@@ -43,6 +43,7 @@ extension RuntimeConfiguration {
         dataPlane.hasCertificates = !secured.isEmpty
         (dataPlane.listings, dataPlane.allowsFlush) = (settings.listings, !settings.disablesFlush)
         dataPlane.readMilliseconds = settings.readTimeoutMilliseconds
+        dataPlane.writeMilliseconds = settings.writeTimeoutMilliseconds
         var membership = MembershipConfiguration()
         membership.clusterName = settings.clusterName
         if keyRing != nil { membership.datagramBytesMax -= GossipSealer.overheadBytes }

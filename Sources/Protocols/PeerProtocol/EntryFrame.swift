@@ -171,7 +171,8 @@ package struct EntryFrame {
         case snapshot = 5
         /// The end of the content: what the copy holds beyond it is dropped.
         case snapshotEnd = 6
-        /// The last entry of the stream: its sender has let go of the slice to the copy, in an epoch.
+        /// The last entry of the stream: its sender has let go of the slice to the copy, in an epoch. From cluster
+        /// version 3 on it ends with the slice's recent writes.
         case handOver = 8
         /// The log has dropped the copy, with an entry.
         case dismiss = 9

@@ -42,9 +42,16 @@ public struct RequestFrame {
     public var ticket: UInt64 = 0
     /// Where it may have been carried out already, how long ago it was asked for the first time, in milliseconds; else 0.
     public var ageMilliseconds: UInt32 = 0
-    /// The primary's steady time, in milliseconds, from which the client may have given up on this write. If the slice has
-    /// been written since, the primary responds `overtaken`. 0: it may not. The field may also have `asksTimeBit`.
+    /// Identifies the client's connection, whose own writes do not count as changes of a key; 0: unknown.
+    public var writer: UInt32 = 0
+    /// The primary's steady time, in milliseconds, from which the client may have given up on this write. If the key has
+    /// changed since, the primary responds `overtaken`. 0: it may not. The field may also have `asksTimeBit`.
     public var abandonableAt: UInt64 = 0
+    /// Of a frame with an age: a lower bound of the primary's steady time when that age was taken. 0: unknown.
+    public var sentAt: UInt64 = 0
+    /// Of a write whose client has closed: how long ago it was sent at most, by the primary's clock. If the key has changed
+    /// since, the primary responds `superseded`. 0 in other requests, and before cluster version 3.
+    public var abandonedAgeMilliseconds: UInt32 = 0
     public var verb: Verb
     public var flags: UInt32
     public var exptime: Int64
@@ -142,8 +149,14 @@ public struct RequestFrame {
             buffer.appendInteger(terms.newUnique)
             buffer.appendInteger(terms.initial)
         }
-        // Nodes of peer protocol 14 ignore it.
-        if abandonableAt != 0 { buffer.appendInteger(abandonableAt) }
+        // Nodes ignore the fields that they do not know: peer protocol 15 has only the first, and 14 none.
+        let hasAges = sentAt != 0 || abandonedAgeMilliseconds != 0
+        if abandonableAt != 0 || writer != 0 || hasAges { buffer.appendInteger(abandonableAt) }
+        if writer != 0 || hasAges { buffer.appendInteger(writer) }
+        if hasAges {
+            buffer.appendInteger(sentAt)
+            buffer.appendInteger(abandonedAgeMilliseconds)
+        }
         Frame.endFields(start, in: &buffer)
         buffer.append(key)
         buffer.append(value)
@@ -177,7 +190,14 @@ public struct RequestFrame {
             terms.newUnique = try fields.integer()
             terms.initial = try fields.integer()
         }
+        // Peer protocol 15 turns an abandoned write into a removal by clearing its options, which leaves its terms here.
+        if verb == .discard, fields.remaining == Self.termsBytes + 8 { _ = try fields.bytes(Self.termsBytes) }
         if fields.remaining >= 8 { abandonableAt = try fields.integer() }
+        if fields.remaining >= 4 { writer = try fields.integer() }
+        if fields.remaining >= 12 {
+            sentAt = try fields.integer()
+            abandonedAgeMilliseconds = try fields.integer()
+        }
         key = try reader.bytes(length)
         value = try reader.rest()
     }
@@ -205,14 +225,15 @@ public struct RequestFrame {
     @inlinable public static var epochOffset: Int { Frame.fieldsOffset + 9 }
     @inlinable public static var ticketOffset: Int { Frame.fieldsOffset + 13 }
     @inlinable public static var ageOffset: Int { Frame.fieldsOffset + 21 }
-    @inlinable public static var verbOffset: Int { Frame.fieldsOffset + 25 }
     @inlinable public static var allowanceOffset: Int { Frame.fieldsOffset + 46 }
-    @inlinable public static var optionsOffset: Int { Frame.fieldsOffset + 55 }
+    @inlinable static var optionsOffset: Int { Frame.fieldsOffset + 55 }
+    /// What follows the options unless they are empty.
+    @inlinable static var termsBytes: Int { 28 }
 
     /// Where `abandonableAt` stands in a frame that was encoded with one.
     @inlinable
     public static func abandonableOffset(inFrame frame: UnsafeRawBufferPointer) -> Int {
-        Frame.fieldsOffset + Int(frame[Frame.headerBytes]) - 8
+        optionsOffset + 2 + (frame.loadUnaligned(fromByteOffset: optionsOffset, as: UInt16.self) == 0 ? 0 : termsBytes)
     }
 }
 
@@ -243,13 +264,15 @@ public enum ReplyStatus: UInt8, Sendable {
     case forgotten = 17
     /// The value exceeds the request's allowance while the link has a backlog; `number` is its length. Nothing took effect.
     case deferred = 18
-    /// The slice was written after the request's `abandonableAt`; `number` is the primary's steady time. Nothing took effect.
-    /// With the id 0, which no request has, it only reports that time.
+    /// The key changed after the request's `abandonableAt`, or its ages are outdated; `number` is the primary's steady time.
+    /// Nothing took effect. With the id 0, which no request has, it only reports that time.
     case overtaken = 19
     /// A replica cannot answer a read yet. The value is a `ReplicaCheck`, then the node to ask next unless it is the same.
     case unverified = 20
     /// The gateway's key lacks the tenant or a right. Nothing took effect.
     case denied = 21
+    /// The key may have changed within the request's `abandonedAgeMilliseconds`. Nothing took effect.
+    case superseded = 22
 }
 
 /// What a holder answers, but for the value: the same between nodes, while copies are waited for, and for the client.

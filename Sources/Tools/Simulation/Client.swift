@@ -179,7 +179,7 @@ extension World {
         schedule(.clientTurn(client), after: pause)
     }
 
-    private func connect(_ client: Client) {
+    func connect(_ client: Client) {
         client.life += 1
         var open = runningMembers.filter { $0.isOpen && $0.node.takesClients }
         if options.gateways > 0, client.index % 2 == 1 {
@@ -191,7 +191,10 @@ extension World {
         client.session = ClientSession(token: client.index, itemBytesMax: 1 << 20)
         process.clients.append(client)
         if let session = client.session {
-            work(process, process.threads[client.thread]) { plane, _ in plane.open(session) }
+            work(process, process.threads[client.thread]) { plane, turn in
+                plane.open(session)
+                plane.noteConnected(session, at: turn.context.now.instant, now: turn.context.now.instant)
+            }
         }
     }
 
@@ -203,6 +206,7 @@ extension World {
             client.inFlight.append(command)
             text += line
         }
+        noteEmptySocket(of: client, process)
         client.input += Array(text.utf8)
         client.sentAt = time
         queue.schedule(.clientInput(client, life: client.life), at: time + 1000)
@@ -389,6 +393,7 @@ extension World {
             monitor.errorReplies += 1
             log("client \(client.index) at \(client.process?.node.name ?? "") \(command.kind): \(text)")
             history.lost(command, at: time)
+            if options.load.writeTimeoutMilliseconds != nil { history.abandon(command, at: time) }
             if text.hasPrefix("SERVER_ERROR out of memory") { history.refused(command) }
             if case .race(let race) = command.kind { judge(race: race, answer, command) }
             return
@@ -423,6 +428,7 @@ extension World {
         case .compareAndSet(let key, let write, let expected, let seen):
             let isStored = answer.line == "STORED"
             history.acknowledge(write, key, isStored, command, at: time, line: answer.line)
+            if answer.line == "NOT_FOUND" { noteAbsence(of: "r\(key)", command) }
             if isStored { history.exchanged(key, expected: expected, seen: seen, write: write, command, at: time) }
         case .makeCounter(let key, let base):
             history.madeCounter(key, base: base, answer.line == "STORED", at: time)
@@ -487,6 +493,7 @@ extension World {
             monitor.errors += 1
             return
         }
+        noteAbsence(of: key, command)
         // Where both sides of a split serve, what one has reaches the other only with the merge.
         guard isSafe || monitor.impaired.isEmpty else { return }
         guard !isExcused, !monitor.isLossAllowed, !hasEvicted, !history.mayBeRemoved(key) else { return }
@@ -503,8 +510,14 @@ extension World {
 }
 
 extension World {
+    private func noteAbsence(of key: String, _ command: Command) {
+        // It has stored a value, which is judged as any other.
+        if case .add = command.kind { return }
+        if !monitor.isLossAllowed { history.noteAbsence(of: key, command, at: time) }
+    }
+
     /// Whether some node has had to make room: a copy that did may have become the holder since.
-    private var hasEvicted: Bool { processes.contains { $0.hadEvicted || $0.hasEvicted } }
+    var hasEvicted: Bool { processes.contains { $0.hadEvicted || $0.hasEvicted } }
 }
 
 /// What a server said to one request.

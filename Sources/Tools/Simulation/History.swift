@@ -6,7 +6,7 @@ import ClusterCore
 /// began after the returned one was acknowledged and that had taken effect (was acknowledged, or seen by a read that
 /// had ended) before the read began. A write without an answer may take effect at any time, or never, but not after its
 /// client has timed out and closed the connection. A miss is judged
-/// apart: it is always consistent, since a cache may lose, but not always excusable.
+/// apart: a cache may lose an item, though not without an excuse, and what it has lost must not come back.
 final class History {
     struct Write {
         var number: Int
@@ -58,6 +58,8 @@ final class History {
     }
 
     var onFailure: ((String) -> Void)?
+    /// Whether some node has evicted items or may have lost them. A replica may then have what its primary had missed.
+    var mayNodesDiffer: () -> Bool = { false }
     /// See `Scenario.judgesMerges`.
     var judgesMerges = false
     /// Where both sides of a split serve, one side's writes are lost at the merge: what was written up to here proves
@@ -73,6 +75,7 @@ final class History {
     private var increments: [Int: [Increment]] = [:]
     private var lists: [Int: [ListLife]] = [:]
     private var appends: [Int: [Append]] = [:]
+    private var absences = Absences()
     /// Keys that an abandoned write may have deleted. Looked up only.
     private var removableKeys: Set<String> = []
 
@@ -89,6 +92,26 @@ final class History {
     static func writeNumber(_ text: String) -> Int? {
         guard let mark = text.firstIndex(of: "#") else { return nil }
         return Int(text[text.index(after: mark)...].prefix { $0 != "." })
+    }
+
+    // MARK: - Missing keys
+
+    /// A read has missed, or a write was refused because its key was missing.
+    func noteAbsence(of key: String, _ command: Command, at time: UInt64) {
+        guard !judgesMerges else { return }
+        absences.note(Absences.Absence(invoked: command.invoked, ended: time, isRefusal: command.isWrite), of: key)
+    }
+
+    /// Fails if the key was missing between the moment at which its value was there and a command that has found that value.
+    private func checkReturn(of key: String, storedBy: UInt64, _ command: Command, isRefusal: Bool = true) {
+        let after = max(storedBy, forgivenUntil)
+        guard let absence = absences.find(key, after: after, before: command.invoked, isRefusal: isRefusal),
+            isRefusal || !mayNodesDiffer()
+        else { return }
+        fail(
+            "RETURNED: \(key) has its value from before \(Self.milliseconds(storedBy)) ms, although it"
+                + " \(isRefusal ? "refused a write" : "missed") in \(Self.span(absence.invoked, absence.ended))"
+        )
     }
 
     // MARK: - Registers
@@ -210,6 +233,13 @@ final class History {
             )
             break
         }
+        checkReturn(of: "r\(key)", storedBy: min(write.effectiveBy, write.abandonedAt), command)
+        // The nodes' clocks differ, so one may have what has expired at another.
+        if !all.contains(where: { $0.expiresAt != .max && $0.acknowledged >= write.invoked }),
+            flushes.allSatisfy({ $0.delay == 0 })
+        {
+            checkReturn(of: "r\(key)", storedBy: write.effectiveBy, command, isRefusal: false)
+        }
         writes[key]?[index].effectiveBy = min(write.effectiveBy, time)
         return true
     }
@@ -291,6 +321,7 @@ final class History {
             return
         }
         guard life.invoked > forgivenUntil || forgivenUntil == 0 else { return }
+        checkReturn(of: "c\(key)", storedBy: life.made, command)
         var possible: UInt64 = 0
         var certain: UInt64 = 0
         for other in all {
@@ -354,6 +385,7 @@ final class History {
             return
         }
         guard record.invoked > forgivenUntil || forgivenUntil == 0 else { return }
+        checkReturn(of: "l\(key)", storedBy: record.made, command)
         for newer in lists[key] ?? [] where newer.made < command.invoked && newer.invoked > record.made {
             fail("STALE: l\(key) is of life \(life), after life \(newer.life) was made")
         }

@@ -33,6 +33,10 @@ package struct Load: Hashable, Sendable {
     package var timeoutMilliseconds: UInt64?
     /// Nodes do not recognize the abandoned writes of clients that give up sooner.
     package static let timeoutMillisecondsRange: ClosedRange<UInt64> = 100...10_000
+    /// The nodes' `client.write-timeout`. A write that fails by it must not land on later ones. Nil: the default.
+    package var writeTimeoutMilliseconds: UInt64?
+    /// How many outcomes of writes a shard remembers; with few, some are forgotten during a retry. Nil: the default.
+    package var outcomesMax: Int?
     /// Clients belong to a tenant, and another one has keys of the same names.
     package var hasTenants = false
     /// What a machine has sent and the network lost is not sent again once its power is gone.

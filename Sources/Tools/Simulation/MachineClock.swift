@@ -12,7 +12,7 @@ struct MachineClock {
     let skewMilliseconds: Int64
     private let driftMillionths: Int64
     private var slewMillionths: Int64 = 0
-    private var isFrozen = false
+    private(set) var isFrozen = false
     /// When the rate last changed, with the monotonic clock's reading and the wall clock's added error at that time.
     private var anchorTime: UInt64 = 0
     private var anchorNanoseconds: UInt64

@@ -9,6 +9,8 @@ package enum Invariant: String, Sendable {
     case nothingLost = "LOST"
     case nothingStale = "STALE"
     case nothingTwice = "TWICE"
+    /// An item that was missing does not come back.
+    case nothingReturns = "RETURNED"
     /// A client's requests about one key take effect in its order.
     case clientOrder = "REORDERED"
     /// Overload removes no replica.
@@ -79,7 +81,7 @@ package struct ReplicationControl: Sendable {
         self.story = story
     }
 
-    package static let all = replication + cluster
+    package static let all = replication + lateWrites + cluster
 
     private static let replication: [ReplicationControl] = [
         ReplicationControl(
@@ -108,24 +110,6 @@ package struct ReplicationControl: Sendable {
             in:
                 "nodes=4 replicas=1 program=1 clients=200 keys=24 seed=14; cut n3 n1; run 100; drain n1; run 700; undrain n1; run 1200; heal; run 500"
         ),
-        ReplicationControl(
-            "abandonedWritesDropped",
-            NodeRules(.without(\.dropsAbandonedWrites)),
-            breaks: .nothingStale,
-            in: "nodes=3 replicas=1 clients=40 keys=24 timeout=200; pause n1; run 2500; resume n1; run 1500"
-        ),
-        ReplicationControl(
-            "overtakenWritesRefused",
-            NodeRules(.without(\.refusesOvertakenWrites)),
-            breaks: .nothingStale,
-            in: "nodes=4 replicas=1 clients=40 keys=24 timeout=100; cut n4 n1; run 400; heal; run 1000"
-        ),
-        ReplicationControl(
-            "requestsOnce",
-            NodeRules(.without(\.executesOnce)),
-            breaks: .nothingTwice,
-            in: "nodes=3 replicas=1 clients=40; late 20; run 100; reset n1 n2; run 300"
-        ),
         // With the first program, as in `lateWritesRefused`.
         ReplicationControl(
             "earlierLivesUnheard",
@@ -144,6 +128,21 @@ package struct ReplicationControl: Sendable {
             NodeRules(.without(\.replicatesAbsentDeletes)),
             breaks: .nothingStale,
             in: "nodes=3 replicas=1 clients=24 values=32000 memory=1500000 seed=19; crash n1; run 1000"
+        ),
+        // With the first program, whose nodes do not tell each other what they evict.
+        ReplicationControl(
+            "replicatesRefusals",
+            NodeRules(.without(\.replicatesRefusals)),
+            breaks: .nothingReturns,
+            in:
+                "nodes=3 replicas=1 program=1 clients=60 keys=1000 varied=true values=8000 memory=1500000; crash n1; run 1500"
+        ),
+        ReplicationControl(
+            "resyncRepeatsEvictions",
+            NodeRules(.without(\.resyncRepeatsEvictions)),
+            breaks: .equalReplicas,
+            in:
+                "nodes=3 replicas=1 clients=40 keys=4000 values=4000 memory=1500000; run 2000; pause n1; run 1600; stopWrites; resume n1; settle 60000; compareSurplus n1"
         ),
         ReplicationControl(
             "learnersDropSurplus",
@@ -195,6 +194,12 @@ package struct ReplicationControl: Sendable {
             NodeRules(.without(\.failoverReadsCompareReplicas)),
             breaks: .nothingStale,
             in: "nodes=4 replicas=2 clients=100 readers=20 keys=24 seed=10; cut n1 n2; run 60; crash n1; run 1500"
+        ),
+        ReplicationControl(
+            "failoverReadsCompareMisses",
+            NodeRules(.without(\.failoverReadsCompareMisses)),
+            breaks: .nothingReturns,
+            in: "nodes=4 replicas=2 clients=100 readers=20 keys=24 seed=4; cut n1 n2; run 60; crash n1; run 1500"
         ),
         ReplicationControl(
             "writesAwaitReads",

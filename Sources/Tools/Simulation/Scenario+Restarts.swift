@@ -28,6 +28,11 @@ extension Scenario {
         Scenario("hot restarts with a witness", nodes: 3, hasWitness: true, strict(restarted([2, 0]))),
         Scenario("hot restarts without replicas", nodes: 3, replicas: 0, strict(restarted([0, 1, 2]))),
         Scenario("hot restarts of one node", nodes: 1, replicas: 0, strict(restarted([0, 0, 0]))),
+        Scenario(
+            "writes with noreply in hot restarts",
+            nodes: 3,
+            [.visit(20)] + (0..<3).flatMap { [Step.restart($0), .visit(1000), settled] } + [.checkVisits]
+        ),
         Scenario("a kill at every step of a hot restart", nodes: 3, killed(1)),
         Scenario("a kill at every step of the only node's hot restart", nodes: 1, replicas: 0, killed(0)),
         Scenario(
@@ -40,6 +45,12 @@ extension Scenario {
             "the last saved store comes late",
             nodes: 3,
             stopped([0, 1, 2]) + [.start(0), .start(1), .run(3000), .start(2), settled]
+        ),
+        Scenario(
+            "a pair's saved stores start apart",
+            nodes: 2,
+            partition: .auto,
+            stopped([0, 1]) + [.start(0), .run(4000), .start(1), settled]
         ),
         Scenario("a saved store is missing", nodes: 3, stopped([0, 1, 2]) + [.loseSavedStore(1), .startAll, settled]),
         Scenario("a saved store falls behind", nodes: 3, stopped([0]) + [.flushAll, .run(2000), .start(0), settled]),

@@ -54,6 +54,10 @@ package struct Scenario: Sendable {
         case endReadTimes(UInt64)
         /// From here on, clients only read.
         case stopWrites
+        /// For so many milliseconds, further clients write with `noreply` and close.
+        case visit(UInt64)
+        /// All their writes have taken effect.
+        case checkVisits
         /// Kills all gateways and starts them again.
         case restartGateways
         /// For so many milliseconds, which pass.
@@ -116,9 +120,10 @@ package struct Scenario: Sendable {
         case watchResync(UInt64)
         /// The replicas have nearly all items that their primaries have.
         case compareReplicas
-        /// The node's replicas have nearly all items that were read at their primaries. The reverse need not hold after
-        /// an absence: the node may still have items that the others evicted meanwhile.
+        /// The node's replicas have nearly all items that were read at their primaries.
         case compareReadItems(Int)
+        /// Nearly all of the node's items are at the other nodes of their slices too.
+        case compareSurplus(Int)
         /// Nearly all items that were read at their primaries count as read at the replicas too.
         case compareFrequencies
         /// Of the running members, exactly these have been fenced since their process started.
@@ -320,6 +325,9 @@ extension Scenario {
         case .beginTimes: world.beginTimes()
         case .endTimes(let limit): world.checkTimes(limit)
         case .endReadTimes(let limit): world.checkReadTimes(limit)
+        case .visit(let milliseconds): world.visit(milliseconds: milliseconds)
+        case .checkVisits: world.checkVisits()
+        case .compareSurplus(let index): world.compareSurplus(at: index)
         case .stopWrites: world.areWritesStopped = true
         case .restartGateways: world.restartGateways()
         case .pauseGateways(let milliseconds): world.pauseGateways(milliseconds: milliseconds)

@@ -62,6 +62,8 @@ package struct Schedule: Sendable {
             options.append("pauses=\(load.pauseMillisecondsMax)")
         }
         if let timeout = load.timeoutMilliseconds { options.append("timeout=\(timeout)") }
+        if let timeout = load.writeTimeoutMilliseconds { options.append("writeTimeout=\(timeout)") }
+        if let count = load.outcomesMax { options.append("outcomes=\(count)") }
         if load.hasTenants { options.append("tenants=true") }
         if load.diesWithPower { options.append("diesWithPower=true") }
         if scenario.judgesMerges { options.append("merged=true") }
@@ -120,6 +122,8 @@ package struct Schedule: Sendable {
         case "timeout":
             let range = Load.timeoutMillisecondsRange
             scenario.load.timeoutMilliseconds = UInt64(try count(Int(range.lowerBound)...Int(range.upperBound)))
+        case "writeTimeout": scenario.load.writeTimeoutMilliseconds = UInt64(try count(20...5000))
+        case "outcomes": scenario.load.outcomesMax = try count(1...1_000_000)
         case "tenants": scenario.load.hasTenants = try flag()
         case "diesWithPower": scenario.load.diesWithPower = try flag()
         case "racers": scenario.racers = try count(0...1000)

@@ -32,6 +32,7 @@ struct Shape {
         load.bufferBytes = [nil, nil, nil, nil, 16 << 10, 256 << 10].randomElement(using: &random) ?? nil
         if Int.random(in: 0..<6, using: &random) == 0 { load.linkBytesPerSecond = 125_000_000 }
         if Int.random(in: 0..<4, using: &random) == 0 { load.lagMillisecondsMax = 20 }
+        if Int.random(in: 0..<4, using: &random) == 0 { load.outcomesMax = 8 }
     }
 
     /// Joins at moments that the seed draws; with `splitFrom`, the last joiner is cut off from so many first members.

@@ -40,6 +40,9 @@ extension Scenario.Step {
         case .endTimes(let limit): "endTimes \(limit)"
         case .endReadTimes(let limit): "endReadTimes \(limit)"
         case .stopWrites: "stopWrites"
+        case .visit(let milliseconds): "visit \(milliseconds)"
+        case .checkVisits: "checkVisits"
+        case .compareSurplus(let node): "compareSurplus \(name(node))"
         case .restartGateways: "restartGateways"
         case .pauseGateways(let milliseconds): "pauseGateways \(milliseconds)"
         case .restart(let node): "restart \(name(node))"
@@ -118,6 +121,9 @@ extension Scenario.Step {
         case "endTimes": self = .endTimes(try words.number("a time"))
         case "endReadTimes": self = .endReadTimes(try words.number("a time"))
         case "stopWrites": self = .stopWrites
+        case "visit": self = .visit(try words.number("a time"))
+        case "checkVisits": self = .checkVisits
+        case "compareSurplus": self = .compareSurplus(try words.node())
         case "restartGateways": self = .restartGateways
         case "pauseGateways": self = .pauseGateways(try words.number("a time"))
         case "restart": self = .restart(try words.node())
@@ -176,7 +182,7 @@ extension Scenario.Step {
             .drain(let node), .undrain(let node), .form(let node), .releaseBrake(let node), .stop(let node),
             .awaitEnd(let node, _), .wipe(let node), .backUp(let node), .restore(let node), .clone(let node),
             .replaceMachine(let node), .freeze(let node), .expectNoLease(let node), .expectContinued(let node),
-            .compareReadItems(let node),
+            .compareReadItems(let node), .compareSurplus(let node),
             .finalize(let node), .holdUpgrade(let node), .resumeUpgrade(let node), .setClock(let node, _),
             .slewClock(let node, _), .install(let node, _), .restart(let node), .awaitSuccessor(let node, _),
             .loseSavedStore(let node):
@@ -191,7 +197,8 @@ extension Scenario.Step {
             .beginStrict,
             .endStrict, .beginTimes, .endTimes, .startAll, .removeClones, .allowSecondCluster, .awaitService,
             .keepLeases, .awaitVersion, .awaitReplicas, .bearLoad, .watchResync, .compareReplicas,
-            .compareFrequencies, .saveOnStop, .endReadTimes, .stopWrites, .restartGateways, .pauseGateways:
+            .compareFrequencies, .saveOnStop, .endReadTimes, .stopWrites, .restartGateways, .pauseGateways, .visit,
+            .checkVisits:
             []
         }
     }

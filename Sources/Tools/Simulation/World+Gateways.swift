@@ -75,6 +75,7 @@ extension World {
         var configuration = DataPlaneConfiguration()
         if options.load.hasTenants { configuration.users = Self.users }
         if let bytes = options.load.bufferBytes { configuration.buffers = BufferLimits(workerBytes: bytes) }
+        if let timeout = options.load.writeTimeoutMilliseconds { configuration.writeMilliseconds = timeout }
         (configuration.rules, configuration.gatewayReads) = (options.rules.replication, .nearest)
         let plane = DataPlane(worker: 0, shards: nil, configuration: configuration, topology: follower.topology)
         process.workers = [WorkerBox(plane: plane)]

@@ -40,6 +40,7 @@ extension World {
         replication.rules = options.rules.replication
         if node.program == .first { replication.rules.refusesOvertakenWrites = false }
         replication.clusterRules = options.rules.cluster
+        if let count = options.load.outcomesMax { replication.requestsKnownMax = count }
         if let bytes = options.load.snapshotBytesMax {
             replication.snapshotBytesMax = bytes
             replication.changedKeysMax = 16 * Self.shardsPerNode
@@ -61,6 +62,7 @@ extension World {
         membership.clusterName = Self.clusterName
         var dataPlane = DataPlaneConfiguration()
         if options.load.hasTenants { dataPlane.users = Self.users }
+        if let timeout = options.load.writeTimeoutMilliseconds { dataPlane.writeMilliseconds = timeout }
         dataPlane.buffers = replication.buffers
         dataPlane.rules = options.rules.replication
         let (kept, handOver) = (node.keptMemory.take(), node.handOver.take())
@@ -219,11 +221,14 @@ extension World {
 
     func resume(_ process: Process) {
         log("\(process.node.name) goes on")
+        let wasFrozen = process.node.clock.isFrozen
         process.node.clock.setFrozen(false, at: time)
         process.isPaused = false
         process.resumedAt = time
         if time - process.pausedAt >= AbandonmentWatch.stallMilliseconds * 1_000_000 {
-            for worker in process.workers { worker.plane.noteStall(now: process.node.instant(at: time)) }
+            for worker in process.workers {
+                worker.plane.noteStall(now: process.node.instant(at: time), wasFrozen: wasFrozen)
+            }
         }
         let backlog = process.backlog
         process.backlog = []

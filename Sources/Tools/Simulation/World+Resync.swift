@@ -53,6 +53,20 @@ extension World {
         startWorkload()
     }
 
+    /// Fails if more than a hundredth of a node's items are at no other node.
+    func compareSurplus(at index: Int) {
+        guard let process = nodes[index].process else { return }
+        let others = runningMembers.filter { $0 !== process }
+        var (total, surplus) = (0, 0)
+        for slice in 0..<Slice.count {
+            let items = hashes(of: slice, at: process, frequencyMin: 0)
+            total += items.count
+            surplus += others.reduce(items) { $0.subtracting(hashes(of: slice, at: $1, frequencyMin: 0)) }.count
+        }
+        log("\(surplus) of \(total) items of \(process.node.name) are nowhere else")
+        if surplus * 100 > total { fail("UNEQUAL REPLICAS: \(surplus) of \(total) items are nowhere else") }
+    }
+
     private func hashes(of slice: Int, at process: Process, frequencyMin: Int) -> Set<UInt64> {
         var hashes: Set<UInt64> = []
         process.shards.withShard(process.shards.index(of: slice)) { shard in

@@ -11,6 +11,14 @@ final class ClosedConnections: ClosureProbe {
 }
 
 extension World {
+    /// What a worker's polling tells its data plane, right before the client sends something.
+    func noteEmptySocket(of client: Client, _ process: Process) {
+        guard let session = client.session, client.input.isEmpty else { return }
+        let (worker, now) = (process.workers[client.thread - 1], process.node.instant(at: time))
+        if !process.isPaused { worker.plane.noteSocketsEmpty(at: now, now: now) }
+        worker.plane.noteNoInput(of: session, now: now)
+    }
+
     /// Closes the connection if the client has waited for too long. What it has sent stays in the node's socket.
     func timeOut(_ client: Client) {
         guard let timeout = options.load.timeoutMilliseconds, !client.inFlight.isEmpty,

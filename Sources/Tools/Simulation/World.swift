@@ -90,6 +90,7 @@ package final class World {
     var samples: [[UInt8]] = []
     var isWorkloadRunning = false
     var areWritesStopped = false
+    var visitCount = 0
     var monitor = Monitor()
 
     package init(_ options: WorldOptions) {
@@ -106,6 +107,7 @@ package final class World {
             clients.append(Client(index: options.clients + index, isRacer: true, seed: random.next()))
         }
         history.onFailure = { [unowned self] text in fail(text) }
+        history.mayNodesDiffer = { [unowned self] in hasEvicted || monitor.isLossAllowed }
         schedule(.check, after: 20_000_000)
     }
 

@@ -65,9 +65,6 @@ int clinux_accept(int listener, void *address, unsigned int *length);
 
 // Whether the other side of a connection has closed at least its own direction, even if input is still unread.
 int clinux_has_peer_closed(int descriptor);
-// How long ago a TCP connection last received data, or was established, in milliseconds.
-long clinux_input_age(int descriptor);
-
 // recv, and send without SIGPIPE, as bare system calls: the C library's are points of cancellation, which in a process
 // with threads costs two atomic operations a call. Nobody cancels threads here.
 long clinux_receive(int descriptor, void *bytes, unsigned long count);

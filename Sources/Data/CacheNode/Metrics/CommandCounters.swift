@@ -32,9 +32,9 @@ package struct CommandCounters: Counts, Hashable {
     package var served: UInt64 = 0
     /// Of those, writes that were sent in an epoch that is over, and refused.
     package var outdated: UInt64 = 0
-    /// Of those, writes that were returned to their coordinator because the slice had been written since they were overdue.
+    /// Of those, writes that were returned to their coordinator because they had been under way for too long.
     package var overtaken: UInt64 = 0
-    /// Overdue writes of clients that had closed their connections.
+    /// Overdue writes of clients that had closed their connections, which were dropped or deleted their keys.
     package var abandonedWrites: UInt64 = 0
     /// Reads that were answered by a second attempt, because the first node was silent or did not serve the slice.
     package var failoverReads: UInt64 = 0

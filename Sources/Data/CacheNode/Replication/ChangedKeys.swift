@@ -1,11 +1,15 @@
+import CacheStore
 import ClusterCore
 import SliceTable
 
-/// The keys of a shard's latest writes, so that a replica that was away fetches only those.
+/// The keys of a shard's latest writes and evictions, so that a replica that was away fetches only those.
 ///
 /// It is a ring buffer in which each entry links to the previous write of its slice and has the checksum of the slice's
 /// mark before the write. Walking back to a replica's position therefore yields the primary's mark at that position. If
 /// that is the replica's mark, the two had the same content, and differ in the visited keys only.
+///
+/// An eviction does not move the mark. One that the ring has overwritten goes unnoticed, and leaves the replica an item that
+/// no write has replaced.
 struct ChangedKeys: ~Copyable {
     /// Where a slice's list begins. The slice's state keeps it.
     struct Head {
@@ -15,8 +19,15 @@ struct ChangedKeys: ~Copyable {
 
     private struct Entry {
         var hash: UInt64
+        /// Of an eviction, the item's version.
         var sumBefore: UInt64
-        var previous: UInt64
+        /// The number of the slice's previous entry, and `evictionBit`.
+        var link: UInt64
+
+        static var evictionBit: UInt64 { 1 << 63 }
+
+        var previous: UInt64 { link & ~Self.evictionBit }
+        var isEviction: Bool { link & Self.evictionBit != 0 }
     }
 
     static let entryBytes = MemoryLayout<Entry>.stride
@@ -40,24 +51,44 @@ struct ChangedKeys: ~Copyable {
     /// The caller must reset `head` if the mark changes in any other way.
     @inline(__always)
     mutating func record(_ hash: UInt64, at mark: SliceMark, _ head: inout Head) {
-        entries[Int(truncatingIfNeeded: next & (capacity &- 1))] = Entry(
-            hash: hash,
-            sumBefore: mark.sum,
-            previous: head.number
-        )
-        head.number = hash == 0 ? 0 : next
+        append(Entry(hash: hash, sumBefore: mark.sum, link: head.number), &head)
+        if hash == 0 { head = Head() }
+    }
+
+    mutating func record(_ eviction: Eviction, _ head: inout Head) {
+        append(Entry(hash: eviction.hash, sumBefore: eviction.version, link: head.number | Entry.evictionBit), &head)
+    }
+
+    @inline(__always)
+    private mutating func append(_ entry: Entry, _ head: inout Head) {
+        entries[Int(truncatingIfNeeded: next & (capacity &- 1))] = entry
+        head.number = next
         next &+= 1
     }
 
-    /// The hashes that were written between two marks, sorted and each once. Nil if the list does not reach back to
+    private func entry(_ number: UInt64) -> Entry? {
+        number > 0 && next - number <= capacity ? entries[Int(number & (capacity - 1))] : nil
+    }
+
+    /// A slice's evictions since its last write.
+    func latestEvictions(_ head: Head) -> [Eviction] {
+        var (evictions, number) = ([Eviction](), head.number)
+        while let entry = entry(number), entry.isEviction {
+            evictions.append(Eviction(hash: entry.hash, version: entry.sumBefore))
+            number = entry.previous
+        }
+        return evictions
+    }
+
+    /// The hashes that were written or evicted between two marks, sorted and each once. Nil if the list does not reach back to
     /// `base`, or if the slice never was at `base`.
     func hashes(since base: SliceMark, until mark: SliceMark, _ head: Head) -> [UInt64]? {
         var hashes: [UInt64] = []
         var (position, sum, number) = (mark.position, mark.sum, head.number)
-        while position > base.position, number > 0, next - number <= capacity {
-            let entry = entries[Int(number & (capacity - 1))]
+        while let entry = entry(number), position > base.position || entry.isEviction {
             if hashes.last != entry.hash { hashes.append(entry.hash) }
-            (position, sum, number) = (position - 1, entry.sumBefore, entry.previous)
+            if !entry.isEviction { (position, sum) = (position - 1, entry.sumBefore) }
+            number = entry.previous
         }
         guard (position == base.position && sum == base.sum) || !requiresAll else { return nil }
         return Set(hashes).sorted()

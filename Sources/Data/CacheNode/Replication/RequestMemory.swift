@@ -13,6 +13,9 @@ struct RequestMemory: Sendable {
     /// Nobody asks again for so long, in milliseconds.
     static let keptMilliseconds: UInt64 = 10_000
 
+    /// Stands in place of a slice's number if more follows in a checkpoint. Release 0.3 does not read it.
+    static let checkpointEnd = UInt16.max
+
     struct Entry: Sendable {
         let at: Instant
         let request: CarriedOut
@@ -116,7 +119,7 @@ struct RequestMemory: Sendable {
         while reader.remaining > 0 { try noteEntry(of: slice, from: &reader, now: now) }
     }
 
-    /// Encodes all slices. It must come last in its block.
+    /// Encodes all slices. It must come last in its block, or be followed by `checkpointEnd`.
     func appendCheckpoint(to buffer: inout ByteBuffer, now: Instant) {
         for local in recordedSince.indices { buffer.appendInteger(knownMilliseconds(of: firstSlice + local, now: now)) }
         for link in links where !link.isReplaced {
@@ -132,6 +135,7 @@ struct RequestMemory: Sendable {
         for local in recordedSince.indices { recordedSince[local] = Self.moment(try reader.integer(), before: now) }
         while reader.remaining > 0 {
             let slice = Int(try reader.integer(UInt16.self))
+            if slice == Int(Self.checkpointEnd) { return }
             guard newest.indices.contains(slice - firstSlice) else { throw MalformedBytes() }
             try noteEntry(of: slice, from: &reader, now: now)
         }

@@ -19,6 +19,13 @@ extension ShardPlane {
             buffer.appendInteger(states[local].keeper.emptyEpoch)
         }
         requests.appendCheckpoint(to: &buffer, now: turn.now.instant)
+        if passesRecentWrites, configuration.rules.checkpointsRecentWrites {
+            buffer.appendInteger(RequestMemory.checkpointEnd)
+            for slice in slices where serves(slice) {
+                buffer.appendInteger(UInt16(slice))
+                recentWrites.append(slice - slices.lowerBound, to: &buffer, now: turn.context.monotonicMilliseconds)
+            }
+        }
         let part = StoreCheckpoint.Part(touchedBytes: store.touchedBytes, state: buffer.array())
         if configuration.clusterRules.checkpointEndsService {
             swap(&store, &spare)
@@ -40,5 +47,12 @@ extension ShardPlane {
             )
         }
         try requests.restore(from: &reader, now: now)
+        while reader.remaining > 0 {
+            let local = Int(try reader.integer(UInt16.self)) - slices.lowerBound
+            guard (0..<slices.count).contains(local) else { throw MalformedBytes() }
+            try withRecentWrites { list throws(MalformedBytes) in
+                try list.replace(local, from: &reader, now: now.nanoseconds / 1_000_000)
+            }
+        }
     }
 }

@@ -13,6 +13,7 @@ import SliceTable
 // the next access hint for the item shows the replica that it lacks it, and it reports that.
 //
 // A node that is not in sync yet does not make its primary evict. It only reports what it lacks, once its resync is complete.
+// It learns of the primary's evictions in its absence from `ChangedKeys`.
 
 extension ShardPlane {
     /// Reports the evictions since the last call.
@@ -30,6 +31,7 @@ extension ShardPlane {
             if eviction.version == Eviction.unknownVersion, !configuration.rules.reportsHintedItems { continue }
             let local = Slice.index(of: eviction.hash) - slices.lowerBound
             if services.epoch(local) > 0 {
+                recordEviction(eviction, local)
                 accesses.forEachListener(local, states) { note(eviction, for: $0) }
             } else if roles.isInSync(local) {
                 note(eviction, for: accesses.source(local))
@@ -56,6 +58,14 @@ extension ShardPlane {
     mutating func reportMissing(of slice: Int, to target: Turn.Target, _ turn: inout Turn) {
         let hashes = takeMissing(of: slice).filter { !store.hasItem(hash: $0, now: turn.now) }
         report(hashes.map { InventoryEntry(hash: $0, version: Eviction.unknownVersion) }, to: target, &turn)
+    }
+
+    /// Reports the evictions since a slice's last write to a replica that has returned. If it has missed no write, it has
+    /// pulled nothing that would remove those items.
+    @inline(never)
+    mutating func repeatEvictions(of slice: Int, to peer: PeerNumber, _ turn: inout Turn) {
+        let evictions = changes.latestEvictions(states[slice - slices.lowerBound].changes)
+        report(evictions.map { InventoryEntry(hash: $0.hash, version: $0.version) }, to: .peer(peer), &turn)
     }
 
     private mutating func report(_ items: [InventoryEntry], to target: Turn.Target, _ turn: inout Turn) {
@@ -87,7 +97,9 @@ extension ShardPlane {
             let keepsRead = isReplica && configuration.rules.overrulesEvictions
             switch store.evict(eviction, keepsRead: keepsRead, isRecorded: hasOthers, now: turn.now) {
             case .absent: break
-            case .evicted: counters.evictionsFollowed += 1
+            case .evicted:
+                counters.evictionsFollowed += 1
+                if isReplica, !hasOthers { recordEviction(eviction, local) }
             case .kept: restore(eviction.hash, at: peer, &turn)
             }
         }

@@ -9,7 +9,7 @@ import SliceTable
 // quorum of voters confirm that it has applied all that they have stored (Raft's read index, without a leader).
 //
 // It may also have a write that was never acknowledged. Showing that is safe only if whoever takes over has it too. So with
-// several replicas the read visits each, and the one with the oldest version answers.
+// several replicas the read visits each, and the one with the oldest version answers. A removal is such a write too.
 
 /// What a replica does with such a read.
 enum FailoverAnswer {
@@ -45,16 +45,18 @@ extension ShardPlane {
 
         var check = received
         let found = store.peek(hash: hash, key: frame.key, now: now)
-        if let item = found, !item.isTombstone {
+        if found?.isTombstone == false || configuration.rules.failoverReadsCompareMisses {
+            // Without a tombstone, the key was removed by the last flush or the floor at the latest.
+            let version = found?.version ?? max(store.row(slice).pointee.flushVersion, store.row(slice).pointee.floor)
             let isTentative =
-                item.version >= state.pointee.tentativeVersion && configuration.rules.failoverReadsSkipTentative
+                version >= state.pointee.tentativeVersion && configuration.rules.failoverReadsSkipTentative
             // Only the primary can name the client that recomputes a value.
-            guard !isTentative, frame.verb == .get || item.marks.isDisjoint(with: [.stale, .won]) else {
+            guard !isTentative, frame.verb == .get || found?.marks.isDisjoint(with: [.stale, .won]) != false else {
                 return .unavailable
             }
             // A version that came after the round began may be from after a change of the replicas that is unknown here.
-            if !check.versions.contains(.init(slot: own, version: item.version)) { check.round = 0 }
-            if let next = compare(item.version, of: own, from: source.peer, in: view, &check) {
+            if !check.versions.contains(.init(slot: own, version: version)) { check.round = 0 }
+            if let next = compare(version, of: own, from: source.peer, in: view, &check) {
                 check.round = 0
                 return ask(next, check)
             }

@@ -15,7 +15,7 @@ extension ShardPlane {
     func prefetchSlice(_ slice: Int, isWrite: Bool) {
         let local = slice &- slices.lowerBound
         services.prefetchLevel(local)
-        if isWrite { lastWrites.prefetch(local) }
+        if isWrite { recentWrites.prefetch(local) }
         guard accesses.hasListeners else { return }
         replies.prefetch(local)
         if case .nearest = configuration.reads {

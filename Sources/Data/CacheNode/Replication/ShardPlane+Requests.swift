@@ -42,27 +42,8 @@ extension ShardPlane {
         if replies.isReplicated(local) { return false }
         let oldest = replies.oldestVersion(local)
         if store.row(slice).pointee.flushVersion >= oldest { return true }
-        return store.peek(hash: hash, key: key, now: now).map { $0.version >= oldest } ?? false
-    }
-
-    /// The epoch in which this node serves the slice, where it does and the request was sent in an earlier one; else 0.
-    ///
-    /// A write may have lain on a connection through a split, or a pause, while whoever sent it asked another holder
-    /// and heard that it was done. Carried out now, it would undo what came after it. Reads that nobody waits for any
-    /// more do no harm.
-    func laterEpoch(than epoch: UInt32, slice: Int) -> UInt32 {
-        let served = services.epoch(slice - slices.lowerBound)
-        return served > epoch && configuration.rules.refusesLateWrites ? served : 0
-    }
-
-    /// Whether the slice has been written since the client of a forwarded write may have given up on it.
-    /// The removal that replaces an abandoned write keeps its frame, but may come at any time.
-    @inline(__always)
-    func isOvertaken(_ frame: RequestFrame, slice: Int) -> Bool {
-        let (local, deadline) = (slice - slices.lowerBound, frame.abandonableAt & ~RequestFrame.asksTimeBit)
-        return deadline != 0 && lastWrites.wasWritten(local, since: deadline)
-            && frame.verb != .discard && services.level(local) != .none
-            && configuration.rules.refusesOvertakenWrites
+        // A removal that has left no tombstone has raised the floor.
+        return (store.peek(hash: hash, key: key, now: now)?.version ?? store.row(slice).pointee.floor) >= oldest
     }
 
     /// Runs a request on the slice that it concerns. `frame.key` and `frame.value` need to live for the call only. `peer`: who
@@ -101,12 +82,19 @@ extension ShardPlane {
         store.settle(slice: slice, now: now)
         let version = stamp(slice, now)
         let operation = frame.operation(hash: hash, now: now)
-        let (decided, change) = store.apply(operation, version: version, now: now)
+        let (decided, applied) = store.apply(operation, version: version, now: now)
         let outcome = Self.told(decided, frame)
-        guard change != .none else {
-            return answer(outcome, frame, slice, hash: hash, origin: origin, &turn)
+        var change = applied
+        if change != .none || frame.isCarriedOutOnce {
+            let time = turn.context.monotonicMilliseconds
+            withRecentWrites { $0.note(hash, by: frame.writer, local, now: time) }
         }
-        noteWrite(local, turn.context)
+        if change == .none {
+            guard level == .replicated, buryIfMissing(frame, hash: hash, version: version, now) else {
+                return answer(outcome, frame, slice, hash: hash, origin: origin, &turn)
+            }
+            change = .removed
+        }
         let isNoted = frame.ticket != 0 && (frame.isCarriedOutOnce || outcome.isWin)
         let request = isNoted ? CarriedOut(ticket: frame.ticket, outcome.head) : nil
         if let request { requests.note(RequestMemory.Entry(slice: slice, request: request, at: now.instant)) }
@@ -148,6 +136,17 @@ extension ShardPlane {
             answerer: asker == nil ? nil : services.answerer(local) - 1
         )
         return .pending
+    }
+
+    /// Leaves a tombstone for a write that was refused because its key is missing, and returns whether it did. A replica may
+    /// still have the item that this node has evicted, and the client has just tried to change that value.
+    @inline(never)
+    private mutating func buryIfMissing(_ frame: RequestFrame, hash: UInt64, version: UInt64, _ now: Now) -> Bool {
+        guard frame.isCarriedOutOnce, configuration.rules.replicatesRefusals,
+            store.peek(hash: hash, key: frame.key, now: now) == nil
+        else { return false }
+        store.bury(hash: hash, key: frame.key, version: version, now: now)
+        return true
     }
 
     /// A quick test that is true whenever `mustThrottle` may be.
@@ -198,10 +197,7 @@ extension ShardPlane {
         guard configuration.rules.executesOnce else { return nil }
         let known = requests.find(frame.ticket, slice: slice)
         guard frame.isCarriedOutOnce else { return known.flatMap { recallWin(frame, $0, hash: hash, now) } }
-        guard let known else {
-            let isKnown = requests.knownMilliseconds(of: slice, now: now.instant) > UInt64(frame.ageMilliseconds)
-            return isKnown ? nil : Reply(ReplyHead(.forgotten))
-        }
+        guard let known else { return wouldRecall(frame, slice, delay: 0, now) ? nil : Reply(ReplyHead(.forgotten)) }
         var head = ReplyHead(known.status, number: known.number, unique: known.unique)
         if known.status == .number { head.facts = store.peek(hash: hash, key: frame.key, now: now)?.facts(now: now) }
         return Reply(head)
@@ -300,7 +296,8 @@ extension ShardPlane {
             return .elsewhere
         }
         turn.usedLease = true
-        noteWrite(local, turn.context)
+        let time = turn.context.monotonicMilliseconds
+        withRecentWrites { $0.noteAll(local, now: time) }
         if exptime == 0, isFlushedEverywhere(slice) { return .done }
         store.settle(slice: slice, now: turn.now)
         let version = stamp(slice, turn.now)
@@ -312,7 +309,7 @@ extension ShardPlane {
         let lead = max(version >> 16, turn.now.unixMilliseconds) - turn.now.unixMilliseconds
         let due = deadline.map { $0 + lead }
         if let tenant {
-            store.flush(slice: slice, tenant: tenant, version: version)
+            flush(slice, tenant: tenant, version)
         } else if let due, let deadline {
             store.scheduleFlush(slice: slice, atUnixMilliseconds: due, deadline: deadline)
         } else {
@@ -338,6 +335,12 @@ extension ShardPlane {
     mutating func flushNow(_ slice: Int, _ version: UInt64) {
         store.scheduleFlush(slice: slice, atUnixMilliseconds: 0)
         store.flush(slice: slice, version: version)
+    }
+
+    /// Removes a tenant's items. They leave no tombstones, so the floor stands for their removal.
+    mutating func flush(_ slice: Int, tenant: UInt32, _ version: UInt64) {
+        store.flush(slice: slice, tenant: tenant, version: version)
+        store.row(slice).pointee.floor = max(store.row(slice).pointee.floor, version)
     }
 
     @inline(__always)

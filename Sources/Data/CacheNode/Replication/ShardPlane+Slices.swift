@@ -38,6 +38,7 @@ extension ShardPlane {
         // A write that was sent before may have been executed by a primary that is gone. A retry must not repeat it.
         if configuration.clusterRules.failsUnknownWrites { requests.restart(slice, at: now) }
         leaveStream(slice)
+        endRecentWrites(slice)
         if store.row(slice).pointee.count > 0 { counters.emptied += 1 }
         while !store.drop(slice: slice, limit: 4096) {}
         store.scheduleFlush(slice: slice, atUnixMilliseconds: 0)
@@ -49,6 +50,13 @@ extension ShardPlane {
         let local = slice - slices.lowerBound
         counters.lostWrites += UInt64(replies.abandon(local, &states[local].answers, &turn))
         counters.lost += 1
+        endRecentWrites(slice)
+    }
+
+    /// From now on the slice may change without this node recording it.
+    private mutating func endRecentWrites(_ slice: Int) {
+        let local = slice - slices.lowerBound
+        withRecentWrites { $0.endService(local) }
     }
 
     // MARK: - Steps
@@ -169,7 +177,8 @@ extension ShardPlane {
     }
 
     private mutating func carryOut(_ step: SliceKeeper.Step, _ slice: Int, _ turn: inout Turn) {
-        let state = states + (slice - slices.lowerBound)
+        let (local, time) = (slice - slices.lowerBound, turn.context.monotonicMilliseconds)
+        let state = states + local
         switch step {
         case .open(let follower, let epoch):
             let (peer, now) = (peers[slot: follower.copy].number, turn.now.instant)
@@ -207,8 +216,7 @@ extension ShardPlane {
             // What a delayed flush has taken at an earlier holder is not to be seen again.
             store.settle(slice: slice, now: turn.now)
             state.pointee.servingSince = turn.now.instant
-            // The previous primary may have taken writes until now.
-            noteWrite(slice - slices.lowerBound, turn.context)
+            withRecentWrites { $0.beginService(local, now: time) }
             readers.serve(slice, now: turn.now.instant)
             refreshReaders(slice, &turn)
             counters.begun += 1
@@ -219,8 +227,11 @@ extension ShardPlane {
                 emit(slice, stream: stream, kind: .handOver, &turn) {
                     $0.appendInteger(epoch)
                     marks.append(to: &$0)
+                    guard passesRecentWrites, configuration.rules.handsOffRecentWrites else { return }
+                    recentWrites.append(local, to: &$0, now: time)
                 }
             }
+            endRecentWrites(slice)
             state.pointee.streams.removeAll()
             counters.handedOver += 1
         case .propose(let proposal):
@@ -299,6 +310,7 @@ extension ShardPlane {
             return
         }
         keepItems(of: slice)
+        endRecentWrites(slice)
         let (isEqual, now) = (answer == .equal, turn.now)
         let progress = offer.size.map { PullProgress(own: base, offered: offer.mark, size: $0) }
         let resync = isEqual ? nil : ResyncReceiver(progress: progress)

@@ -83,10 +83,11 @@ extension ShardPlane {
             position: position,
             state.pointee.view
         )
-        if isFirst, pullsResyncs, configuration.rules.repeatsAccessHints,
-            !state.pointee.view.row.copies.contains(state.pointee.streams.all[index].copy)
-        {
-            accesses.repeatHints(of: slice, to: peer, peers, &counters, &turn)
+        if isFirst, pullsResyncs, !state.pointee.view.row.copies.contains(state.pointee.streams.all[index].copy) {
+            if configuration.rules.repeatsAccessHints {
+                accesses.repeatHints(of: slice, to: peer, peers, &counters, &turn)
+            }
+            repeatEvictions(of: slice, to: peer, &turn)
         }
         complete(slice, by: state.pointee.streams.all[index].copy, &turn)
         if isFirst || (!state.pointee.view.isHolder && state.pointee.answers.isEmpty) {
@@ -240,7 +241,7 @@ extension ShardPlane {
             written = (0, version)
         case .flushTenant:
             let version = try reader.version()
-            store.flush(slice: slice, tenant: try reader.integer(), version: version)
+            flush(slice, tenant: try reader.integer(), version)
             written = (0, version)
         case .flushAt:
             let due = try reader.integer(UInt64.self)
@@ -263,6 +264,11 @@ extension ShardPlane {
             let marks = try SliceMarks(&reader)
             guard isComplete else { throw MalformedBytes() }
             set(marks, of: slice)
+            if reader.remaining > 0 {
+                let (local, time) = (slice - slices.lowerBound, turn.context.monotonicMilliseconds)
+                try withRecentWrites { list throws(MalformedBytes) in try list.replace(local, from: &reader, now: time)
+                }
+            }
             state.pointee.keeper.grant(epoch: epoch)
         case .dismiss:
             state.pointee.keeper.noteDismissal(try reader.integer())

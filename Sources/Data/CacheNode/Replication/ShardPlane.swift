@@ -52,6 +52,8 @@ package struct ShardPlane: ~Copyable {
     private(set) var applied = AppliedLog()
     /// Whether the cluster version has pulled resyncs, changed keys and shared evictions.
     private(set) var pullsResyncs = false
+    /// Whether it has handoffs and checkpoints with recent writes.
+    private(set) var passesRecentWrites = false
     private(set) var areClientsSlow = false
     private(set) var placement: DesiredPlacement
     /// What became of writes that other nodes asked for.
@@ -62,7 +64,7 @@ package struct ShardPlane: ~Copyable {
     private(set) var missing = MissingItems()
     private(set) var changes: ChangedKeys
     private var lastFlushes: LastFlushes
-    private(set) var lastWrites: LastWrites
+    private(set) var recentWrites: RecentWrites
     var pulls = PullQueue()
     package var counters = Counters()
 
@@ -127,7 +129,11 @@ package struct ShardPlane: ~Copyable {
             rules: configuration.rules
         )
         lastFlushes = LastFlushes(slices: slices.count)
-        lastWrites = LastWrites(slices: slices.count)
+        let writesMax = store.memoryBytes / 64 / RecentWrites.entryBytes
+        recentWrites = RecentWrites(
+            slices: slices.count,
+            countMax: min(configuration.recentWritesMax * slices.count / Slice.count, writesMax)
+        )
         schedule = SliceSchedule(slices: slices.count)
         peers = PeerDirectory(configuration)
         reading = CopyReading(slices: slices.count, configuration)
@@ -173,6 +179,7 @@ package struct ShardPlane: ~Copyable {
     /// Uses the frames of a cluster version from now on.
     package mutating func adopt(_ version: ClusterVersion) {
         pullsResyncs = version > .first
+        passesRecentWrites = version >= .third
         if !pullsResyncs { missing = MissingItems() }
         resyncs.totalMax = pullsResyncs ? configuration.pulledResyncsMax : configuration.learnersMax
         store.recordsEvictions = sharesEvictions
@@ -202,7 +209,9 @@ package struct ShardPlane: ~Copyable {
     // MARK: - Content
 
     @inline(__always)
-    mutating func noteWrite(_ local: Int, _ context: Context) { lastWrites.note(local, context) }
+    mutating func withRecentWrites<Failure>(_ body: (inout RecentWrites) throws(Failure) -> Void) throws(Failure) {
+        try body(&recentWrites)
+    }
 
     /// Whether a flush of the slice is done without any work; see `LastFlushes`.
     mutating func isFlushedEverywhere(_ slice: Int) -> Bool {
@@ -229,6 +238,12 @@ package struct ShardPlane: ~Copyable {
     @inline(__always)
     mutating func recordChange(_ hash: UInt64, at mark: SliceMark, _ state: UnsafeMutablePointer<SliceState>) {
         changes.record(hash, at: mark, &state.pointee.changes)
+    }
+
+    /// Records that a slice's primary has evicted an item, for the replicas that are away.
+    mutating func recordEviction(_ eviction: Eviction, _ local: Int) {
+        guard eviction.version != Eviction.unknownVersion, configuration.rules.resyncRepeatsEvictions else { return }
+        changes.record(eviction, &states[local].changes)
     }
 
     // MARK: - Derived state

@@ -35,7 +35,7 @@ package struct StoreCheckpoint: Sendable {
         var state: [UInt8]
     }
 
-    /// Raise it with any change to what `ShardPlane` puts into a part.
+    /// Raise it if `ShardPlane` can no longer read the parts of an earlier release.
     private static let partVersion: UInt64 = 1
 
     package var format: UInt64

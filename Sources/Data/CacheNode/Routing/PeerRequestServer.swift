@@ -62,9 +62,13 @@ struct PeerRequestServer {
             refuse(frame.id, link, named: routes.own, epoch: later, routes, &turn)
             return
         }
-        if shard.pointee.isOvertaken(frame, slice: slice) {
+        switch shard.pointee.refusal(of: frame, hash: hash, turn.context) {
+        case nil: break
+        case .overtaken:
             counters.overtaken += 1
             return sendTime(as: frame.id, link, &turn)
+        case .superseded:
+            return turn.send(to: .link(link)) { ResponseFrame(id: frame.id, ReplyHead(.superseded)).append(to: &$0) }
         }
         let execution = shard.pointee.execute(
             frame,

@@ -26,8 +26,17 @@ struct PendingRequest<Tag> {
     let isRead: Bool
     let isPlainRead: Bool
     let returnsValue: Bool
-    /// What is done in its place if the client gives up. Unless that is `execute`, the frame has an `abandonableAt`.
-    private(set) var ifAbandoned: AbandonedWrite
+    /// Whether it matters if the client closes. The frame has an `abandonableAt` then.
+    private(set) var isAbandonable: Bool
+    /// What is done in its place; `execute` unless it is abandoned.
+    private(set) var substitute = AbandonedWrite.execute
+    private let verb: RequestFrame.Verb
+    /// A primary has responded `superseded`.
+    private var isSuperseded = false
+    /// The caller has had its answer, and `tag` is no longer valid.
+    private(set) var isDetached = false
+    /// This node's steady time when the request got its ticket, before any node could execute it.
+    private var signedAt: UInt64 = 0
     /// How often a primary has responded `overtaken`.
     private var refusalCount: UInt8 = 0
     /// It has waited before it reached the router, so `since` understates its age.
@@ -63,7 +72,8 @@ struct PendingRequest<Tag> {
         isRead = frame.isRead
         isPlainRead = frame.isPlainRead
         returnsValue = frame.returnsValue
-        ifAbandoned = AbandonedWrite(frame.verb)
+        verb = frame.verb
+        isAbandonable = AbandonedWrite.concerns(frame.verb)
         isRepeatable = returnsValue && frame.exptime >= 0
         transferBytes = frame.value.count
         self.state = state
@@ -81,6 +91,36 @@ struct PendingRequest<Tag> {
         }
         return decoded
     }
+
+    /// Whether `frame` is not what the primary is to get, because it lacks a time or the substitute.
+    @inline(__always)
+    var needsCurrentFrame: Bool {
+        if case .execute = substitute { mayBeDone && isCarriedOutOnce } else { true }
+    }
+
+    /// The request as it is to be executed now. A substitute keeps the ticket, so a primary that has executed the write
+    /// already leaves the key alone.
+    ///
+    /// - Parameter sentAt: see `RequestFrame`; nil if this node is the primary.
+    func currentFrame(sentAt: UInt64?, _ context: Context) -> RequestFrame {
+        var frame = decodedFrame
+        frame.sentAt = sentAt ?? 0
+        if substitute != .execute || sentAt == nil { frame.abandonableAt = 0 }
+        switch substitute {
+        case .execute, .drop: break
+        case .executeIfUnchanged(let since):
+            let age = context.latestInstant.milliseconds(since: since) + AbandonedWrite.tickMilliseconds
+            frame.abandonedAgeMilliseconds = UInt32(clamping: sentAt == nil ? age : ClockRates.atMost(age))
+        case .executeWithoutCreating: frame.terms.options.remove(.creates)
+        case .deleteKey:
+            (frame.verb, frame.terms) = (.discard, OperationTerms())
+            frame.value = UnsafeRawBufferPointer(start: nil, count: 0)
+        }
+        return frame
+    }
+
+    /// Whether it can only cause a miss, however late it is executed.
+    var isRemoval: Bool { verb == .delete || verb == .discard || substitute == .deleteKey }
 
     /// Where the copy of `Suspension.attachment` starts; it is valid as long as `frame`.
     @inline(__always)
@@ -131,23 +171,31 @@ struct PendingRequest<Tag> {
     }
 
     /// Writes into the frame by what holders know the request, and whether some may.
-    mutating func sign(after lastTicket: inout UInt64, _ now: Instant) {
+    mutating func sign(after lastTicket: inout UInt64, _ context: Context) {
         if bytes.loadUnaligned(fromByteOffset: RequestFrame.ticketOffset, as: UInt64.self) == 0 {
             // 0 stands for none.
             lastTicket = max(lastTicket &+ 1, 1)
             bytes.storeBytes(of: lastTicket.littleEndian, toByteOffset: RequestFrame.ticketOffset, as: UInt64.self)
+            signedAt = context.steadyMilliseconds
         }
         guard mayBeDone else { return }
-        let age = UInt32(clamping: now.milliseconds(since: since) + 1)
+        let age = UInt32(clamping: context.steadyMilliseconds - min(signedAt, context.steadyMilliseconds) + 1)
         bytes.storeBytes(of: age.littleEndian, toByteOffset: RequestFrame.ageOffset, as: UInt32.self)
     }
 
     /// Writes into the frame of an abandonable write from when its client may have given up. It has just been seen waiting.
     @inline(__always)
-    mutating func setAbandonableTime(at primary: PeerNumber, _ clocks: inout PrimaryClocks, _ now: Instant) {
+    mutating func setAbandonableTime(
+        at primary: PeerNumber,
+        _ clocks: inout PrimaryClocks,
+        endsByTimeout: Bool,
+        _ now: Instant
+    ) {
         let waited = min(hasWaited ? .max : now.milliseconds(since: since), AbandonedWrite.overdueMilliseconds)
-        let left =
+        var left =
             AbandonedWrite.overdueMilliseconds &- waited &+ AbandonedWrite.graceMilliseconds(refusals: refusalCount)
+        // A client that gets the timeout's error carries on without closing.
+        if endsByTimeout { left = min(left, ClockRates.atLeast(deadline.milliseconds(since: now))) }
         let time = max(1, clocks.milliseconds(of: primary, now: now) &+ left)
         bytes.storeBytes(
             of: (clocks.takeRefresh(of: primary, now: now) ? time | RequestFrame.asksTimeBit : time).littleEndian,
@@ -160,13 +208,20 @@ struct PendingRequest<Tag> {
 
     mutating func countRefusal() { refusalCount = min(refusalCount, .max - 1) + 1 }
 
-    /// Turns an abandoned write into the removal of its key. It keeps its request id, so a primary that has executed the
-    /// write already leaves the key alone.
-    mutating func becomeRemoval() {
-        ifAbandoned = .execute
-        bytes[RequestFrame.verbOffset] = RequestFrame.Verb.discard.rawValue
-        bytes.storeBytes(of: 0, toByteOffset: RequestFrame.optionsOffset, as: OperationTerms.Options.RawValue.self)
+    /// Chooses the substitute of a write whose client has closed.
+    ///
+    /// - Parameter checksKey: whether primaries can tell if the key has changed.
+    mutating func abandon(_ abandonment: Abandonment, checksKey: Bool, _ rules: ReplicationRules) {
+        var known = abandonment
+        if isSuperseded || !checksKey { known.sentAfter = nil }
+        substitute = AbandonedWrite(verb, known, rules)
+        if substitute.isRefusal { isAbandonable = false }
     }
+
+    mutating func supersede() { isSuperseded = true }
+
+    /// Lets the request go on without its caller.
+    mutating func detach(until deadline: Instant) { (isDetached, self.deadline) = (true, deadline) }
 
     mutating func park() {
         state = .parked

@@ -29,8 +29,7 @@ struct PrimaryClocks {
     @inline(__always)
     func milliseconds(of peer: PeerNumber, now: Instant) -> UInt64 {
         let sample = samples[Int(peer.value)]
-        // Leases allow another clock to be 18% slower.
-        return sample.milliseconds &+ now.milliseconds(since: sample.receivedAt) &* 4 / 5
+        return sample.milliseconds &+ ClockRates.atLeast(now.milliseconds(since: sample.receivedAt))
     }
 
     /// Returns whether the next write is to ask for the node's time, and assumes that it does.

@@ -44,6 +44,10 @@ struct RouteTable: ~Copyable {
     /// Whether there are replicas that can answer for a silent primary.
     var hasFailoverReads: Bool { topology.clusterVersion > .first && topology.copies > 1 }
 
+    /// Whether primaries can tell if the key of an abandoned write has changed.
+    @inline(__always)
+    var checksAbandonedKeys: Bool { topology.clusterVersion >= .third }
+
     init(_ topology: Topology, reads: ReadPlace?) {
         self.topology = topology
         self.reads = reads

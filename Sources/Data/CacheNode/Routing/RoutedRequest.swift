@@ -10,7 +10,7 @@ struct RoutedRequest<Details> {
     static var countMax: Int { 48 }
 
     /// The request as the shard takes it; key and value lie in the bytes that were received.
-    let frame: RequestFrame
+    var frame: RequestFrame
     let hash: UInt64
     let slice: Int32
     /// The shard that is to answer here; -1 where another node is to. Set by `Router.prepare`.

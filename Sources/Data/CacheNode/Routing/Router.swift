@@ -49,6 +49,8 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     private(set) var buffers = BufferStatistics()
     /// The last ticket of a request; other workers and nodes begin elsewhere.
     private var lastTicket: UInt64 = 0
+    /// What the last `drawWriter` was derived from; 0 while this node has no generation.
+    private var lastWriter: UInt64 = 0
     /// Until then no replica is asked for a read, or responds to a write, because one was silent.
     private var answerableFrom = Instant(nanoseconds: 0)
     private var retryAt = Instant.distantFuture
@@ -82,7 +84,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     deinit {
         for id in requests.identifiers {
-            if let request = requests[id] { Delegate.discard(request.pointee.tag) }
+            if let request = requests[id], !request.pointee.isDetached { Delegate.discard(request.pointee.tag) }
         }
     }
 
@@ -115,6 +117,14 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         guard let life = topology.ownLife else { return }
         // Far enough below `GatewayAccess.ticketBit` never to reach it.
         lastTicket = KeyHash.mix(life.node.low ^ KeyHash.mix(life.generation ^ KeyHash.mix(UInt64(worker) + 1))) >> 2
+        lastWriter = lastTicket
+    }
+
+    /// A new value for `RequestFrame.writer`.
+    mutating func drawWriter() -> UInt32 {
+        guard lastWriter != 0 else { return 0 }
+        lastWriter &+= 1
+        return UInt32(truncatingIfNeeded: KeyHash.mix(lastWriter))
     }
 
     /// A new topology: whoever waits for a node that holds the slice no longer is sent on.
@@ -199,6 +209,23 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         } else {
             executeHere(entry, shards, caller, &delegate, &turn)
         }
+    }
+
+    /// The same for a write whose caller may have given up on it already.
+    @inline(never)
+    mutating func submit(
+        overdue entry: Submitted,
+        of caller: Delegate.Caller,
+        _ delegate: inout Delegate,
+        _ turn: inout Turn
+    ) {
+        let now = turn.now.instant
+        if entry.pointee.frame.value.count > configuration.buffers.smallBytes, enqueue(entry, caller, &delegate, now) {
+            return
+        }
+        let id = add(entry, caller, isForwarded: true, &delegate, now)
+        guard let request = requests[id] else { return }
+        dispatch(id, request, to: routes.primary(of: request.pointee.slice), &delegate, &turn)
     }
 
     /// The node to ask first. Retries go to the primary.
@@ -337,12 +364,15 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         var frame = entry.pointee.frame
         if frame.returnsValue { frame.allowanceBytes = UInt64(truncatingIfNeeded: configuration.buffers.tinyBytes) }
         // Makes room in the frame; each attempt sets the time.
-        if AbandonedWrite(frame.verb) != .execute { frame.abandonableAt = .max }
+        if AbandonedWrite.concerns(frame.verb) { frame.abandonableAt = .max }
+        if frame.writer != 0, !routes.checksAbandonedKeys { frame.writer = 0 }
         if timeoutCheckAt == .distantFuture {
             timeoutCheckAt = now.advanced(byMilliseconds: configuration.checkMilliseconds)
         }
         let isBehind = now.milliseconds(since: suspension.lastTimeout) < configuration.requestBehindMilliseconds
-        let timeout = configuration.timeoutMilliseconds(isRead: frame.isRead)
+        let timeout =
+            suspension.isAwaited
+            ? configuration.timeoutMilliseconds(isRead: frame.isRead) : configuration.requestMilliseconds
         let patience = isBehind ? min(timeout, configuration.requestBehindMilliseconds) : timeout
         var request = PendingRequest(
             suspension.tag,
@@ -508,13 +538,22 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             replyWorker: isAnswerable ? UInt8(worker) : nil,
             turn.now.instant
         )
-        if request.pointee.isRemembered { request.pointee.sign(after: &lastTicket, turn.now.instant) }
-        if request.pointee.ifAbandoned != .execute {
-            request.pointee.setAbandonableTime(at: peer, &clocks, turn.now.instant)
+        if request.pointee.isRemembered { request.pointee.sign(after: &lastTicket, turn.context) }
+        if request.pointee.isAbandonable {
+            let endsByTimeout = configuration.rules.writesAreOverdueAtTimeout
+            request.pointee.setAbandonableTime(at: peer, &clocks, endsByTimeout: endsByTimeout, turn.now.instant)
         }
         counters.forwarded += 1
+        if request.pointee.needsCurrentFrame { return sendCurrentFrame(of: request, to: peer, &turn) }
         let frame = request.pointee.frame
         turn.send(to: .peer(peer)) { $0.append(frame) }
+    }
+
+    @inline(never)
+    private func sendCurrentFrame(of request: Pending, to peer: PeerNumber, _ turn: inout Turn) {
+        let sentAt = max(1, clocks.milliseconds(of: peer, now: turn.context.latestInstant))
+        let frame = request.pointee.currentFrame(sentAt: sentAt, turn.context)
+        turn.send(to: .peer(peer)) { frame.append(to: &$0) }
     }
 
     private mutating func park(_ id: UInt64, _ now: Instant) {
@@ -540,7 +579,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             guard let request = requests[id], case .parked = request.pointee.state else { continue }
             if request.pointee.deadline <= turn.now.instant || routes.isCutOff {
                 giveUp(id, request, &delegate, turn.now.instant)
-                continue
+                if requests[id] == nil { continue }
             }
             if turn.now.instant.milliseconds(since: request.pointee.since) >= FailoverReads.parkedMilliseconds {
                 failOver(id, request, turn.now.instant)
@@ -554,22 +593,23 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         }
     }
 
+    /// Reports a timeout. A removal that the write timeout has cut short stays in the table, and is still carried out.
     private mutating func giveUp(
         _ id: UInt64,
         _ request: Pending,
         _ delegate: inout Delegate,
         _ now: Instant
     ) {
+        let reply = ReplyView(ReplyHead(.unknown))
+        if request.pointee.isDetached { return finish(id, reply, .timedOut, &delegate, now) }
         counters.timedOut += 1
         let isUnclear = request.pointee.mayBeDone && request.pointee.isCarriedOutOnce
         if isUnclear { counters.ambiguous += 1 }
-        finish(
-            id,
-            ReplyView(ReplyHead(.unknown)),
-            request.pointee.isUnsent && !isUnclear ? .unserved : .timedOut,
-            &delegate,
-            now
-        )
+        guard request.pointee.isRemoval, configuration.writeMilliseconds < configuration.requestMilliseconds else {
+            return finish(id, reply, request.pointee.isUnsent && !isUnclear ? .unserved : .timedOut, &delegate, now)
+        }
+        delegate.finish(request, reply, .timedOut, hasRoom: hasRoom, now)
+        request.pointee.detach(until: request.pointee.since.advanced(byMilliseconds: configuration.requestMilliseconds))
     }
 
     /// One try of a request that is in the table, at this node or another.
@@ -580,25 +620,30 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ delegate: inout Delegate,
         _ turn: inout Turn
     ) {
-        if request.pointee.ifAbandoned != .execute, holder == routes.own || routes.isConnected(to: holder),
-            delegate.abandons(request, turn.now.instant)
+        if request.pointee.isAbandonable, holder == routes.own || routes.isConnected(to: holder),
+            let abandonment = delegate.abandonment(of: request, turn.now.instant)
         {
-            guard request.pointee.ifAbandoned == .deleteKey else {
+            request.pointee.abandon(abandonment, checksKey: routes.checksAbandonedKeys, configuration.rules)
+            if request.pointee.substitute == .drop {
                 return finish(id, ReplyView(ReplyHead(.notStored)), .answered, &delegate, turn.now.instant)
             }
-            request.pointee.becomeRemoval()
         }
         guard holder == routes.own, let shards else {
             forward(id, to: holder, &turn)
             return
         }
         if request.pointee.mayBeDone, request.pointee.isRemembered {
-            request.pointee.sign(after: &lastTicket, turn.now.instant)
+            request.pointee.sign(after: &lastTicket, turn.context)
         }
-        let frame = request.pointee.decodedFrame
+        let frame = request.pointee.currentFrame(sentAt: nil, turn.context)
         let hash = KeyHash.hash(frame.key)
         let index = shards.index(of: request.pointee.slice)
         let shard = shards.lock(index)
+        if shard.pointee.refusal(of: frame, hash: hash, turn.context) == .superseded {
+            shards.unlock(index)
+            request.pointee.supersede()
+            return dispatch(id, request, to: holder, &delegate, &turn)
+        }
         let execution = shard.pointee.execute(frame, hash: hash, origin: Origin(worker: worker, link: 0, id: id), &turn)
         switch execution {
         case .done(let outcome):
@@ -758,6 +803,9 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         case .overtaken:
             request.pointee.countRefusal()
             dispatch(response.id, request, to: asked, &delegate, &turn)
+        case .superseded:
+            request.pointee.supersede()
+            dispatch(response.id, request, to: asked, &delegate, &turn)
         case .unknown:
             lost(response.id, &turn)
         case .deferred where request.pointee.returnsValue && response.isValueSize:
@@ -787,7 +835,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         if reply.value.count > configuration.buffers.tinyBytes, dropValue(id, reply, &delegate, now) { return }
         guard let request = requests.remove(id) else { return }
         if request.pointee.window != nil { leaveWindow(request, answeredAt: ending == .answered ? now : nil) }
-        delegate.finish(request, reply, ending, hasRoom: hasRoom, now)
+        if !request.pointee.isDetached { delegate.finish(request, reply, ending, hasRoom: hasRoom, now) }
         if request.pointee.transferBytes > RequestTable<Delegate.Tag>.frameBytesKept { requests.releaseFrame(of: id) }
     }
 
@@ -897,7 +945,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
                 Prefetch.read(frame)
                 Prefetch.read(frame + 64)
             }
-            Delegate.prefetch(request.pointee.tag)
+            if !request.pointee.isDetached { Delegate.prefetch(request.pointee.tag) }
         case .slice(let slice): shards?.withShard(of: slice) { $0.prefetchStreams(slice) }
         }
     }

@@ -44,9 +44,9 @@ protocol RouterDelegate: ~Copyable {
         hasRoom: Bool,
         _ now: Instant
     )
-    /// Whether the caller has given up on a write that is about to be sent. If so, the delegate reports an error to it,
-    /// whatever `finish` brings.
-    func abandons(_ request: UnsafeMutablePointer<PendingRequest<Tag>>, _ now: Instant) -> Bool
+    /// Nil unless the caller may have given up on a write that is about to be sent. `finish` finds what came of it in the
+    /// request's `substitute`.
+    func abandonment(of request: UnsafeMutablePointer<PendingRequest<Tag>>, _ now: Instant) -> Abandonment?
     /// Whether the caller has room for a value that has arrived. If not, the value is dropped and `deferValue` follows.
     func admits(valueBytes: Int, for tag: Tag) -> Bool
     /// A read waits until the delegate's owner passes `id` to `Router.fetch` or `Router.cancel`.
@@ -71,6 +71,8 @@ struct Suspension<Tag> {
     var lastTimeout = Instant(nanoseconds: 0)
     /// Until then, the caller's writes may already be overdue when they reach the router.
     var overdueUntil = Instant(nanoseconds: 0)
+    /// If the caller waits for no reply, a short timeout would only lose its write.
+    var isAwaited = true
 }
 
 /// How a pending request ended.

@@ -10,6 +10,10 @@ package protocol ClosureProbe: AnyObject {
 ///
 /// A socket does not say how long its input has waited. So a session is *suspect* for a while after it or the whole worker
 /// has stalled. Each write of a suspect session is preceded by a look at the socket, and other sessions pay nothing.
+///
+/// It also keeps for each session a moment before which the client cannot have sent its present input: when the worker last
+/// saw that socket empty. For a suspect session that moment stays, because the client's kernel may have held input back while
+/// the socket was full.
 package struct AbandonmentWatch {
     /// A session's part.
     struct Record {
@@ -49,6 +53,10 @@ package struct AbandonmentWatch {
     private let isEnabled: Bool
     private let keepsPartialWritesOverdue: Bool
     private var suspectUntil = Instant(nanoseconds: 0)
+    /// Every socket that has had no event since was empty then, or later.
+    private var emptyAt = Instant(nanoseconds: 0)
+    /// The monotonic clock has stood still before this, so it understates the age of earlier moments.
+    private var thawedAt = Instant(nanoseconds: 0)
     /// Nil where there are no sockets. It outlives the data plane.
     unowned(unsafe) var probe: (any ClosureProbe)?
 
@@ -58,7 +66,29 @@ package struct AbandonmentWatch {
     }
 
     /// Makes all sessions suspect.
-    mutating func noteStall(now: Instant) { suspectUntil = now.advanced(byMilliseconds: Self.suspicionMilliseconds) }
+    mutating func noteStall(now: Instant, wasFrozen: Bool) {
+        suspectUntil = now.advanced(byMilliseconds: Self.suspicionMilliseconds)
+        if wasFrozen { thawedAt = now }
+    }
+
+    /// See `DataPlane.noteSocketsEmpty`.
+    mutating func noteSocketsEmpty(at instant: Instant, now: Instant) { if suspectUntil <= now { emptyAt = instant } }
+
+    /// See `DataPlane.noteNoInput`.
+    @inline(__always)
+    func noteNoInput(of storage: UnsafeMutablePointer<ClientSession.Storage>, now: Instant) {
+        guard storage.pointee.abandonment.suspectUntil <= now else { return }
+        storage.pointee.state.sentAfter = max(storage.pointee.state.sentAfter, emptyAt)
+    }
+
+    /// See `DataPlane.noteConnected`.
+    func noteConnected(_ storage: UnsafeMutablePointer<ClientSession.Storage>, at instant: Instant?, now: Instant) {
+        // The kernel's clock may have stood still in the worker's stall.
+        storage.pointee.state.sentAfter = instant.map { now < suspectUntil ? min($0, emptyAt) : $0 } ?? emptyAt
+    }
+
+    /// A `SessionState.sentAfter`, or nil if its age is unknown.
+    func known(_ sentAfter: Instant) -> Instant? { sentAfter > thawedAt ? sentAfter : nil }
 
     @inline(__always)
     func isSuspect(_ storage: UnsafeMutablePointer<ClientSession.Storage>, now: Instant) -> Bool {

@@ -79,7 +79,7 @@ enum BinaryReplies {
         case .notFound: .notFound
         case .stored, .deleted, .touched, .number: nil
         case .hit, .miss, .done, .nonNumeric, .tooLarge, .outOfMemory, .notHolder, .unknown, .busy, .forgotten,
-            .deferred, .overtaken, .unverified, .denied:
+            .deferred, .overtaken, .unverified, .denied, .superseded:
             preconditionFailure("\(command) ended in \(status)")
         }
     }

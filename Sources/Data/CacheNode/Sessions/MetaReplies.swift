@@ -168,8 +168,7 @@ enum MetaReplies {
         case .exists: .exists
         case .notFound: .notFound
         case .hit, .miss, .touched, .number, .done, .nonNumeric, .tooLarge, .outOfMemory, .notHolder, .unknown, .busy,
-            .deferred, .overtaken, .unverified, .denied,
-            .forgotten:
+            .deferred, .overtaken, .unverified, .denied, .superseded, .forgotten:
             preconditionFailure("\(status) has no code")
         }
     }

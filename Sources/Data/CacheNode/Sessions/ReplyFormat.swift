@@ -102,7 +102,7 @@ extension ReplyView {
         case .outOfMemory:
             command == .increment || command == .decrement ? .outOfMemoryIncrementing : .outOfMemoryStoring
         case .notHolder, .unknown, .forgotten: timedOut ? .noHolder : .nodeLost
-        case .busy, .deferred, .overtaken, .unverified: .busy
+        case .busy, .deferred, .overtaken, .unverified, .superseded: .busy
         case .denied: .gatewayDenied
         }
     }

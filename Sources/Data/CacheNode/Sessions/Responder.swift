@@ -17,6 +17,8 @@ struct Responder: ~Copyable, RouterDelegate {
         /// Nil where the client wants no answer.
         let place: UInt64?
         var format: ReplyFormat
+        /// The session's, when the request was taken.
+        let sentAfter: Instant
         /// Whether the session's order counts it.
         let isOrdered: Bool
     }
@@ -43,12 +45,15 @@ struct Responder: ~Copyable, RouterDelegate {
     var metrics: ClientMetrics
     var abandonment: AbandonmentWatch
     private let hasShortReadTimeout: Bool
+    private let hasShortWriteTimeout: Bool
     /// Nil where there are no sockets. It outlives the data plane.
     unowned(unsafe) var valueSender: (any ValueSender)?
 
     init(worker: UInt16, _ configuration: DataPlaneConfiguration) {
         abandonment = AbandonmentWatch(configuration.rules)
-        hasShortReadTimeout = configuration.readMilliseconds < configuration.requestMilliseconds
+        let (read, write) = (configuration.readMilliseconds, configuration.writeMilliseconds)
+        hasShortReadTimeout = read < max(write, configuration.requestBehindMilliseconds)
+        hasShortWriteTimeout = write < max(read, configuration.requestBehindMilliseconds)
         scheduler = SessionScheduler(configuration.buffers)
         budget = ClientBudget(configuration.buffers)
         metrics = ClientMetrics(worker: worker)
@@ -186,10 +191,17 @@ struct Responder: ~Copyable, RouterDelegate {
         if returnsValue { storage.pointee.order.beganRead(Int(entry.pointee.slice)) }
         storage.pointee.load.begin(returnsValue: returnsValue, valueBytes: entry.pointee.frame.value.count)
         return Suspension(
-            tag: OwedReply(session: caller.retain(), place: place, format: format, isOrdered: isOrdered),
+            tag: OwedReply(
+                session: caller.retain(),
+                place: place,
+                format: format,
+                sentAfter: storage.pointee.state.sentAfter,
+                isOrdered: isOrdered
+            ),
             attachment: format.opaque,
             lastTimeout: storage.pointee.state.gaveUpAt,
-            overdueUntil: abandonment.endOfSuspicion(storage)
+            overdueUntil: abandonment.endOfSuspicion(storage),
+            isAwaited: place != nil
         )
     }
 
@@ -202,11 +214,13 @@ struct Responder: ~Copyable, RouterDelegate {
     ) {
         let attachment = request.pointee.attachment
         request.pointee.tag.format.opaqueStart = attachment
+        if request.pointee.substitute.isRefusal { request.pointee.tag.format.refusal = .abandoned }
         request.pointee.tag.session._withUnsafeGuaranteedRef { session in
             if ending != .answered {
                 metrics.latencies.pointee.gaveUpAt = now
-                // A read with a short timeout must not shorten that of the writes behind it.
-                if !request.pointee.isRead || !hasShortReadTimeout { session.storage.pointee.state.gaveUpAt = now }
+                // A request with a short timeout must not shorten the longer ones of the requests behind it.
+                let isShort = request.pointee.isRead ? hasShortReadTimeout : hasShortWriteTimeout
+                if !isShort { session.storage.pointee.state.gaveUpAt = now }
             }
             measure(request, reply, of: session, now)
             session.storage.pointee.abandonment.noteProgress(waitingSince: request.pointee.since, now: now)
@@ -245,13 +259,12 @@ struct Responder: ~Copyable, RouterDelegate {
         return valueSender.answer(with: reply, key: request.pointee.key, request.pointee.tag.format, session)
     }
 
-    func abandons(_ request: UnsafeMutablePointer<PendingRequest<OwedReply>>, _ now: Instant) -> Bool {
-        let (session, format) = (request.pointee.tag.session.takeUnretainedValue(), request.pointee.tag.format)
-        guard abandonment.isAbandoned(since: request.pointee.since, isQuiet: format.quiet, session, now: now) else {
-            return false
+    func abandonment(of request: UnsafeMutablePointer<PendingRequest<OwedReply>>, _ now: Instant) -> Abandonment? {
+        let (session, isQuiet) = (request.pointee.tag.session.takeUnretainedValue(), request.pointee.tag.format.quiet)
+        guard abandonment.isAbandoned(since: request.pointee.since, isQuiet: isQuiet, session, now: now) else {
+            return nil
         }
-        request.pointee.tag.format.refusal = .abandoned
-        return true
+        return Abandonment(isQuiet: isQuiet, sentAfter: abandonment.known(request.pointee.tag.sentAfter))
     }
 
     func admits(valueBytes: Int, for owed: OwedReply) -> Bool {

@@ -234,10 +234,16 @@ struct SessionDispatcher: ~Copyable {
         if storage.pointee.state.isRestricted, refuse(entry, session) { return true }
         responder.metrics.latencies.pointee.take(isRead: entry.pointee.isPlainRead)
         if responder.metrics.sampler.pointee.isDue() { sample(entry, router, turn.now) }
-        if !entry.pointee.isPlainRead, responder.abandonment.isSuspect(storage, now: turn.now.instant),
-            replaceAbandoned(entry, session, turn.now.instant) == .drop
-        {
-            return true
+        if !entry.pointee.isPlainRead {
+            if storage.pointee.state.writer == 0 { storage.pointee.state.writer = router.drawWriter() }
+            entry.pointee.frame.writer = storage.pointee.state.writer
+            if responder.abandonment.isSuspect(storage, now: turn.now.instant),
+                AbandonedWrite.concerns(entry.pointee.frame.verb),
+                responder.abandonment.hasClientLeft(session, now: turn.now.instant)
+            {
+                router.submit(overdue: entry, of: .passUnretained(session), &responder, &turn)
+                return true
+            }
         }
         if responder.budget.isShort, deferLocalValue(entry, session, &router, turn.now) { return true }
         router.submit(
@@ -249,25 +255,6 @@ struct SessionDispatcher: ~Copyable {
             &turn
         )
         return true
-    }
-
-    /// Answers an abandoned write, or turns it into the removal of its key. Returns which it did, or `execute` for neither.
-    @inline(never)
-    private func replaceAbandoned(
-        _ entry: UnsafeMutablePointer<BatchKey>,
-        _ session: ClientSession,
-        _ now: Instant
-    ) -> AbandonedWrite {
-        let action = AbandonedWrite(entry.pointee.frame.verb)
-        guard action != .execute, responder.abandonment.hasClientLeft(session, now: now) else { return .execute }
-        var details = entry.pointee.details
-        details.format.refusal = .abandoned
-        let shard = entry.pointee.shard
-        let removal = RequestFrame(id: 0, epoch: 0, verb: .discard, key: entry.pointee.frame.key)
-        entry.pointee = BatchKey(removal, isPlainRead: false, details)
-        entry.pointee.shard = shard
-        if action == .drop { responder.answer(ReplyView(ReplyHead(.notStored)), entry, of: .passUnretained(session)) }
-        return action
     }
 
     /// Defers a read whose value is on this node and does not fit the budget. Returns whether it did.

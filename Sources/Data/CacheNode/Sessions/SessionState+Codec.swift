@@ -28,6 +28,9 @@ extension SessionState {
         buffer.appendInteger(remainder.exptime)
         for offset in [remainder.keyOffset, remainder.keysEnd, remainder.length] { buffer.appendInteger(offset) }
         buffer.appendBlock { listing?.append(to: &$0) }
+        // The monotonic clock is the same for both processes.
+        buffer.appendInteger(sentAfter.nanoseconds)
+        buffer.appendInteger(writer)
     }
 
     /// The session continues with its unconsumed input at once.
@@ -61,6 +64,10 @@ extension SessionState {
         )
         var dump = ByteReader(try reader.block())
         if dump.remaining > 0 { listing = try KeyListing(&dump) }
+        // Release 0.3 ends here.
+        guard reader.remaining > 0 else { return }
+        sentAfter = Instant(nanoseconds: try reader.integer())
+        writer = try reader.integer()
     }
 
     /// For a decoded state without unconsumed input. An idle session then takes no buffer until its client sends something.

@@ -31,6 +31,10 @@ package struct SessionState: Sendable {
     private(set) var tenant: UInt32 = 0
     /// When a request was given up last: what comes right after it has waited as long.
     var gaveUpAt = Instant(nanoseconds: 0)
+    /// The client has sent its unexecuted requests no earlier; zero if that is unknown. See `AbandonmentWatch`.
+    var sentAfter = Instant(nanoseconds: 0)
+    /// See `RequestFrame.writer`; 0 before the first write.
+    var writer: UInt32 = 0
     var parser: RequestParser
     var remainder = Remainder()
     /// A dump that is being written; nothing else is read meanwhile.

@@ -63,7 +63,7 @@ enum TextReplies {
         case .touched: .touched
         case .done: .ok
         case .hit, .miss, .number, .nonNumeric, .tooLarge, .outOfMemory, .notHolder, .unknown, .busy, .forgotten,
-            .deferred, .overtaken, .unverified, .denied:
+            .deferred, .overtaken, .unverified, .denied, .superseded:
             preconditionFailure("\(status) is no line")
         }
     }
