@@ -38,7 +38,8 @@ import Testing
             follower.advance(to: now, effects: &effects)
             while !effects.isEmpty {
                 switch effects.removeFirst() {
-                case .connect where isReachable: follower.connected(now: now, effects: &effects)
+                case .connect where isReachable:
+                    follower.connected(to: TestWorker.life(TestWorker.own).node, now: now, effects: &effects)
                 case .connect: follower.disconnected(now: now, effects: &effects)
                 case .disconnect: feed.end(1)
                 case .send(let request): feed.serve(request, link: 1, node.plane.topology, &node.turn)

@@ -130,6 +130,35 @@ class GatewayTest(Gateways):
         self.assertEqual((running.counts.errors, running.counts.moved), (0, 0), running.trouble)
         self.assert_true_to(checker, cluster)
 
+    def test_gateways_choose_one_of_two_clusters_and_stay_with_it(self) -> None:
+        clusters = [self.cluster(1, replicas=0) for _ in range(2)]
+        first, second = sorted(clusters, key=lambda cluster: cluster.nodes[0].cluster)
+        for cluster, name in ((first, "first"), (second, "second")):
+            self.talk(cluster.nodes[0].client).set("where", name)
+        seeds = ",".join(cluster.nodes[0].cluster_address for cluster in (second, first))
+        gateways = [self.enterContext(Gateway(first, f"g{number}", seeds=seeds)) for number in range(3)]
+        for gateway in gateways:
+            soon("a warning", lambda log=gateway.log: "ignoring a node of another cluster" in log.read_text())
+            gateway.run("restart")
+            self.assertEqual(self.talk(gateway.client).get("where"), "first")
+        first.kill("n1")
+        for gateway in gateways:
+            talk = self.talk(gateway.client)
+            soon("the other cluster serves", lambda talk=talk: talk.get("where") == "second")
+            soon("a log line", lambda log=gateway.log: "changed to another cluster" in log.read_text())
+
+    def test_a_restart_with_other_seeds_leaves_the_old_cluster(self) -> None:
+        old, new = (self.cluster(1, replicas=0) for _ in range(2))
+        self.talk(new.nodes[0].client).set("where", "new")
+        settings = self.directory / "gateway.toml"
+        settings.write_text(f'[cluster]\nseeds = ["{old.nodes[0].cluster_address}"]\n')
+        gateway = self.enterContext(Gateway(old, arguments=["--config", str(settings)], seeds=None))
+        talk = self.talk(gateway.client)
+        self.assertEqual(talk.set("where", "old"), "STORED")
+        settings.write_text(f'[cluster]\nseeds = ["{new.nodes[0].cluster_address}"]\n')
+        gateway.run("restart")
+        self.assertEqual(talk.get("where"), "new")
+
     def assert_no_trace(self, count: int) -> None:
         cluster = self.cluster()
 

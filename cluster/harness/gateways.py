@@ -26,7 +26,8 @@ def add_key(henge: str, gateways_file: pathlib.Path, name: str, *options: str) -
 class Gateway:
     """A context: entering starts the process and waits until it is ready, and leaving ends it.
 
-    `places` are the client and the admin address. `launcher` precedes the command.
+    `places` are the client and the admin address. `launcher` precedes the command. `seeds` are all nodes unless
+    given; with None, they must come from a settings file.
     """
 
     def __init__(
@@ -35,7 +36,7 @@ class Gateway:
         name: str = "g1",
         *,
         arguments: Sequence[str] = (),
-        seeds: str = "",
+        seeds: str | None = "",
         places: Sequence[tuple[str, int]] = (),
         launcher: Sequence[str] = (),
     ):
@@ -46,7 +47,7 @@ class Gateway:
         self.process: subprocess.Popen[bytes] | None = None
         self._command = [
             *("setpriv", "--pdeathsig", "KILL", *launcher, cluster.henge, "gateway", "--name", name),
-            *("--seeds", seeds or ",".join(node.cluster_address for node in cluster.nodes)),
+            *(() if seeds is None else ("--seeds", seeds or ",".join(node.cluster_address for node in cluster.nodes))),
             *("--listen", text_of(self.client), "--admin", text_of(self.admin), "--admin-socket", str(self.socket)),
             *(() if self.admin[0].startswith("127.") else ("--admin-insecure",)),
             *arguments,

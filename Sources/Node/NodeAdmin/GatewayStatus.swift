@@ -1,5 +1,6 @@
 import AdminServer
 package import CacheNode
+package import ClusterCore
 import Glibc
 package import Logging
 package import NodeRuntime
@@ -49,6 +50,14 @@ package final class GatewayStatus: GatewayObserver {
         state.withLock { ($0.condition, $0.text) = (condition, text) }
         notifier.status(text)
         restart.finishInherited()
+    }
+
+    package func foundOtherCluster(at address: Endpoint, isFollowed: Bool) {
+        let message: Logger.Message =
+            isFollowed
+            ? "changed to another cluster, because no node of the previous one responds"
+            : "ignoring a node of another cluster; unless the cluster was recreated, correct the seeds of all gateways"
+        logger.warning(message, metadata: ["address": "\(address)"])
     }
 
     package func reload(_ done: @escaping @Sendable (LiveSettings?) -> Void) {

@@ -9,6 +9,7 @@ package protocol GatewayObserver: AnyObject, Sendable {
     func log(_ event: NodeEvent)
     /// - Parameter lastFailure: why the last attempt to reach a node failed.
     func changed(to condition: TopologyFollower.Condition, lastFailure: String)
+    func foundOtherCluster(at address: Endpoint, isFollowed: Bool)
     /// These four are as in `NodeObserver`.
     func reload(_ done: @escaping @Sendable (LiveSettings?) -> Void)
     func stopping()

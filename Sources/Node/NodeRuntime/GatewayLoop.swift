@@ -71,6 +71,9 @@ final class GatewayLoop {
             if case .failure(let error) = resolution.result { lastFailure = "\(error)" }
             follower.resolved(resolution.name, to: (try? resolution.result.get()) ?? [], now: now)
         }
+        for worker in shared.workers {
+            follower.noteResponse(at: min(now, Instant(nanoseconds: worker.respondedAt.load(ordering: .relaxed))))
+        }
         follower.advance(to: now, effects: &effects)
         while !effects.isEmpty { carryOut(effects.removeFirst(), now) }
         listeners.advance(to: now)
@@ -120,14 +123,20 @@ final class GatewayLoop {
             shared.replicas.store(topology.replicas, ordering: .relaxed)
             for worker in shared.workers { worker.post(.topology(topology)) }
         case .adjustClock(let setting): shared.clock.store(setting)
-        case .report(let condition): observer.changed(to: condition, lastFailure: lastFailure)
+        case .report(let condition):
+            observer.changed(
+                to: condition,
+                lastFailure: lastFailure.isEmpty ? "only unknown nodes respond" : lastFailure
+            )
+        case .reportOtherCluster(let address, let isFollowed):
+            observer.foundOtherCluster(at: address, isFollowed: isFollowed)
         }
     }
 
     private func receive(_ event: TopologyCall.Event) {
         let now = loop.readMonotonicClock()
         switch event {
-        case .connected: follower.connected(now: now, effects: &effects)
+        case .connected(let node): follower.connected(to: node, now: now, effects: &effects)
         case .update(let update):
             lastFailure = ""
             follower.receive(update, now: now, effects: &effects)

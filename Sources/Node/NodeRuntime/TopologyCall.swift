@@ -8,7 +8,7 @@ import Sealing
 /// A gateway's connection to the node whose topology it follows.
 final class TopologyCall: EventHandler {
     enum Event {
-        case connected
+        case connected(NodeID)
         case update(TopologyUpdate)
         /// With the cause, for the log.
         case failed(String)
@@ -92,7 +92,7 @@ final class TopologyCall: EventHandler {
         }
         while registration != nil, let (kind, body, count) = try Frame.next(in: input.bytes) {
             guard kind == (isGreeted ? .topology : .hello) else { throw MalformedBytes() }
-            let event: Event = isGreeted ? .update(try TopologyUpdate(body)) : .connected
+            let event: Event = isGreeted ? .update(try TopologyUpdate(body)) : .connected(try Hello(body).node)
             isGreeted = true
             input.removeFirst(count)
             report(event)

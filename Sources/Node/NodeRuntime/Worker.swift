@@ -69,6 +69,8 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     private(set) var isPaused = false
     /// The number of the pause whose completion has not been reported yet.
     private var unreportedPause: Int?
+    /// Whether a node has responded in this turn.
+    private var hasResponse = false
     private var keepsClients = false
     /// Connections to a unix socket do not say how long they have waited, so a stall counts even without clients.
     private let hasLocalListener: Bool
@@ -264,6 +266,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             unreportedPause = nil
             shared.control.post(.paused(number: number))
         }
+        if exchange(&hasResponse, with: false) { port.respondedAt.store(began.nanoseconds, ordering: .relaxed) }
         port.turnedAt.store(began.nanoseconds, ordering: .relaxed)
         shared.replication.wakeIfIdle()
         guard unfinished.isEmpty, !areFramesWaiting else { return Instant(nanoseconds: 0) }
@@ -390,6 +393,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         case .request:
             try plane.pointee.receive(request: body, from: peer, link: link, &turn.pointee)
         case .response:
+            hasResponse = true
             plane.pointee.receive(try ResponseFrame(body), from: peer, &turn.pointee)
         default:
             let isTaken = try shared.shards?.receive(kind, body, from: peer, link: link, &turn.pointee)

@@ -14,7 +14,7 @@ package struct RestartManifest: Sendable {
 
     private enum Tag: UInt8 {
         case node = 1
-        case socket, lock, store, routes, connection, tasks, flags, nodes
+        case socket, lock, store, routes, connection, tasks, flags, nodes, seed
     }
 
     /// The store's memory and its checkpoint.
@@ -44,6 +44,8 @@ package struct RestartManifest: Sendable {
     package var tasks: [UInt8] = []
     /// The cluster addresses that a gateway knew.
     package var nodes: [Endpoint] = []
+    /// That gateway's seeds. Release 0.3 passes none.
+    package var seeds: [String] = []
     /// A command line, and its `Preflight.Reply.flags`.
     package var flags: (arguments: [String], parsed: String)?
 
@@ -87,6 +89,7 @@ package struct RestartManifest: Sendable {
         for (descriptor, state) in connections { field(.connection, descriptor) { $0.append(state) } }
         field(.tasks) { $0.appendBlock { $0.append(tasks) } }
         for node in nodes { field(.nodes) { $0.appendShortText(node.description) } }
+        for seed in seeds { field(.seed) { $0.appendBlock { $0.append(seed) } } }
         if let flags {
             field(.flags) {
                 $0.appendBlock { $0.append(flags.parsed) }
@@ -138,12 +141,18 @@ package struct RestartManifest: Sendable {
             case .routes: routes = try KeptRoutes(&field)
             case .connection: connections.append((try descriptor(), Array(try field.bytes(field.remaining))))
             case .nodes: if let node = Endpoint(try field.shortText()) { nodes.append(node) }
+            case .seed: seeds.append(try field.text())
             case .tasks: tasks = Array(try field.block())
             case .flags:
                 flags = ([], try field.text())
                 for _ in 0..<(try field.integer(UInt32.self)) { flags?.arguments.append(try field.text()) }
             }
         }
+    }
+
+    /// The `nodes` that a gateway with these seeds may use. Other seeds may mean another cluster.
+    package func nodes(forSeeds present: [HostAndPort]) -> [Endpoint] {
+        seeds.isEmpty || Set(seeds) == Set(present.map(\.description)) ? nodes : []
     }
 
     package var descriptors: [Int32] {

@@ -102,6 +102,7 @@ package final class GatewayRestart: Sendable {
         let life = Life(node: NodeID(high: 0, low: 0), generation: 1)
         var manifest = RestartManifest(life: life, madeAt: SystemClock.monotonic())
         (manifest.nodes, manifest.sockets, manifest.tasks) = (nodes, listeners.inUse, encodedTasks)
+        manifest.seeds = gateway.shared.configuration.seeds.map(\.description)
         manifest.flags = flags.map { (successor.image.program.arguments, $0) }
         manifest.keep(gateway.keptConnections())
         func failedTasks(_ failure: String) -> [UInt8] {

@@ -33,7 +33,7 @@ enum GatewayServer {
         let plan = try StartPlan(resolved, directory: nil)
         let (access, live) = (plan.access, plan.configuration.live)
         var configuration = plan.configuration
-        configuration.remembered = manifest?.nodes ?? []
+        configuration.remembered = manifest?.nodes(forSeeds: configuration.seeds) ?? []
         let gate = AdminGate(
             access.tokens,
             certificates: access.adminCertificates,

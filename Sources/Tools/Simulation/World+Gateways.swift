@@ -135,6 +135,8 @@ extension World {
                     post(.topology(topology), to: 1, of: process)
                 case .adjustClock(let setting): process.clockSetting = setting
                 case .report(let condition): log("\(process.node.name) is \(condition)")
+                case .reportOtherCluster(let address, let isFollowed):
+                    log("\(process.node.name) \(isFollowed ? "changes to" : "ignores") the cluster at \(address)")
                 }
             }
         } while gateway.follower.nextDeadline <= now
@@ -149,7 +151,7 @@ extension World {
     ) throws(MalformedBytes) {
         let now = process.node.instant(at: time)
         switch kind {
-        case .hello: gateway.follower.connected(now: now, effects: &gateway.effects)
+        case .hello: gateway.follower.connected(to: try Hello(body).node, now: now, effects: &gateway.effects)
         case .topology: gateway.follower.receive(try TopologyUpdate(body), now: now, effects: &gateway.effects)
         default: throw MalformedBytes()
         }

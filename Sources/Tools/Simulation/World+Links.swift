@@ -346,6 +346,7 @@ extension World {
                 }
             case .response:
                 let frame = try ResponseFrame(body)
+                process.gateway?.follower.noteResponse(at: process.node.instant(at: time))
                 return work(process, thread) { $0.receive(frame, from: peer, &$1) }
             default: break
             }

@@ -5,6 +5,10 @@ package import PeerProtocol
 /// fails or loses its lease.
 ///
 /// It has one connection at a time. An outdated topology costs a hop, because the nodes check every request.
+///
+/// Gateways on different clusters would serve each other stale values. A gateway therefore begins with the cluster of the
+/// lowest seed address that responds, and follows another cluster only when no node of its own responds. It recognizes its
+/// cluster by the ids of the nodes, which every release sends.
 package struct TopologyFollower {
     package enum Effect {
         case resolve(HostAndPort)
@@ -17,6 +21,8 @@ package struct TopologyFollower {
         case adjustClock(ClockSetting)
         /// `condition` has changed.
         case report(Condition)
+        /// A node of another cluster has responded.
+        case reportOtherCluster(at: Endpoint, isFollowed: Bool)
     }
 
     package enum Condition: Hashable, Sendable {
@@ -24,7 +30,7 @@ package struct TopologyFollower {
         case following
         /// Nodes respond, but none of them has a lease.
         case withoutQuorum
-        /// No node responds, so requests fail at once.
+        /// No node of the cluster responds, so requests fail at once.
         case cutOff
     }
 
@@ -36,6 +42,13 @@ package struct TopologyFollower {
         case pausing(known: UInt64, until: Instant)
     }
 
+    /// Tries every known address once.
+    private struct Round {
+        let beganAt: Instant
+        var remaining: ArraySlice<Endpoint>
+        var hasFoundNodeWithoutLease = false
+    }
+
     /// How long a node may take to connect, or to send its heartbeat.
     private static let responseMilliseconds = TopologyFeed.heartbeatMilliseconds + 150
     /// While slices move, changes are collected for this long. It bounds the work of a node with many gateways.
@@ -44,21 +57,23 @@ package struct TopologyFollower {
     private static let roundMilliseconds: UInt64 = 100
     /// A gateway is cut off only when it has heard nothing for this long, so it outlasts the hot restart of a single node.
     private static let cutOffMilliseconds: UInt64 = 500
-    private static let resolveMilliseconds: UInt64 = 1000
+    /// A gateway that has chosen a cluster looks for a second one at so many of the seed addresses that are not its nodes'.
+    private static let checkedSeedsMax = 2
     /// A delayed update shows too early a cluster time, so the latest of so many counts.
     private static let clockSamplesMax = 8
 
-    private let seeds: [HostAndPort]
-    private var seedAddresses: [[Endpoint]]
-    private var resolveAt = Instant(nanoseconds: 0)
-    private var remembered: [Endpoint]
+    private let startedAt: Instant
+    private let remembered: [Endpoint]
+    private var seeds: GatewaySeeds
     private var routes: GatewayRoutes
     private var state: State
-    /// The rest of this round, in which every known address is tried once.
-    private var candidates: [Endpoint] = []
-    /// Nil unless a round has begun since the last update; else whether a node has responded in it.
-    private var hasRoundReached: Bool?
+    /// Nil unless one has begun since the last update.
+    private var round: Round?
     private var lastAddress: Endpoint?
+    /// Whether the node at `lastAddress` belongs to the cluster.
+    private var isCallingMember = false
+    private var hasReportedOtherCluster = false
+    /// When a node of the cluster last responded.
     private var heardAt: Instant
     private var clockOrigins: [Int64] = []
     private var random: Xoshiro256
@@ -67,7 +82,7 @@ package struct TopologyFollower {
 
     /// - Parameters:
     ///   - clients: where this gateway's clients connect.
-    ///   - remembered: `nodeAddresses` of the previous process.
+    ///   - remembered: `nodeAddresses` of the previous process, if it had the same seeds.
     package init(
         life: Life,
         name: String,
@@ -78,8 +93,7 @@ package struct TopologyFollower {
         now: Instant,
         randomSeed: UInt64
     ) {
-        (self.seeds, self.remembered) = (seeds, remembered)
-        seedAddresses = seeds.map { _ in [] }
+        (self.seeds, self.remembered, startedAt) = (GatewaySeeds(seeds), remembered, now)
         routes = GatewayRoutes(life: life, name: name, zone: zone, clients: clients)
         topology = routes.publish(isCutOff: false)
         (state, heardAt) = (.idle(until: now), now)
@@ -108,16 +122,19 @@ package struct TopologyFollower {
 
     /// - Parameter addresses: none if the name could not be resolved; the earlier ones stay then.
     package mutating func resolved(_ seed: HostAndPort, to addresses: [Endpoint], now: Instant) {
-        guard let index = seeds.firstIndex(of: seed), !addresses.isEmpty, Set(addresses) != Set(seedAddresses[index])
-        else { return }
-        seedAddresses[index] = addresses
-        if case .idle = state { state = .idle(until: now) }
+        if seeds.note(addresses, of: seed), case .idle = state { state = .idle(until: now) }
     }
 
     /// The node has sent its hello.
-    package mutating func connected(now: Instant, effects: inout [Effect]) {
-        if case .connecting = state { ask(0, now, &effects) }
+    package mutating func connected(to node: NodeID, now: Instant, effects: inout [Effect]) {
+        guard case .connecting = state, let lastAddress else { return }
+        isCallingMember = isMember(node, at: lastAddress)
+        if isCallingMember, !routes.nodes.isEmpty { heardAt = now }
+        ask(0, now, &effects)
     }
+
+    /// A worker has received a response, so a late topology does not mean that the gateway is cut off.
+    package mutating func noteResponse(at time: Instant) { heardAt = max(heardAt, time) }
 
     package mutating func disconnected(now: Instant, effects: inout [Effect]) {
         if case .idle = state { return }
@@ -126,19 +143,49 @@ package struct TopologyFollower {
 
     package mutating func receive(_ update: TopologyUpdate, now: Instant, effects: inout [Effect]) {
         guard case .asking(let known, _) = state else { return }
-        heardAt = now
-        guard update.version != 0 else {
-            if hasRoundReached != nil { hasRoundReached = true }
+        let isFirstChoice = nodeAddresses.isEmpty
+        guard update.version != 0, isCallingMember || admit(update, &effects) else {
+            if isCallingMember {
+                heardAt = now
+                round?.hasFoundNodeWithoutLease = true
+            }
             effects.append(.disconnect)
             return tryNext(now, &effects)
         }
-        (candidates, hasRoundReached) = ([], nil)
+        let untried = round.take()?.remaining ?? []
+        (isCallingMember, heardAt) = (true, now)
         adjustClock(to: update.clusterMilliseconds, now, &effects)
         guard update.version != known else { return ask(known, now, &effects) }
         routes.apply(update)
         publish(isCutOff: false, &effects)
         change(to: .following, &effects)
-        state = .pausing(known: update.version, until: now.advanced(byMilliseconds: Self.updateMilliseconds))
+        guard isFirstChoice, !untried.isEmpty || routes.nodes.count > 1 else {
+            state = .pausing(known: update.version, until: now.advanced(byMilliseconds: Self.updateMilliseconds))
+            return
+        }
+        // All gateways have come to this node. They spread over its cluster.
+        let members = nodeAddresses.shuffled(using: &random)
+        let checked = Array(untried.filter { !members.contains($0) }.prefix(Self.checkedSeedsMax))
+        round = Round(beganAt: now, remaining: ArraySlice(checked + members))
+        effects.append(.disconnect)
+        tryNext(now, &effects)
+    }
+
+    /// Until the first update, only the remembered addresses identify the cluster. Without those, any cluster will do.
+    private func isMember(_ node: NodeID, at address: Endpoint) -> Bool {
+        guard routes.nodes.isEmpty else { return routes.nodes.contains { $0.life.node == node } }
+        return remembered.isEmpty || remembered.contains(address)
+    }
+
+    /// Whether to follow an unknown node: it has joined the cluster, or the cluster is gone.
+    private mutating func admit(_ update: TopologyUpdate, _ effects: inout [Effect]) -> Bool {
+        if update.nodes.contains(where: { isMember($0.life.node, at: $0.cluster) }) { return true }
+        let isGone = condition == .cutOff && round.map { heardAt <= $0.beganAt } ?? true
+        if let lastAddress, isGone || !hasReportedOtherCluster {
+            effects.append(.reportOtherCluster(at: lastAddress, isFollowed: isGone))
+        }
+        hasReportedOtherCluster = !isGone
+        return isGone
     }
 
     private mutating func ask(_ known: UInt64, _ now: Instant, _ effects: inout [Effect]) {
@@ -147,28 +194,41 @@ package struct TopologyFollower {
     }
 
     private mutating func beginRound(_ now: Instant, _ effects: inout [Effect]) {
-        if resolveAt <= now {
-            resolveAt = now.advanced(byMilliseconds: Self.resolveMilliseconds)
-            effects += seeds.map { .resolve($0) }
+        for seed in seeds.takeDue(at: now) { effects.append(.resolve(seed)) }
+        var members = nodeAddresses.shuffled(using: &random)
+        let resolvedBy = startedAt.advanced(byMilliseconds: Self.responseMilliseconds)
+        // The choice of a cluster must not depend on which name is resolved first.
+        guard !members.isEmpty || seeds.hasAllResults || resolvedBy <= now else {
+            state = .idle(until: resolvedBy)
+            return
         }
-        candidates = Set(nodeAddresses + seedAddresses.joined()).sorted().shuffled(using: &random)
         // The node that has just failed comes last.
-        if let last = lastAddress, let index = candidates.firstIndex(of: last) { candidates.swapAt(0, index) }
-        hasRoundReached = false
+        if let last = lastAddress, let index = members.firstIndex(of: last) { members.swapAt(index, members.count - 1) }
+        round = Round(beganAt: now, remaining: ArraySlice(members + seeds.addresses.filter { !members.contains($0) }))
         tryNext(now, &effects)
     }
 
     private mutating func tryNext(_ now: Instant, _ effects: inout [Effect]) {
-        guard let hasRoundReached else { return beginRound(now, &effects) }
-        if let address = candidates.popLast() {
-            lastAddress = address
-            state = .connecting(until: now.advanced(byMilliseconds: Self.responseMilliseconds))
-            return effects.append(.connect(address))
-        }
+        guard let current = round else { return beginRound(now, &effects) }
+        guard let address = round?.remaining.popFirst() else { return end(current, now, &effects) }
+        lastAddress = address
+        state = .connecting(until: now.advanced(byMilliseconds: Self.responseMilliseconds))
+        effects.append(.connect(address))
+    }
+
+    /// No node has sent a topology.
+    private mutating func end(_ round: Round, _ now: Instant, _ effects: inout [Effect]) {
         state = .idle(until: now.advanced(byMilliseconds: Self.roundMilliseconds))
-        guard hasRoundReached || now.milliseconds(since: heardAt) >= Self.cutOffMilliseconds else { return }
-        if topology.isCutOff == hasRoundReached { publish(isCutOff: !hasRoundReached, &effects) }
-        change(to: hasRoundReached ? .withoutQuorum : .cutOff, &effects)
+        var next = condition
+        if round.hasFoundNodeWithoutLease {
+            next = .withoutQuorum
+        } else if heardAt > round.beganAt {
+            if next == .cutOff { next = .following }
+        } else if now.milliseconds(since: heardAt) >= Self.cutOffMilliseconds {
+            next = .cutOff
+        }
+        if topology.isCutOff != (next == .cutOff) { publish(isCutOff: next == .cutOff, &effects) }
+        change(to: next, &effects)
     }
 
     private mutating func publish(isCutOff: Bool, _ effects: inout [Effect]) {

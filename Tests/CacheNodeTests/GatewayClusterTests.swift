@@ -1,0 +1,161 @@
+import ClusterCore
+import PeerProtocol
+import Testing
+
+@testable import CacheNode
+
+/// Which cluster a gateway follows, and when it is cut off. A node's port is its address.
+@Suite final class GatewayClusterTests {
+    private enum Behavior { case serving, withoutLease, lateFeed, silent }
+
+    private struct Node {
+        var id: UInt64
+        var cluster: String
+        var behavior = Behavior.serving
+    }
+
+    private var nodes: [UInt16: Node] = [
+        1: Node(id: 1, cluster: "a"), 2: Node(id: 2, cluster: "a"),
+        3: Node(id: 3, cluster: "b"), 4: Node(id: 4, cluster: "b"),
+    ]
+    private var now = Instant(nanoseconds: 1_000_000_000)
+    private var follower = GatewayClusterTests.follower(seeds: [], remembered: [], at: Instant(nanoseconds: 0), seed: 0)
+    private var called: UInt16 = 0
+    private var resolving: [HostAndPort] = []
+    private var isAsked = false
+    private var reports: [Bool] = []
+
+    private static func address(_ port: UInt16) -> Endpoint { Endpoint(.v4(1), port: port) }
+
+    private static func follower(
+        seeds: [UInt16],
+        remembered: [UInt16],
+        at now: Instant,
+        seed: UInt64
+    ) -> TopologyFollower {
+        TopologyFollower(
+            life: Life(node: NodeID(high: 1, low: 1), generation: 1),
+            name: "g",
+            zone: "",
+            seeds: seeds.map { HostAndPort(host: "seed", port: $0) },
+            remembered: remembered.map(address),
+            now: now,
+            randomSeed: seed
+        )
+    }
+
+    private var followed: String? { follower.topology.peers.dropFirst().first?.name }
+
+    private func start(seeds: [UInt16], remembered: [UInt16] = [], seed: UInt64 = 1) {
+        follower = Self.follower(seeds: seeds, remembered: remembered, at: now, seed: seed)
+        (reports, resolving, isAsked) = ([], [], false)
+        run(milliseconds: 200)
+    }
+
+    private func update(from sender: Node) -> TopologyUpdate {
+        var update = TopologyUpdate()
+        guard sender.behavior == .serving else { return update }
+        update.version = 1
+        for (port, node) in nodes.sorted(by: { $0.key < $1.key }) where node.cluster == sender.cluster {
+            let life = Life(node: NodeID(high: 0, low: node.id), generation: 1)
+            let (number, address) = (PeerNumber(UInt32(port)), Self.address(port))
+            update.nodes.append(
+                .init(number: number, life: life, name: node.cluster, cluster: address, zone: "", readsReplicas: false)
+            )
+        }
+        update.routes = [.init(slice: 0, primary: update.nodes[0].number, epoch: 1)]
+        update.owners = [update.nodes[0].number]
+        return update
+    }
+
+    /// In steps of 10 ms. One name is resolved in each.
+    private func run(milliseconds: Int, hasResponses: Bool = false) {
+        for _ in 0..<milliseconds / 10 {
+            now = now.advanced(byMilliseconds: 10)
+            var effects: [TopologyFollower.Effect] = []
+            if hasResponses { follower.noteResponse(at: now) }
+            if !resolving.isEmpty {
+                let name = resolving.removeFirst()
+                follower.resolved(name, to: [Self.address(name.port)], now: now)
+            }
+            if let node = nodes[called], node.behavior != .silent, !isAsked {
+                follower.connected(to: NodeID(high: 0, low: node.id), now: now, effects: &effects)
+            } else if let node = nodes[called], [.serving, .withoutLease].contains(node.behavior) {
+                follower.receive(update(from: node), now: now, effects: &effects)
+            } else if called != 0, nodes[called] == nil {
+                called = 0
+                follower.disconnected(now: now, effects: &effects)
+            }
+            follower.advance(to: now, effects: &effects)
+            for effect in effects {
+                switch effect {
+                case .resolve(let name): resolving.append(name)
+                case .connect(let address): (called, isAsked) = (address.port, false)
+                case .disconnect: called = 0
+                case .send: isAsked = true
+                case .reportOtherCluster(_, let isFollowed): reports.append(isFollowed)
+                case .publish, .adjustClock, .report: break
+                }
+            }
+        }
+    }
+
+    @Test func `gateways that start beside two clusters choose the same one, report the other, and spread`() {
+        var ports: Set<UInt16> = []
+        for seed in 1...20 as ClosedRange<UInt64> {
+            start(seeds: seed % 2 == 0 ? [4, 3, 2] : [2, 3, 4], seed: seed)
+            #expect(followed == "a" && reports == [false], "seed \(seed)")
+            ports.insert(called)
+        }
+        #expect(ports == [1, 2])
+    }
+
+    @Test func `a gateway stays with its cluster while a node of it responds`() {
+        start(seeds: [1, 2, 3, 4])
+        nodes[1] = nil
+        nodes[2]?.behavior = .withoutLease
+        run(milliseconds: 3000)
+        #expect(followed == "a" && follower.condition == .withoutQuorum)
+        nodes[2] = nil
+        run(milliseconds: 300)
+        #expect(followed == "a")
+        run(milliseconds: 1000)
+        #expect(followed == "b" && follower.condition == .following && reports == [false, true])
+    }
+
+    @Test func `remembered nodes come before the seeds`() {
+        start(seeds: [1], remembered: [3, 4])
+        #expect(followed == "b" && reports.isEmpty)
+    }
+
+    @Test func `a cluster that was recreated at the same addresses is found`() {
+        start(seeds: [1])
+        nodes = [:]
+        run(milliseconds: 20)
+        nodes = [1: Node(id: 5, cluster: "c"), 2: Node(id: 6, cluster: "d", behavior: .withoutLease)]
+        run(milliseconds: 1500)
+        #expect(followed == "c" && reports.last == true)
+    }
+
+    @Test func `a node that has joined the cluster is followed without a report`() {
+        nodes = [1: Node(id: 1, cluster: "a")]
+        start(seeds: [1, 5])
+        nodes[5] = Node(id: 5, cluster: "a")
+        nodes[1]?.behavior = .withoutLease
+        run(milliseconds: 200)
+        #expect(called == 5 && follower.condition == .following && reports.isEmpty)
+    }
+
+    @Test func `a late topology does not cut off a gateway whose nodes respond`() {
+        start(seeds: [1])
+        for (behavior, hasResponses) in [(Behavior.lateFeed, false), (.silent, true)] {
+            for port in [1, 2] as [UInt16] { nodes[port]?.behavior = behavior }
+            for _ in 0..<40 {
+                run(milliseconds: 100, hasResponses: hasResponses)
+                #expect(follower.condition == .following && !follower.topology.isCutOff)
+            }
+        }
+        run(milliseconds: 2500)
+        #expect(follower.condition == .cutOff && follower.topology.isCutOff)
+    }
+}
