@@ -18,6 +18,26 @@ private func started(_ line: String, isRoot: Bool = false, conf: String = "") as
         ("--seeds|a|--seeds|b|--seeds=c", "--seeds|a,b,c"),
         ("-l|127.0.0.1|-l|::1|-p|11311", "--listen|127.0.0.1:11311,[::1]:11311"),
         ("-l|127.0.0.1, 10.0.0.1|-p|11311", "--listen|127.0.0.1:11311,10.0.0.1:11311"),
+        ("--listen=1.2.3.4|--port=5", "--listen|1.2.3.4:5"), ("-p|5|--listen|a:6|--listen|b", "--listen|a:6,b:5"),
+        ("-l|a;b:6|-p|5", "--listen|a:5,b:6"), ("--listen=a;b", "--listen|a,b"), ("-l|mtls:5", "--listen|mtls:5"),
+        ("-l|proto[ascii]:tag[one]:a,proto[negotiating]:[::1]:5", "--listen|a,[::1]:5"),
+        ("--listen=tag[one]:a", "--listen|a"), ("--napi-ids=2|--napi_ids|2|-t|2", "--workers|2"),
+        (
+            "--enable-ssl|--listen=mtls:a;notls:b|-o|ssl_chain_cert=c,ssl_ca_cert=ca",
+            "--listen|b|--listen-tls|a:11211|--tls-certificate|c|--tls-key|c|--tls-client-ca|ca"
+        ),
+        (
+            "-Z|-l|mtls:a,b|-o|ssl_chain_cert=c,ssl_ca_cert=ca,ssl_verify_mode=3",
+            "--listen|none|--listen-tls|a:11211,b:11211|--tls-certificate|c|--tls-key|c|--tls-client-ca|ca"
+        ),
+        (
+            "-Z|-l|btls:a|-o|ssl_chain_cert=c,ssl_ca_cert=ca,ssl_verify_mode=2",
+            "--listen|none|--listen-tls|a:11211|--tls-certificate|c|--tls-key|c"
+        ),
+        (
+            "-Z|--listen=a|-o|ssl_chain_cert=c,ssl_ca_cert=ca,ssl_verify_mode=1",
+            "--listen|none|--listen-tls|a:11211|--tls-certificate|c|--tls-key|c"
+        ),
         ("-l|*", "--listen|0.0.0.0"), ("-t 3|-m=32", "--workers|3|--memory|32M"),
         (
             "--port=5|--memory-limit|128|--conn-limit=9|--threads=1",
@@ -47,7 +67,10 @@ private func started(_ line: String, isRoot: Bool = false, conf: String = "") as
         ("-d", "systemd"), ("-u|memcache", "start it as memcache"), ("-U|11211", "TCP only"), ("-M", "evicts"),
         ("-S", "--users-file"), ("--auth-file=f", "--users-file"),
         ("-o|ext_path=/f:1G", "memory only"), ("-o|proxy_config=p", "--seeds"), ("-o|drop_privileges", "systemd"),
-        ("-o|ssl_ciphers=HIGH", "--tls-minimum"), ("-o|ssl_verify_mode=1", "use 0, or 2"),
+        ("-o|ssl_ciphers=HIGH", "--tls-minimum"), ("-o|ssl_verify_mode=4", "use 0, or 2"),
+        ("-l|proto[proxy]:a", "--seeds"), ("-l|proto[udp]:a", "use ascii"), ("-l|btls:a", "needs -Z"),
+        ("-Z|-l|mtls:a", "needs -o ssl_ca_cert"), ("-Z|-l|mtls:a,b|-o|ssl_ca_cert=ca", "mtls: for all"),
+        ("-Z|-l|btls:a,b|-o|ssl_ca_cert=ca,ssl_verify_mode=2", "mtls: for all"),
         ("-o|ssl_min_version=1", "1.2, 1.3"), ("-o|ssl_keyformat=2", "PEM"), ("-o|modren", "not a word"),
         ("-I|256m", "128MiB"), ("-m", "needs a value"), ("-l|11311", "is a number"),
     ])

@@ -100,7 +100,7 @@ import Testing
         ("serve --replica 2", "henge: Unknown option '--replica'. Did you mean '--replicas'?"),
         ("serve --replicas 9", "henge: --replicas: '9' is not a whole number from 0 to 4"),
         ("serve --config none.toml", "henge: cannot read none.toml: no such file"),
-        ("serve -p x", "henge: -p: 'x' is not a port"), ("serve -p 5 --listen 1.2.3.4", "henge: -p and --listen set"),
+        ("serve -p x", "henge: -p: 'x' is not a port"),
         ("serve -l 1.2.3.4 --listen 1.2.3.4", "henge: --listen and -l set the same thing"),
         ("serve -m x", "henge: -m: 'x' is not a size"), ("serve -v --log-level info", "henge: --log-level and -v set"),
         ("sreve", "henge: unknown command 'sreve'; did you mean 'serve'?"),

@@ -49,6 +49,7 @@ struct MemcachedOption: Sendable {
         .init("-f", "--slab-growth-factor", value: true, .ignored),
         .init("-n", "--slab-min-size", value: true, .ignored),
         .init("-R", "--max-reqs-per-event", value: true, .ignored),
+        .init("-N", "--napi-ids", value: true, .ignored),
         .init("-N", "--napi_ids", value: true, .ignored),
         .init("-B", "--protocol", value: true, .ignored),
         .init("-r", "--enable-coredumps", .ignored),
@@ -63,6 +64,7 @@ struct MemcachedOption: Sendable {
         .init("-Y", "--auth-file", value: true, .refused(useUsersFile)),
     ]
 
+    static let useSeeds = "every node routes requests itself; list the nodes in --seeds"
     private static let useUsersFile = "create the users with 'henge user add', and pass --users-file"
 
     private static let ignoredWords = """
@@ -86,7 +88,7 @@ struct MemcachedOption: Sendable {
         case "ssl_ciphers": .refused("Henge cannot restrict the ciphers; --tls-minimum 1.3 excludes the older ones")
         case "sock_cookie_id": .refused("Henge cannot mark its sockets; match them by cgroup or port instead")
         case _ where word.hasPrefix("ext_"): .refused("Henge keeps items in memory only; raise -m or add nodes")
-        case _ where word.hasPrefix("proxy_"): .refused("every node routes requests itself; list the nodes in --seeds")
+        case _ where word.hasPrefix("proxy_"): .refused(useSeeds)
         default: ignoredWords.split(separator: " ").contains(word[...]) ? .ignored : nil
         }
     }

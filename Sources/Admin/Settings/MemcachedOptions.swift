@@ -6,6 +6,8 @@ package struct MemcachedOptions: Sendable {
     /// `-p`, if it applies to the listeners of another layer.
     private(set) var port: UInt16?
     private(set) var warnings: [String] = []
+    /// Whether `--listen` was read as memcached's `-l`, so that `values` replace it.
+    private(set) var hasListenFlag = false
 
     /// The options of `.special` treatment: all values, by short name or word.
     private var given: [String: [String]] = [:]
@@ -63,8 +65,15 @@ package struct MemcachedOptions: Sendable {
     }
 
     /// Reads the options of a command line.
-    package init(arguments: [String], host: HostFacts) throws(SettingsError) {
+    ///
+    /// - Parameter listen: the value of `--listen`. It means `-l` if it has that syntax, or if another option needs it.
+    package init(arguments: [String], listen: String?, host: HostFacts) throws(SettingsError) {
         try read(arguments)
+        if let listen, given["-l"] == nil {
+            let hasPrefix = try MemcachedListener.list([listen]).contains(where: \.hasPrefix)
+            hasListenFlag = hasPrefix || listen.contains(";") || ["-p", "-s", "-Z"].contains { given[$0] != nil }
+            if hasListenFlag { given["-l"] = [listen] }
+        }
         if given["-d"] != nil {
             throw SettingsError("-d is not supported: Henge runs in the foreground; start it with systemd")
         }
@@ -125,9 +134,13 @@ package struct MemcachedOptions: Sendable {
         switch treatment {
         case .setting(let key): set(key, spelling, value)
         case .special: given[name, default: []].append(value)
-        case .ignored: if !ignored.contains(spelling) { ignored.append(spelling) }
+        case .ignored: ignore(spelling)
         case .refused(let reason): throw SettingsError("\(spelling) is not supported: \(reason)")
         }
+    }
+
+    private mutating func ignore(_ spelling: String) {
+        if !ignored.contains(spelling) { ignored.append(spelling) }
     }
 
     /// As in memcached, the last value counts.
@@ -156,14 +169,16 @@ package struct MemcachedOptions: Sendable {
             }
             ignored.append("-u")
         }
-        try translateListeners(hasIPv6: host.hasIPv6)
+        let secured = try translateListeners(hasIPv6: host.hasIPv6)
         try translateTLS()
+        try translateClientCertificates(at: secured)
         if !ignored.isEmpty {
             warnings.append("these options of memcached are ignored: \(ignored.joined(separator: ", "))")
         }
     }
 
-    private mutating func translateListeners(hasIPv6: Bool) throws(SettingsError) {
+    /// Returns the listeners that use TLS.
+    private mutating func translateListeners(hasIPv6: Bool) throws(SettingsError) -> [MemcachedListener] {
         if let text = given["-p"]?.last {
             guard let number = UInt16(text) else { throw SettingsError("-p: '\(text)' is not a port from 0 to 65535") }
             port = number
@@ -172,29 +187,65 @@ package struct MemcachedOptions: Sendable {
             set("client.unix-socket", "-s", path)
             set("client.listen", "-s", "none")
             port = nil
-            return
+            return []
         }
         let isSecured = given["-Z"] != nil
-        guard given["-l"] != nil || isSecured || port == 0 else { return }
+        guard given["-l"] != nil || isSecured || port == 0 else { return [] }
         var (plain, secured): ([String], [String]) = ([], [])
-        for part in try SettingValue.list(given["-l"] ?? (port == 0 ? [] : ["*"])).asList() {
-            let prefix = "notls:"
-            let text = part.hasPrefix(prefix) ? String(part.dropFirst(prefix.count)) : part
+        var securedListeners: [MemcachedListener] = []
+        for listener in try MemcachedListener.list(given["-l"] ?? (port == 0 ? [] : ["*"])) {
+            if let security = listener.security, security != .plain, !isSecured {
+                throw SettingsError("-l \(security.rawValue): needs -Z")
+            }
+            for prefix in listener.ignored { ignore("-l \(prefix)") }
+            let text = listener.address
             let place = text == "none" ? nil : HostAndPort(text, defaultPort: port ?? 11211)
             if place?.port == 0 { continue }
             // What is no address stays as it is, for the error message.
             let full = Int(text) == nil || text == "0" ? place?.description ?? text : text
             var all = [full]
             if let place, place.host == "*", hasIPv6 { all.append("[::]:\(place.port)") }
-            if isSecured, text == part { secured += all } else { plain += all }
+            if isSecured, listener.security != .plain {
+                secured += all
+                securedListeners.append(listener)
+            } else {
+                plain += all
+            }
         }
         set(
             "client.listen",
-            given["-l"] != nil ? "-l" : isSecured ? "-Z" : "-p",
+            hasListenFlag ? "--listen" : given["-l"] != nil ? "-l" : isSecured ? "-Z" : "-p",
             (["none"] + plain).joined(separator: ",")
         )
         if isSecured { set("client.listen-tls", "-Z", secured.joined(separator: ",")) }
         port = nil
+        return securedListeners
+    }
+
+    /// In Henge, either all TLS listeners require a client certificate, or none does.
+    private mutating func translateClientCertificates(at listeners: [MemcachedListener]) throws(SettingsError) {
+        let mode = given["ssl_verify_mode"]?.last ?? "0"
+        guard ["0", "1", "2", "3"].contains(mode) else {
+            throw SettingsError("-o ssl_verify_mode=\(mode) is not a mode: use 0, or 2 to require a client certificate")
+        }
+        // 1 admits clients without a certificate, so it protects no more than 0. 3 differs from 2 only in a renegotiation.
+        if mode == "1" { ignore("-o ssl_verify_mode=1") }
+        let isDefault = mode == "2" || mode == "3"
+        let requirements = listeners.map { $0.security == nil ? isDefault : $0.security == .mutual }
+        guard Set(requirements).count <= 1 else {
+            throw SettingsError(
+                """
+                -l: a client certificate cannot be required at only some TLS listeners: use mtls: for all of them, or \
+                --users-file with --tls-client-ca to accept a password in place of a certificate
+                """
+            )
+        }
+        switch (requirements.first ?? isDefault, given["ssl_ca_cert"]?.last) {
+        case (false, let authority): if authority != nil { ignore("-o ssl_ca_cert") }
+        case (true, let authority?): set("client.tls-client-ca", "-o ssl_ca_cert", authority)
+        case (true, nil):
+            throw SettingsError("\(isDefault ? "-o ssl_verify_mode=\(mode)" : "-l mtls:") needs -o ssl_ca_cert")
+        }
     }
 
     private mutating func translateTLS() throws(SettingsError) {
@@ -202,15 +253,6 @@ package struct MemcachedOptions: Sendable {
             !values.contains(where: { $0.key == "client.tls-key" })
         {
             set("client.tls-key", chain.flag, chain.text)
-        }
-        switch (given["ssl_verify_mode"]?.last ?? "0", given["ssl_ca_cert"]?.last) {
-        case ("0", let authority): if authority != nil { ignored.append("-o ssl_ca_cert") }
-        case ("2", let authority?): set("client.tls-client-ca", "-o ssl_ca_cert", authority)
-        case ("2", nil): throw SettingsError("-o ssl_verify_mode=2 needs -o ssl_ca_cert")
-        case (let mode, _):
-            throw SettingsError(
-                "-o ssl_verify_mode=\(mode) is not supported: use 0, or 2 to require a client certificate"
-            )
         }
         if let version = given["ssl_min_version"]?.last {
             set(

@@ -120,7 +120,9 @@ package struct SettingsLayers: Sendable {
             check { () throws(SettingsError) in try resolved.apply(setting, .text(text), .environment(name)) }
         }
         check { () throws(SettingsError) in
-            try resolved.apply(flags, try MemcachedOptions(arguments: memcachedArguments, host: host))
+            let listen = flags.first { $0.key == "client.listen" }
+            let options = try MemcachedOptions(arguments: memcachedArguments, listen: listen?.text, host: host)
+            try resolved.apply(flags.filter { !options.hasListenFlag || $0 != listen }, options)
         }
         if resolved.origins["client.unix-socket"] == .flag("--unix-socket"), resolved.origins["client.listen"] == nil {
             resolved.notes.append(
@@ -258,9 +260,6 @@ package struct ResolvedSettings: Sendable {
         }
         notes += options.warnings
         guard let port = options.port else { return }
-        guard !flags.contains(where: { $0.key == "client.listen" }) else {
-            throw SettingsError("-p and --listen set the same thing: specify the port in --listen")
-        }
         for index in settings.clientListen.indices { settings.clientListen[index].port = port }
         origins["client.listen"] = .flag("-p")
     }
