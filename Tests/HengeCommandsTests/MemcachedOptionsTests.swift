@@ -64,7 +64,7 @@ private func started(_ line: String, isRoot: Bool = false, conf: String = "") as
     }
 
     @Test(arguments: [
-        ("-d", "systemd"), ("-u|memcache", "start it as memcache"), ("-U|11211", "TCP only"), ("-M", "evicts"),
+        ("-d", "systemd"), ("-U|11211", "TCP only"), ("-M", "evicts"),
         ("-S", "--users-file"), ("--auth-file=f", "--users-file"),
         ("-o|ext_path=/f:1G", "memory only"), ("-o|proxy_config=p", "--seeds"), ("-o|drop_privileges", "systemd"),
         ("-o|ssl_ciphers=HIGH", "--tls-minimum"), ("-o|ssl_verify_mode=4", "use 0, or 2"),

@@ -45,7 +45,7 @@ struct MemcachedOption: Sendable {
         .init("-I", "--max-item-size", value: true, .setting("store.max-item-size")),
         .init("-a", "--unix-mask", value: true, .setting("client.unix-mode")),
         .init("-D", value: true, .setting("admin.prefix-separator")),
-        .init("-P", "--pidfile", value: true, .ignored),
+        .init("-P", "--pidfile", value: true, .special),
         .init("-f", "--slab-growth-factor", value: true, .ignored),
         .init("-n", "--slab-min-size", value: true, .ignored),
         .init("-R", "--max-reqs-per-event", value: true, .ignored),

@@ -6,6 +6,10 @@ package struct MemcachedOptions: Sendable {
     /// `-p`, if it applies to the listeners of another layer.
     private(set) var port: UInt16?
     private(set) var warnings: [String] = []
+    /// `-u`, if root is to become that user.
+    private(set) var user: String?
+    /// `-P`.
+    var pidFile: String? { given["-P"]?.last }
     /// Whether `--listen` was read as memcached's `-l`, so that `values` replace it.
     private(set) var hasListenFlag = false
 
@@ -161,13 +165,9 @@ package struct MemcachedOptions: Sendable {
         if let port = given["-U"]?.last, port != "0" {
             throw SettingsError("-U \(port) is not supported: Henge serves clients over TCP only; use -U 0")
         }
-        if let user = given["-u"]?.last {
-            guard user == "root" || !host.isRoot else {
-                throw SettingsError(
-                    "-u \(user) is not supported: Henge does not change its user; start it as \(user), or with systemd"
-                )
-            }
-            ignored.append("-u")
+        if let name = given["-u"]?.last {
+            if host.isRoot { user = name }
+            if !host.isRoot || name == "root" { ignore("-u") }
         }
         let secured = try translateListeners(hasIPv6: host.hasIPv6)
         try translateTLS()

@@ -182,6 +182,10 @@ package struct ResolvedSettings: Sendable {
     package fileprivate(set) var settings: NodeSettings
     fileprivate var origins: [String: SettingOrigin] = [:]
     fileprivate var notes: [String] = []
+    /// The user that root must become before the node starts: memcached's `-u`.
+    package private(set) var user: String?
+    /// memcached's `-P`.
+    package private(set) var pidFile: String?
     /// What they were made from.
     private let layers: SettingsLayers
 
@@ -205,6 +209,13 @@ package struct ResolvedSettings: Sendable {
     package func readAgain(_ readFile: (_ path: String) throws -> String) throws -> ResolvedSettings {
         var layers = layers
         try layers.take(flags, readFile: readFile)
+        return try layers.resolve()
+    }
+
+    /// The same layers with the defaults of another user.
+    package func resolved(on host: HostFacts) throws(SettingsError) -> ResolvedSettings {
+        var layers = layers
+        layers.host = host
         return try layers.resolve()
     }
 
@@ -259,6 +270,7 @@ package struct ResolvedSettings: Sendable {
             try apply(setting, .text(flag.text), .flag(flag.flag))
         }
         notes += options.warnings
+        (user, pidFile) = (options.user ?? user, options.pidFile ?? pidFile)
         guard let port = options.port else { return }
         for index in settings.clientListen.indices { settings.clientListen[index].port = port }
         origins["client.listen"] = .flag("-p")

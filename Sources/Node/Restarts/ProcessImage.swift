@@ -12,7 +12,7 @@ package struct ProcessImage: Sendable {
     private static let runningProgram = "/proc/self/exe"
 
     /// Its path is absolute, and stays the same through all restarts.
-    let program: Program
+    private(set) var program: Program
     /// The socket that the previous program of this process has left.
     let bundle: DescriptorBundle?
     /// Nil unless this is an interim process.
@@ -33,6 +33,13 @@ package struct ProcessImage: Sendable {
         let isFromSystemd = ProcessInfo.processInfo.environment["LISTEN_FDS"] != nil
         inheritedDescriptors =
             isFromSystemd ? [] : Descriptors.open().filter { $0 != socket && fcntl($0, F_GETFD) == 0 }
+    }
+
+    /// The same with changes to the environment of the next programs; nil removes a variable.
+    package func setting(_ variables: [String: String?]) -> ProcessImage {
+        var image = self
+        for (name, value) in variables { image.program.environment[name] = value }
+        return image
     }
 
     /// Whether the unit lets an interim process outlive its main process.

@@ -15,12 +15,14 @@ enum Main {
         var flags: NodeFlags?
         if arguments.first?.hasPrefix(Preflight.flag) == true {
             let request = arguments.removeFirst().dropFirst(Preflight.flag.count)
-            start = { try Preflight.answer(request, $0) }
+            start = { try Preflight.answer(request, UserSwitch($0).resolved) }
         } else if arguments.first == "serve" || arguments.first == "gateway" {
             let image = ProcessImage()
             let predecessor = Predecessor(image)
             flags = predecessor.flags
-            start = { resolved in
+            start = { given in
+                let user = try UserSwitch(given)
+                let (resolved, image) = (user.resolved, image.setting(user.variables))
                 try await (resolved.settings.isGateway ? GatewayServer.run : Server.run)(resolved, image, predecessor)
                 guard RestartSignal.isFromServiceManager else { return }
                 throw CommandError(.restarting, "stopped without a hot restart; systemd starts the next process")

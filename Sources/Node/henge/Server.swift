@@ -61,6 +61,8 @@ enum Server {
         // Every check has passed. From here on a failure loses a saved store.
         let files = try NodeFiles(directory, lock: lock, keyRing: configuration.keyRing, logger: logger)
         configuration.storedLog = files.storedLog
+        let pidFile = resolved.pidFile.map { PidFile(writing: $0, logger: logger) }
+        defer { pidFile?.remove() }
         let gate = AdminGate(
             access.tokens,
             certificates: access.adminCertificates,
@@ -144,7 +146,7 @@ enum Server {
                 "cluster-name": "\(settings.clusterName)", "client": "\(configuration.own.clientText)",
                 "cluster": "\(configuration.own.cluster)", "admin": "\(settings.adminListen)",
                 "id": "\(configuration.own.id)", "generation": "\(configuration.own.generation)",
-                "on-stop": "\(settings.onStop.rawValue)",
+                "on-stop": "\(settings.onStop.rawValue)", "data-dir": "\(settings.dataDirectory)",
             ]
         )
         service.started()

@@ -1,0 +1,107 @@
+"""Nodes that are started with a command line of memcached alone, and so use the default ports and directory."""
+
+from __future__ import annotations
+
+import os
+import pathlib
+import shutil
+import subprocess
+import tempfile
+import time
+from typing import Any
+
+import jobs
+import skips
+import support
+from harness import nodes
+from support import ClusterTest
+from test_users import Talk
+
+NOBODY = 65534
+
+
+class MemcachedOptionsTest(ClusterTest):
+    def setUp(self) -> None:
+        if os.geteuid() != 0 or not jobs.have_namespaces():
+            raise skips.forced("needs root, and a network namespace for the default ports")
+        self.top = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="henge-")))
+        self.top.chmod(0o755)
+        # The build directory may be out of another user's reach.
+        self.program = shutil.copy(support.henge, self.top / "henge")
+        self.home = self.folder("home")
+        self.log = self.top / "log"
+
+    def folder(self, name: str) -> pathlib.Path:
+        path = self.top / name
+        path.mkdir()
+        os.chown(path, NOBODY, NOBODY)
+        return path
+
+    def spawn(self, *command: object, **options: Any) -> subprocess.Popen[bytes]:
+        with self.log.open("ab") as log:
+            process = subprocess.Popen(list(map(str, command)), stdout=log, stderr=log, cwd=self.top, **options)
+        self.addCleanup(process.wait)
+        self.addCleanup(process.kill)
+        return process
+
+    def start(self, *arguments: object, **variables: str) -> subprocess.Popen[bytes]:
+        """As a user without privileges."""
+        variables = {"HOME": str(self.home), **variables}
+        return self.spawn(self.program, "serve", *arguments, env=variables, user=NOBODY, group=NOBODY, extra_groups=[])
+
+    def talk(self, address: int | str) -> Talk:
+        place = address if isinstance(address, str) else ("127.0.0.1", address)
+
+        def answering() -> Talk:
+            # A node that is slow to start resets the connections that it has queued.
+            talk = Talk(place)
+            self.addCleanup(talk.close)
+            talk.ask("version")
+            return talk
+
+        try:
+            talk: Talk = nodes.poll(f"an answer at {address}", time.monotonic() + 30, answering)
+        except nodes.ClusterError as error:
+            self.fail(f"{error}\n{self.log.read_text()}")
+        return talk
+
+    def restart(self, socket: str) -> None:
+        command = [self.program, "restart", "--timeout", "60s", "-n", f"unix:{socket}"]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=90)
+        self.assertEqual(done.returncode, 0, done.stderr + self.log.read_text())
+
+    def assert_unprivileged(self, process: subprocess.Popen[bytes]) -> None:
+        for thread in pathlib.Path(f"/proc/{process.pid}/task").iterdir():
+            try:
+                lines = (thread / "status").read_text().splitlines()
+            except (FileNotFoundError, ProcessLookupError):
+                continue
+            status = {name: values for name, *values in map(str.split, lines)}
+            self.assertEqual(status["Uid:"] + status["Gid:"], [str(NOBODY)] * 8)
+            self.assertEqual((status["Groups:"], int(status["CapPrm:"][0], 16)), ([], 0))
+
+    def test_root_becomes_the_user_of_u_and_the_node_restarts_and_keeps_its_pid_file(self) -> None:
+        spare, pid_file = self.top / "tmp", self.home / "pid"
+        spare.mkdir()
+        spare.chmod(0o1777)
+        private = ("unshare", "--mount", "sh", "-c", f'mount --bind {spare} /var/tmp && exec "$@"', "sh")
+        variables = {"PATH": os.environ["PATH"], "HOME": "/root", "XDG_STATE_HOME": "/root/state"}
+        serve = (self.program, "serve", "-u", "nobody", "-P", pid_file)
+        process = self.spawn(*private, *serve, env=variables, extra_groups=[0, 4])
+        talk = self.talk(11211)
+        self.assertEqual(talk.set("key", "value"), "STORED")
+        self.assert_unprivileged(process)
+        self.assertEqual({(path.stat().st_uid, path.stat().st_gid) for path in spare.rglob("*")}, {(NOBODY, NOBODY)})
+        self.restart(str(next(spare.glob(f"henge-{NOBODY}/**/admin.sock"))))
+        self.assertEqual(talk.get("key"), "value")
+        self.assert_unprivileged(process)
+        self.assertEqual((pid_file.read_text(), pid_file.stat().st_uid), (f"{process.pid}\n", NOBODY))
+        process.terminate()
+        self.assertEqual(process.wait(30), 0)
+        self.assertFalse(pid_file.exists())
+
+    def test_an_unknown_user_is_refused_and_an_unwritable_pid_file_is_not(self) -> None:
+        self.assert_one_line_and_2(self.serve("-u", "no-such-user"), "there is no user 'no-such-user'")
+        self.start("-P", self.top / "pid")
+        self.assertEqual(self.talk(11211).set("key", "value"), "STORED")
+        self.assertIn("running without a pid file", self.log.read_text())
