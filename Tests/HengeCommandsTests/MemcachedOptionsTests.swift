@@ -79,6 +79,20 @@ private func started(_ line: String, isRoot: Bool = false, conf: String = "") as
         #expect(settings == nil && complaints.contains(remedy), "\(complaints)")
     }
 
+    @Test(arguments: [
+        ("-p|11212", "21212 31212 host1@11212"), ("-p|11213", "21213 31213 host1@11213"),
+        ("-l|localhost|-p|11213", "21213 31213 host1@localhost-11213"),
+        ("-l|h:60000,h:11212", "50000 40000 host1@h-60000"),
+        ("-p|11212|--admin|127.0.0.1:9|--data-dir|/d", "21212 9 d"), ("-p|11213|--seeds|a", "11212 31213 host1"),
+        ("-p|22122", "11212 11213 host1"), ("-l|10.0.0.1|-p|11213", "11212 11213 host1"),
+        ("-p|11212|--cluster|:9", "9 11213 host1"),
+    ])
+    func `only a collision moves the other ports and the directory`(_ options: String, _ wanted: String) async throws {
+        let settings = try #require(await started(options).0)
+        let directory = settings.dataDirectory.split(separator: "/").last ?? ""
+        #expect("\(settings.clusterListen.port) \(settings.adminListen.port) \(directory)" == wanted)
+    }
+
     @Test func `ignored options are named once`() async {
         let (_, complaints) = await started("-f|1.1|-n|48|-f|2|-U|0|-o|no_lru_crawler")
         #expect(complaints == "henge: warning: these options of memcached are ignored: -f, -n, -o no_lru_crawler\n")

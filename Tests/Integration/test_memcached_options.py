@@ -105,3 +105,31 @@ class MemcachedOptionsTest(ClusterTest):
         self.start("-P", self.top / "pid")
         self.assertEqual(self.talk(11211).set("key", "value"), "STORED")
         self.assertIn("running without a pid file", self.log.read_text())
+
+    def test_instances_that_start_together_get_their_own_ports_and_keep_them_in_a_restart(self) -> None:
+        addresses: tuple[int | str, ...] = (11211, 11311, str(self.home / "socket"))
+        for address in addresses:
+            self.start("-p" if isinstance(address, int) else "-s", address)
+        talks = [self.talk(address) for address in addresses]
+        for number, talk in enumerate(talks):
+            self.assertEqual(talk.set("key", str(number)), "STORED")
+        sockets = sorted(self.home.glob(".local/state/henge/*/admin.sock"))
+        self.assertEqual(sorted("@" in path.parent.name for path in sockets), [False, True, True])
+        for path in sockets:
+            self.restart(str(path))
+        self.assertEqual([talk.get("key") for talk in talks], ["0", "1", "2"])
+
+    def test_the_defaults_move_only_while_they_are_taken(self) -> None:
+        first = self.start("-p", 11212)
+        self.talk(11212)
+        second = self.start("-p", 11311)
+        self.talk(11311)
+        for port in (21212, 31212, 21311, 31311):
+            Talk(("127.0.0.1", port)).close()
+            self.assertIn(f":{port}", self.log.read_text())
+        for process in (first, second):
+            process.kill()
+            process.wait()
+        self.start("-p", 11311)
+        self.talk(11311)
+        self.assertEqual(nodes.http_get(("127.0.0.1", 11213), "/version")[0], 200)

@@ -151,11 +151,18 @@ extension NodeSettings {
                 ("admin.listen", adminListen)
             ] + (metricsListen.map { [("admin.metrics-listen", $0)] } ?? [])
         for (index, (name, place)) in places.enumerated() {
-            for (otherName, other) in places[..<index] where other.port == place.port {
-                let overlap = other.host == place.host || Self.covers(other, place) || Self.covers(place, other)
-                list.check(!overlap, "\(otherName) \(other) and \(name) \(place) share a port: change one of them")
+            for (otherName, other) in places[..<index] {
+                list.check(
+                    !Self.overlap(other, place),
+                    "\(otherName) \(other) and \(name) \(place) share a port: change one of them"
+                )
             }
         }
+    }
+
+    /// Whether two listeners cannot both be bound.
+    static func overlap(_ one: HostAndPort, _ other: HostAndPort) -> Bool {
+        one.port == other.port && (one.host == other.host || covers(one, other) || covers(other, one))
     }
 
     /// Whether one place is the wildcard of the other's address family.

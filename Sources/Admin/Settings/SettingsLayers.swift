@@ -7,6 +7,8 @@ package enum SettingOrigin: Hashable, Sendable, CustomStringConvertible {
     case file(String)
     case environment(String)
     case flag(String)
+    /// A default that follows from one of memcached's options.
+    case derived(from: String)
 
     package var description: String {
         switch self {
@@ -14,6 +16,7 @@ package enum SettingOrigin: Hashable, Sendable, CustomStringConvertible {
         case .file(let place): place
         case .environment(let name): name
         case .flag(let flag): flag
+        case .derived(let source): "derived from \(source)"
         }
     }
 }
@@ -59,6 +62,8 @@ package struct SettingsLayers: Sendable {
     package var memcachedArguments: [String] = []
     /// Whether a file exists.
     package var hasFile: @Sendable (_ path: String) -> Bool = { _ in true }
+    /// Whether another process had the default cluster or admin port when the node started.
+    fileprivate var areDefaultPortsTaken = false
 
     package init(host: HostFacts) {
         self.host = host
@@ -132,7 +137,11 @@ package struct SettingsLayers: Sendable {
         if resolved.origins["data-dir"] == nil {
             resolved.settings.dataDirectory = host.dataDirectory(forNode: resolved.settings.name)
         }
+        let hasMoved = (memcachedFile != nil || !memcachedArguments.isEmpty) && resolved.avoidCollisions()
         if resolved.origins["admin.socket"] == nil, !isGateway {
+            var host = host
+            // The instances of one unit file may share it.
+            if hasMoved { host.runtimeDirectory = nil }
             resolved.settings.adminSocket = host.adminSocket(dataDirectory: resolved.settings.dataDirectory)
         }
         for setting in SettingsTable.all
@@ -142,6 +151,9 @@ package struct SettingsLayers: Sendable {
         }
         return (resolved, faults + resolved.settings.faults)
     }
+
+    /// Whether a node has started with that data directory.
+    fileprivate func hasNode(in directory: String) -> Bool { hasFile(directory + "/node.json") }
 
     /// A relative path to a file is relative to the working directory if the file is there, and else to the settings file.
     private func located(_ value: SettingValue, of setting: Setting) -> SettingValue {
@@ -186,6 +198,8 @@ package struct ResolvedSettings: Sendable {
     package private(set) var user: String?
     /// memcached's `-P`.
     package private(set) var pidFile: String?
+    /// What `asSecondInstance` would use. Nil if that does not apply, or is in use already.
+    package private(set) var spareDefaults: InstanceDefaults?
     /// What they were made from.
     private let layers: SettingsLayers
 
@@ -217,6 +231,18 @@ package struct ResolvedSettings: Sendable {
         var layers = layers
         layers.host = host
         return try layers.resolve()
+    }
+
+    /// The same layers for a node whose default ports another process has.
+    package func asSecondInstance() throws(SettingsError) -> ResolvedSettings {
+        var layers = layers
+        layers.areDefaultPortsTaken = true
+        return try layers.resolve()
+    }
+
+    /// The settings whose defaults follow from memcached's options, with their values and origins.
+    package var derived: [(key: String, value: String, origin: String)] {
+        values(in: settings).filter { if case .derived = origins[$0.key] { true } else { false } }
     }
 
     /// Takes from newer settings what may change while a node runs.
@@ -274,6 +300,26 @@ package struct ResolvedSettings: Sendable {
         guard let port = options.port else { return }
         for index in settings.clientListen.indices { settings.clientListen[index].port = port }
         origins["client.listen"] = .flag("-p")
+    }
+
+    /// Replaces the defaults with which the node would not start. Returns whether it has replaced all of them.
+    fileprivate mutating func avoidCollisions() -> Bool {
+        let spare = InstanceDefaults(settings, host: layers.host) { origins[$0] == nil }
+        let colliding = spare.ports.filter { settings.hasClients(at: $0.usual) }
+        let hasDefaultDirectory = origins["data-dir"] == nil
+        // A node that alternated between two directories could load an outdated store.
+        let mustStay = hasDefaultDirectory && settings.savesOnStop && layers.hasNode(in: spare.dataDirectory)
+        let movesAll = settings.isStandalone && (!colliding.isEmpty || layers.areDefaultPortsTaken || mustStay)
+        let origin = SettingOrigin.derived(from: "the client address")
+        for (key, _, port) in movesAll ? spare.ports : colliding {
+            if key == "admin.listen" { settings.adminListen.port = port } else { settings.clusterListen.port = port }
+            origins[key] = origin
+        }
+        if movesAll, hasDefaultDirectory {
+            (settings.dataDirectory, origins["data-dir"]) = (spare.dataDirectory, origin)
+        }
+        if settings.isStandalone, !movesAll { spareDefaults = spare }
+        return movesAll
     }
 
     /// Each setting with its value in `settings`, which may have changed since, as the file writes it; and its origin.

@@ -1,7 +1,7 @@
 import ClusterCore
 import Dispatch
 import FoundationEssentials
-package import HengeCommands
+import HengeCommands
 import Membership
 import NodeRuntime
 import Persistence
@@ -150,13 +150,13 @@ package struct Preflight: Sendable {
     // MARK: - The installed program
 
     /// Checks all that a start checks, changes nothing, and prints the reply.
-    package static func answer(_ text: Substring, _ resolved: ResolvedSettings) throws(CommandError) {
+    package static func answer(_ text: Substring, _ given: ResolvedSettings) throws {
         guard let request = try? JSONDecoder().decode(Request.self, from: Data(text.utf8)),
             RestartManifest.versions.contains(request.manifestVersion)
         else {
             throw CommandError(.usage, "it cannot take over from the running program; stop and start the node instead")
         }
-        let reply = try Self.reply(to: request, resolved)
+        let reply = try Self.reply(to: request, DefaultPorts(keeping: given, running: request.sockets).resolved)
         guard let encoded = try? JSONEncoder().encode(reply) else { preconditionFailure("cannot encode \(reply)") }
         print(replyPrefix + String(decoding: encoded, as: UTF8.self))
     }

@@ -22,8 +22,14 @@ enum Server {
     private static let adminDelay = Duration.milliseconds(50)
 
     /// Runs a node until it is stopped or drained. Throws what ends the process with a code other than 0.
-    static func run(_ resolved: ResolvedSettings, _ image: ProcessImage, _ predecessor: Predecessor) async throws {
-        let (given, manifest) = (resolved.settings, predecessor.manifest)
+    static func run(_ asked: ResolvedSettings, _ image: ProcessImage, _ predecessor: Predecessor) async throws {
+        let manifest = predecessor.manifest
+        // Under a unit with interim processes, the ports may still be those of this node's previous process.
+        let ports =
+            manifest == nil && !image.allowsInterim
+            ? try DefaultPorts(claiming: asked)
+            : try DefaultPorts(keeping: asked, running: Array((manifest?.sockets ?? [:]).keys))
+        let (resolved, given) = (ports.resolved, ports.resolved.settings)
         // A file size limit must fail a write, and a request to restart must not kill a node that is starting.
         for number in [SIGXFSZ, SIGUSR2] { signal(number, SIG_IGN) }
         let notifier = ServiceNotifier()
@@ -47,7 +53,7 @@ enum Server {
         let (settings, access) = (plan.settings, plan.access)
         var configuration = plan.configuration
         let listeners = Listeners(
-            inherited: manifest?.sockets ?? [:],
+            inherited: manifest?.sockets ?? ports.sockets,
             wanted: plan.places,
             clientBacklog: settings.backlog
         )
@@ -61,6 +67,12 @@ enum Server {
         // Every check has passed. From here on a failure loses a saved store.
         let files = try NodeFiles(directory, lock: lock, keyRing: configuration.keyRing, logger: logger)
         configuration.storedLog = files.storedLog
+        for (key, value, origin) in resolved.derived {
+            logger.notice(
+                "a default follows from memcached's options",
+                metadata: ["setting": "\(key) = \(value)", "origin": "\(origin)"]
+            )
+        }
         let pidFile = resolved.pidFile.map { PidFile(writing: $0, logger: logger) }
         defer { pidFile?.remove() }
         let gate = AdminGate(
