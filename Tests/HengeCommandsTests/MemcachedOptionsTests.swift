@@ -93,6 +93,26 @@ private func started(_ line: String, isRoot: Bool = false, conf: String = "") as
         #expect("\(settings.clusterListen.port) \(settings.adminListen.port) \(directory)" == wanted)
     }
 
+    @Test(arguments: [
+        ("-e /v/m", "", "/v/m.henge"),
+        ("-e /v/m", "/v/m.henge /data", "/v/m.henge"), ("-e /v/m", "/data", "/data"),
+        ("-e /v/m --data-dir /d", "/v/m.henge", "/d"), ("-e /read-only/m", "", "/data"),
+        ("-e /v/" + String(repeating: "m", count: 100), "", "/data"),
+    ])
+    func `only a new node keeps its directory beside the memory file`(
+        _ options: String,
+        _ nodes: String,
+        _ wanted: String
+    ) async {
+        let recorder = Recorder()
+        var context = recorder.context(environment: ["HENGE_DATA_DIR": "/data"])
+        context.hasFile = { path in nodes.split(separator: " ").contains { path == "\($0)/node.json" } }
+        context.isWritable = { $0 == "/v/" }
+        #expect(await run("serve \(options)", context) == 0)
+        #expect(recorder.started?.dataDirectory == wanted)
+        #expect(recorder.complaints.contains("SIGUSR1 does not stop") == (wanted != "/v/m.henge"))
+    }
+
     @Test func `ignored options are named once`() async {
         let (_, complaints) = await started("-f|1.1|-n|48|-f|2|-U|0|-o|no_lru_crawler")
         #expect(complaints == "henge: warning: these options of memcached are ignored: -f, -n, -o no_lru_crawler\n")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import pathlib
 import shutil
+import signal
 import subprocess
 import tempfile
 import time
@@ -133,3 +134,31 @@ class MemcachedOptionsTest(ClusterTest):
         self.start("-p", 11311)
         self.talk(11311)
         self.assertEqual(nodes.http_get(("127.0.0.1", 11213), "/version")[0], 200)
+
+    def test_sigusr1_saves_the_items_in_the_volume_of_the_memory_file(self) -> None:
+        file = self.folder("volume") / "memory"
+        value = None
+        for number, signals in enumerate(((signal.SIGUSR1,), (signal.SIGUSR1, signal.SIGTERM), ())):
+            # As in a new pod, with another name and an empty directory of the image.
+            process = self.start("-e", file, "--name", f"pod{number}", HENGE_DATA_DIR=str(self.folder(f"pod{number}")))
+            talk = self.talk(11211)
+            self.assertEqual(talk.get("key"), value, self.log.read_text())
+            value = str(number)
+            self.assertEqual(talk.set("key", value), "STORED")
+            if signals:
+                for sent in signals:
+                    process.send_signal(sent)
+                self.assertEqual(process.wait(30), 0, self.log.read_text())
+
+    def test_a_node_that_has_a_data_directory_keeps_it_and_survives_sigusr1(self) -> None:
+        first = self.start()
+        self.talk(11211)
+        first.terminate()
+        first.wait(30)
+        volume = self.folder("volume")
+        second = self.start("-e", volume / "memory")
+        talk = self.talk(11211)
+        self.assertEqual(talk.set("key", "value"), "STORED")
+        second.send_signal(signal.SIGUSR1)
+        self.restart(str(next(self.home.glob(".local/state/henge/*/admin.sock"))))
+        self.assertEqual((talk.get("key"), second.poll(), list(volume.iterdir())), ("value", None, []))

@@ -84,6 +84,8 @@ package struct CommandContext: Sendable {
     package var resolves: @Sendable (_ host: String) -> Bool = { _ in true }
     /// Whether there is such a file.
     package var hasFile: @Sendable (_ path: String) -> Bool = { _ in false }
+    /// Whether this process can create files in a directory.
+    var isWritable: @Sendable (_ directory: String) -> Bool = { _ in false }
     /// Writes a text file anew, whole or not at all. One that is new is for its owner only; another's permissions stay.
     package var replaceFile: @Sendable (_ path: String, _ text: String) throws -> Void = { path, _ in
         throw CommandError(.failed, "cannot write \(path) here")

@@ -33,7 +33,8 @@ enum ManualText {
             "SIGUSR1",
             """
             Make the next stop a handoff, regardless of 'stop.on-stop'. Send it before you restart a node that is \
-            configured to drain when it stops.
+            configured to drain when it stops. A node whose data directory is beside the file of '-e' saves its items \
+            and exits.
             """
         ),
         (

@@ -29,6 +29,7 @@ extension CommandContext {
             if case .success = Resolver.look(up: HostAndPort(host: host, port: 0)) { true } else { false }
         }
         context.hasFile = { access($0, F_OK) == 0 }
+        context.isWritable = { access($0, W_OK | X_OK) == 0 }
         context.replaceFile = { [complain = context.complain] path, text in
             if let advice = try EditedFile(path).replace(with: text) { complain("henge: warning: \(advice)\n") }
         }

@@ -173,6 +173,7 @@ extension NodeFlags {
         var layers = SettingsLayers(host: context.host)
         try layers.take(self) { try context.readFile($0, SettingsFile.bytesMax) }
         (layers.environment, layers.hasFile) = (context.environment, context.hasFile)
+        layers.isWritable = context.isWritable
         return try layers.resolve()
     }
 }

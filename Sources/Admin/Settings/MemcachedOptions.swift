@@ -10,6 +10,8 @@ package struct MemcachedOptions: Sendable {
     private(set) var user: String?
     /// `-P`.
     var pidFile: String? { given["-P"]?.last }
+    /// `-e`.
+    var memoryFile: String? { given["-e"]?.last }
     /// Whether `--listen` was read as memcached's `-l`, so that `values` replace it.
     private(set) var hasListenFlag = false
 
@@ -158,10 +160,7 @@ package struct MemcachedOptions: Sendable {
         if let count = given["-v"]?.count { set("log.level", "-v", count == 1 ? "debug" : "trace") }
         if given["-F"] != nil { set("client.disable-flush-all", "-F", "true") }
         if given["-X"] != nil { set("client.listings", "-X", "none") }
-        if given["-e"] != nil {
-            set("store.save-on-stop", "-e", "true")
-            warnings.append("-e: a stop saves the items in the data directory, and the named file is not used")
-        }
+        if memoryFile != nil { set("store.save-on-stop", "-e", "true") }
         if let port = given["-U"]?.last, port != "0" {
             throw SettingsError("-U \(port) is not supported: Henge serves clients over TCP only; use -U 0")
         }

@@ -62,6 +62,8 @@ package struct SettingsLayers: Sendable {
     package var memcachedArguments: [String] = []
     /// Whether a file exists.
     package var hasFile: @Sendable (_ path: String) -> Bool = { _ in true }
+    /// Whether this process can create files in a directory.
+    package var isWritable: @Sendable (_ directory: String) -> Bool = { _ in false }
     /// Whether another process had the default cluster or admin port when the node started.
     fileprivate var areDefaultPortsTaken = false
 
@@ -138,6 +140,7 @@ package struct SettingsLayers: Sendable {
             resolved.settings.dataDirectory = host.dataDirectory(forNode: resolved.settings.name)
         }
         let hasMoved = (memcachedFile != nil || !memcachedArguments.isEmpty) && resolved.avoidCollisions()
+        resolved.followMemoryFile()
         if resolved.origins["admin.socket"] == nil, !isGateway {
             var host = host
             // The instances of one unit file may share it.
@@ -198,6 +201,10 @@ package struct ResolvedSettings: Sendable {
     package private(set) var user: String?
     /// memcached's `-P`.
     package private(set) var pidFile: String?
+    /// memcached's `-e`.
+    private var memoryFile: String?
+    /// Whether the data directory is beside the file of `-e`. Only then does SIGUSR1 stop the node.
+    package var isBesideMemoryFile: Bool { origins["data-dir"] == .derived(from: "-e") }
     /// What `asSecondInstance` would use. Nil if that does not apply, or is in use already.
     package private(set) var spareDefaults: InstanceDefaults?
     /// What they were made from.
@@ -296,6 +303,7 @@ package struct ResolvedSettings: Sendable {
             try apply(setting, .text(flag.text), .flag(flag.flag))
         }
         notes += options.warnings
+        memoryFile = options.memoryFile ?? memoryFile
         (user, pidFile) = (options.user ?? user, options.pidFile ?? pidFile)
         guard let port = options.port else { return }
         for index in settings.clientListen.indices { settings.clientListen[index].port = port }
@@ -320,6 +328,33 @@ package struct ResolvedSettings: Sendable {
         }
         if settings.isStandalone, !movesAll { spareDefaults = spare }
         return movesAll
+    }
+
+    /// Puts the data directory of a new node beside the file of `-e`, whose volume may be all that outlasts the process.
+    fileprivate mutating func followMemoryFile() {
+        guard let file = memoryFile else { return }
+        let directory = file + ".henge"
+        guard let obstacle = obstacle(toDataDirectory: directory) else {
+            (settings.dataDirectory, origins["data-dir"]) = (directory, .derived(from: "-e"))
+            return
+        }
+        notes.append(
+            "-e: the items are saved in the data directory, and SIGUSR1 does not stop the node, because \(obstacle)"
+        )
+    }
+
+    private func obstacle(toDataDirectory directory: String) -> String? {
+        // The container image always sets the variable, so it does not show a choice.
+        switch origins["data-dir"] {
+        case .flag, .file: return "data-dir is set"
+        case .builtIn, .environment, .derived, nil: break
+        }
+        if layers.hasNode(in: directory) { return nil }
+        if layers.hasNode(in: settings.dataDirectory) { return "\(settings.dataDirectory) has a node already" }
+        let parent = directory.lastIndex(of: "/").map { String(directory[...$0]) } ?? "."
+        guard layers.isWritable(parent) else { return "\(parent) is not writable" }
+        let socket = origins["admin.socket"] == nil ? "\(directory)/\(NodeSettings.adminSocketName)" : ""
+        return socket.utf8.count > NodeSettings.socketPathBytesMax ? "\(socket) is too long for a socket path" : nil
     }
 
     /// Each setting with its value in `settings`, which may have changed since, as the file writes it; and its origin.

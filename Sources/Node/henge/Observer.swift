@@ -16,9 +16,18 @@ final class Observer: NodeObserver {
     private let running: RunningSettings
     private let memory: StoreMemory
     private let restart: HotRestart
+    private let saveSignal: SaveSignal?
     private let admin = Mutex<(router: AdminRouter, restarts: RestartTasks)?>(nil)
 
-    init(events: EventLog, service: ServiceStatus, running: RunningSettings, memory: StoreMemory, restart: HotRestart) {
+    init(
+        events: EventLog,
+        service: ServiceStatus,
+        running: RunningSettings,
+        memory: StoreMemory,
+        restart: HotRestart,
+        saveSignal: SaveSignal?
+    ) {
+        self.saveSignal = saveSignal
         self.memory = memory
         self.restart = restart
         self.events = events
@@ -49,6 +58,7 @@ final class Observer: NodeObserver {
     }
 
     func endsAtOnce() {
+        if saveSignal?.excusesSecondStop() == true { return }
         events.exitingAtOnce()
         _exit(1)
     }

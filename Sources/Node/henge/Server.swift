@@ -32,6 +32,7 @@ enum Server {
         let (resolved, given) = (ports.resolved, ports.resolved.settings)
         // A file size limit must fail a write, and a request to restart must not kill a node that is starting.
         for number in [SIGXFSZ, SIGUSR2] { signal(number, SIG_IGN) }
+        let saveSignal = resolved.isBesideMemoryFile ? SaveSignal() : nil
         let notifier = ServiceNotifier()
         let writer = LogOutput.bootstrap(
             level: given.logLevel.level,
@@ -113,7 +114,14 @@ enum Server {
             notifier: notifier,
             logger: logger
         )
-        let observer = Observer(events: events, service: service, running: running, memory: memory, restart: restart)
+        let observer = Observer(
+            events: events,
+            service: service,
+            running: running,
+            memory: memory,
+            restart: restart,
+            saveSignal: saveSignal
+        )
         Node.prepareProcess(for: configuration.live, observer.log)
         let node = try starting { () throws(SystemError) in
             try Node(
@@ -163,7 +171,10 @@ enum Server {
         )
         service.started()
         let status = Task { await service.report(on: node) }
+        let saveWatch = Task { try await saveSignal?.watch(node) }
         let end = await node.ended()
+        if case .stopped = end { saveSignal?.protectSaving() }
+        saveWatch.cancel()
         if case .restarting(let routes) = end {
             throw restart.finish(node, routes: routes, tasks: restarts.encoded, flushLog: { writer.flush() })
         }
