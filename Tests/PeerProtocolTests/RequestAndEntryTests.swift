@@ -179,7 +179,7 @@ import Testing
                 buffer.appendInteger(UInt32(3))
             }
             let isResponse = response.withUnsafeBytes { (try? ResponseFrame($0)) != nil }
-            #expect(isResponse == (1...21).contains(status), "status \(status)")
+            #expect(isResponse == (1...22).contains(status), "status \(status)")
         }
     }
 

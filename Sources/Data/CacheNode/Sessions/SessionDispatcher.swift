@@ -235,7 +235,7 @@ struct SessionDispatcher: ~Copyable {
         responder.metrics.latencies.pointee.take(isRead: entry.pointee.isPlainRead)
         if responder.metrics.sampler.pointee.isDue() { sample(entry, router, turn.now) }
         if !entry.pointee.isPlainRead {
-            if storage.pointee.state.writer == 0 { storage.pointee.state.writer = router.drawWriter() }
+            storage.pointee.state.assignWriter(router.drawWriter())
             entry.pointee.frame.writer = storage.pointee.state.writer
             if responder.abandonment.isSuspect(storage, now: turn.now.instant),
                 AbandonedWrite.concerns(entry.pointee.frame.verb),

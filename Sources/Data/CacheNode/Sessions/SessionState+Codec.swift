@@ -67,7 +67,8 @@ extension SessionState {
         // Release 0.3 ends here.
         guard reader.remaining > 0 else { return }
         sentAfter = Instant(nanoseconds: try reader.integer())
-        writer = try reader.integer()
+        let number: UInt32 = try reader.integer()
+        assignWriter(number)
     }
 
     /// For a decoded state without unconsumed input. An idle session then takes no buffer until its client sends something.

@@ -34,7 +34,7 @@ package struct SessionState: Sendable {
     /// The client has sent its unexecuted requests no earlier; zero if that is unknown. See `AbandonmentWatch`.
     var sentAfter = Instant(nanoseconds: 0)
     /// See `RequestFrame.writer`; 0 before the first write.
-    var writer: UInt32 = 0
+    private(set) var writer: UInt32 = 0
     var parser: RequestParser
     var remainder = Remainder()
     /// A dump that is being written; nothing else is read meanwhile.
@@ -45,6 +45,9 @@ package struct SessionState: Sendable {
     init(itemBytesMax: Int) {
         parser = RequestParser(itemBytesMax: itemBytesMax)
     }
+
+    /// A connection keeps the first number that it gets.
+    mutating func assignWriter(_ number: @autoclosure () -> UInt32) { if writer == 0 { writer = number() } }
 
     /// Lets the client in as a user.
     ///
