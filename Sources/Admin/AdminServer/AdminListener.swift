@@ -1,5 +1,5 @@
 private import ClusterCore
-package import Glibc
+import Glibc
 import NIOCore
 
 private import struct Reactor.LocalListener
@@ -39,7 +39,7 @@ package struct AdminListener: Sendable {
     ///   - mode: the permissions of a socket's file.
     ///   - inherited: a listener at that place from the previous process.
     /// - Throws: what was attempted and why it failed: an address in use, a name that does not resolve.
-    package init(binding place: AdminPlace, mode: mode_t = 0o600, inherited: Int32? = nil) throws(ListenError) {
+    package init(binding place: AdminPlace, mode: UInt32 = 0o600, inherited: Int32? = nil) throws(ListenError) {
         self.place = place
         do {
             switch place {

@@ -1,4 +1,4 @@
-package import Glibc
+import Glibc
 
 /// A listener for clients on this host, at a path: a unix socket. They pay half of what TCP costs.
 package struct LocalListener: Sendable {
@@ -15,7 +15,7 @@ package struct LocalListener: Sendable {
     /// file.
     ///
     /// - Parameter mode: who may connect, as permissions of a file: whoever may write to it.
-    package init(path: String, mode: mode_t, backlog: Int32 = Socket.backlogDefault) throws(SystemError) {
+    package init(path: String, mode: UInt32, backlog: Int32 = Socket.backlogDefault) throws(SystemError) {
         let operation = SystemError.Operation.listenLocally(path)
         try Self.check(path: path)
         var status = stat()
@@ -69,7 +69,7 @@ package struct LocalListener: Sendable {
     }
 
     /// Continues with a listener of the previous process.
-    package init(inherited descriptor: Int32, path: String, mode: mode_t) {
+    package init(inherited descriptor: Int32, path: String, mode: UInt32) {
         var status = stat()
         if lstat(path, &status) == 0, status.st_mode & S_IFMT == S_IFSOCK { chmod(path, mode) } else { status = stat() }
         self.descriptor = descriptor

@@ -1,5 +1,5 @@
 package import ClusterCore
-package import Glibc
+import Glibc
 
 /// `Endpoint` as the kernel wants it: `sockaddr_in` or `sockaddr_in6`, in memory of the caller.
 ///
@@ -17,7 +17,7 @@ package enum SocketAddress {
     }
 
     /// Writes an address to memory with room for `bytesMax` bytes, aligned for `sockaddr_in6`; its length.
-    package static func write(_ endpoint: Endpoint, to memory: UnsafeMutableRawPointer) -> socklen_t {
+    package static func write(_ endpoint: Endpoint, to memory: UnsafeMutableRawPointer) -> UInt32 {
         switch endpoint.address {
         case .v4(let bits):
             var address = sockaddr_in()
@@ -40,7 +40,7 @@ package enum SocketAddress {
     }
 
     /// Reads an address of `length` bytes; nil for other families than IPv4 and IPv6.
-    package static func read(_ memory: UnsafeRawPointer, length: socklen_t) -> Endpoint? {
+    package static func read(_ memory: UnsafeRawPointer, length: UInt32) -> Endpoint? {
         guard Int(length) >= MemoryLayout<sa_family_t>.size else { return nil }
         switch Int32(memory.loadUnaligned(as: sa_family_t.self)) {
         case AF_INET where Int(length) >= MemoryLayout<sockaddr_in>.size:

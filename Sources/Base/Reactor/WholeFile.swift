@@ -1,4 +1,4 @@
-package import Glibc
+import Glibc
 
 /// Small files, read and replaced as a whole.
 package enum WholeFile {
@@ -29,7 +29,7 @@ package enum WholeFile {
     /// Puts `bytes` in the place of a file. After a loss of power either the old content is there or the new one, whole.
     ///
     /// - Parameter mode: the permissions of a new file. One that was there keeps its own and its group, and under root its owner.
-    package static func replace(_ path: String, with bytes: [UInt8], mode: mode_t) throws(SystemError) {
+    package static func replace(_ path: String, with bytes: [UInt8], mode: UInt32) throws(SystemError) {
         let operation = SystemError.Operation.other("write \(path)")
         var status = stat()
         let isNew = stat(path, &status) != 0
@@ -77,7 +77,7 @@ package enum WholeFile {
     }
 
     /// Makes a directory, and those above it that are missing.
-    package static func makeDirectory(_ path: String, mode: mode_t) throws(SystemError) {
+    package static func makeDirectory(_ path: String, mode: UInt32) throws(SystemError) {
         var end = path.startIndex
         repeat {
             end = path[end...].dropFirst().firstIndex(of: "/") ?? path.endIndex
