@@ -38,7 +38,7 @@ import Testing
             name: "g",
             zone: "",
             seeds: seeds.map { HostAndPort(host: "seed", port: $0) },
-            remembered: remembered.map(address),
+            previous: KnownNodes(addresses: remembered.map(address)),
             now: now,
             randomSeed: seed
         )
@@ -126,6 +126,16 @@ import Testing
     @Test func `remembered nodes come before the seeds`() {
         start(seeds: [1], remembered: [3, 4])
         #expect(followed == "b" && reports.isEmpty)
+    }
+
+    @Test func `a gateway forgets its nodes when its seeds change`() {
+        let nodes = [Self.address(1)]
+        func remembered(seeds: [String], after earlier: [String]) -> [Endpoint] {
+            ClusterChoice(seeds: seeds, previous: KnownNodes(addresses: nodes, seeds: earlier), rules: .all).addresses
+        }
+        #expect(remembered(seeds: ["b:1", "a:1"], after: ["a:1", "b:1"]) == nodes)
+        #expect(remembered(seeds: ["b:1"], after: ["a:1", "b:1"]).isEmpty)
+        #expect(remembered(seeds: ["b:1"], after: []) == nodes)
     }
 
     @Test func `a cluster that was recreated at the same addresses is found`() {

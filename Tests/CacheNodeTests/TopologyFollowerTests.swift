@@ -18,7 +18,7 @@ import Testing
             name: "g",
             zone: "",
             seeds: [],
-            remembered: [Endpoint(.v4(1), port: 1)],
+            previous: KnownNodes(addresses: [Endpoint(.v4(1), port: 1)]),
             now: node.now.instant,
             randomSeed: 1
         )

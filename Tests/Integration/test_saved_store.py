@@ -127,6 +127,16 @@ class SavedStoreTest(ClusterTest):
         self.start_all(cluster)
         self.assertEqual(self.ask(cluster, "mg key"), "HD")
 
+    def test_a_node_that_ends_before_it_has_joined_keeps_its_saved_store(self) -> None:
+        cluster = self.cluster(replicas=0, arguments=SAVING)
+        checker, keys = self.filled(cluster, 300)
+        self.stop_all(cluster)
+        admin = cluster.start("n1").admin
+        nodes.poll("n1 runs alone", time.monotonic() + 30, lambda: nodes.http_get(admin, "/livez")[0] == 200)
+        self.assertEqual(cluster.stop("n1"), 0)
+        self.start_all(cluster)
+        self.assert_all_there(cluster, checker, keys)
+
     @support.long
     def test_a_pair_keeps_its_items_if_one_node_starts_long_before_the_other(self) -> None:
         cluster = self.cluster(2, arguments=SAVING)

@@ -19,8 +19,7 @@ import Testing
         manifest.store = RestartManifest.Store(arena: 22, format: 7, shardCount: 4, origin: origin, checkpoint: 23)
         manifest.connections = [(24, [1, 2]), (25, [])]
         manifest.tasks = Array("[]".utf8)
-        manifest.nodes = [Endpoint(loopback, port: 11212)]
-        manifest.seeds = ["a:1", "b:1"]
+        manifest.knownNodes = KnownNodes(addresses: [Endpoint(loopback, port: 11212)], seeds: ["a:1", "b:1"])
         manifest.flags = (["henge", "serve"], "{}")
         return manifest
     }
@@ -37,15 +36,6 @@ import Testing
         }
     }
 
-    @Test func `a gateway forgets its nodes when its seeds change`() {
-        var manifest = sample
-        let seeds = ["b", "a"].map { HostAndPort(host: $0, port: 1) }
-        #expect(manifest.nodes(forSeeds: seeds) == manifest.nodes)
-        #expect(manifest.nodes(forSeeds: [seeds[0]]).isEmpty)
-        manifest.seeds = []
-        #expect(manifest.nodes(forSeeds: [seeds[0]]) == manifest.nodes)
-    }
-
     @Test func `every field survives, and descriptors get the numbers of the next process`() throws {
         let (bytes, descriptors) = encode(sample)
         let read = try decode(bytes, descriptors.map { $0 + 100 })
@@ -54,7 +44,7 @@ import Testing
         #expect(read.store?.origin == sample.store?.origin)
         #expect(read.connections.map(\.state) == [[1, 2], []])
         #expect(read.flags?.arguments == ["henge", "serve"])
-        #expect(read.tasks == sample.tasks && read.nodes == sample.nodes && read.seeds == sample.seeds)
+        #expect(read.tasks == sample.tasks && read.knownNodes == sample.knownNodes)
         #expect(encode(read).bytes == bytes)
     }
 

@@ -74,6 +74,21 @@ import Testing
         #expect(scratch.files.isEmpty)
     }
 
+    @Test func `a file that was put back belongs to the last generation that had it`() throws {
+        let scratch = try Scratch()
+        _ = try save(in: scratch)
+        let store = SavedStore(in: scratch.path)
+        for step in 1...2 as ClosedRange<UInt64> {
+            let file = try #require(try store.take())
+            defer { close(file) }
+            let life = Life(node: sampleLife.node, generation: sampleLife.generation + step)
+            try store.putBack(SavedStore.readHeader(from: file), as: life)
+            let bytes = try WholeFile.read(store.path) ?? []
+            #expect(try load(bytes).header.life == life)
+            #expect(try load(Array(bytes.dropLast())).header.life == sampleLife)
+        }
+    }
+
     @Test func `the file of release 0.3 is read, and written again in the same layout`() throws {
         let scratch = try Scratch()
         let directory = try scratch.unpackRelease()

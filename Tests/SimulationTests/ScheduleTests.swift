@@ -62,7 +62,8 @@ import Testing
         let verbs = Set(steps.map { String($0.text.prefix { $0 != " " }) })
         let wanted: Set = [
             "wipe", "restore", "clone", "cloneApart", "replaceMachine", "slowDisk", "setClock", "slewClock", "freeze",
-            "install", "finalize", "holdUpgrade", "setReplicas", "setPartition",
+            "install", "finalize", "holdUpgrade", "setReplicas", "setPartition", "stopGateways", "hotRestartGateways",
+            "delayFeeds",
         ]
         #expect(wanted.subtracting(verbs) == [])
     }

@@ -52,6 +52,14 @@ package struct ClusterRules: RuleSet {
     package var checkpointCountsAsWritten = true
     /// After a stop of all nodes, slices wait for the nodes that have saved them.
     package var awaitsSavedSlices = true
+    /// Gateways that start beside two clusters try their seeds in the same order.
+    package var gatewaysPreferLowestSeed = true
+    /// A gateway stays with its cluster while any node of it responds.
+    package var gatewaysKeepCluster = true
+    /// A gateway that restarts with other seeds forgets its nodes.
+    package var newSeedsResetGateways = true
+    /// A gateway whose topology is late is not cut off while nodes respond.
+    package var gatewaysOutlastLateFeeds = true
 
     package init() {}
 }

@@ -65,6 +65,9 @@ extension ControlPlane {
         localLog.log.savedSlices = SavedSliceWait()
     }
 
+    /// Whether the shards have neither served nor resynced their inherited items, so a later process may use the same.
+    package var isKeptStoreUnused: Bool { recovery.keptStore != nil }
+
     /// Decides about kept items once the log has recorded this generation. Call it before the shards get the table.
     ///
     /// - Returns: whether the shards have forgotten their slices, and need the whole table.

@@ -10,6 +10,7 @@ import ClusterCore
 ///
 /// A node that still has slices after `handingOver` must serve them as long as it has clients. It deals with its clients
 /// first, and comes to `farewell` (in a stop) and `checkpointing` last. So does a drained node, which skips `handingOver`.
+/// A gateway begins where a node only forwards; see `GatewayLifecycle`.
 package struct NodeLifecycle: Sendable {
     /// What the first stop signal does.
     package enum StopAction: Hashable, Sendable {
@@ -108,11 +109,23 @@ package struct NodeLifecycle: Sendable {
     private let handOverMilliseconds: UInt64
     private let closeMilliseconds: UInt64
     private let farewellMilliseconds: UInt64
+    private let lastPauseMilliseconds: UInt64
 
     init(_ configuration: ControlConfiguration) {
         handOverMilliseconds = configuration.stopMilliseconds
         closeMilliseconds = configuration.closeMilliseconds
         farewellMilliseconds = configuration.farewellMilliseconds
+        lastPauseMilliseconds = Self.lastPauseMilliseconds
+    }
+
+    /// For a process that accepts clients, and has nothing to hand over or to checkpoint.
+    ///
+    /// - Parameter clientMilliseconds: how long a stop, and the last pause of a restart, wait for the requests in flight.
+    init(onlyForwardingFrom now: Instant, clientMilliseconds: UInt64) {
+        (handOverMilliseconds, farewellMilliseconds) = (0, 0)
+        (closeMilliseconds, lastPauseMilliseconds) = (clientMilliseconds, clientMilliseconds)
+        (state, hasStoppedServing, hasCheckpoint) = (.ready, true, true)
+        _ = port.advance(to: now, canAnswer: true)
     }
 
     // MARK: - Queries
@@ -130,6 +143,16 @@ package struct NodeLifecycle: Sendable {
 
     /// Whether the shell has to poll, because no event tells it that listeners may open or that the last client is gone.
     package var needsPolling: Bool { isStarting || isDrainingClients }
+
+    /// When `advance` leaves the present state at the latest.
+    var deadline: Instant {
+        switch state {
+        case .announcing(let until), .handingOver(let until), .endingLife(let until), .forwarding(let until),
+            .pausingClients(let until, _), .drainingClients(let until, _), .farewell(let until, _):
+            until
+        case .starting, .ready, .checkpointing, .finished: .distantFuture
+        }
+    }
 
     /// Whether the node is on its way to an orderly exit or a hot restart.
     var isStopping: Bool { !isStarting && state != .ready && !isAnnouncing }
@@ -285,6 +308,7 @@ package struct NodeLifecycle: Sendable {
     }
 
     private mutating func handOver(now: Instant) -> Action {
+        if hasStoppedServing { return endService(now: now) }
         state = .handingOver(until: now.advanced(byMilliseconds: handOverMilliseconds))
         return .handOver
     }
@@ -295,7 +319,7 @@ package struct NodeLifecycle: Sendable {
         let lastAt = lastPauseAt ?? now.advanced(byMilliseconds: closeMilliseconds)
         lastPauseAt = lastAt
         let isLast = lastAt <= now
-        let wait = isLast ? Self.lastPauseMilliseconds : Self.pauseMilliseconds
+        let wait = isLast ? lastPauseMilliseconds : Self.pauseMilliseconds
         state = .pausingClients(until: now.advanced(byMilliseconds: wait), isLast: isLast)
         return .pauseClients(closesStuck: isLast)
     }

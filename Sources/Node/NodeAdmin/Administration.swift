@@ -98,7 +98,7 @@ package final class Administration: NodeAdministration {
                 }
             ),
             members: members,
-            tasks: ((snapshot?.drains ?? []).map(TaskReport.init) + restarts.all).filter {
+            tasks: ((snapshot?.drains ?? []).map(TaskReport.init) + restarts.own.all).filter {
                 $0.endedUnixMilliseconds ?? .max > newsSince
             }
         )
@@ -132,7 +132,7 @@ package final class Administration: NodeAdministration {
 
     /// A node knows those since its own start only, so the others are asked.
     package func tasks(_ reach: Reach) async -> TaskList {
-        let own = TaskList(tasks: (await node.snapshot()?.drains.map(TaskReport.init) ?? []) + restarts.all)
+        let own = TaskList(tasks: (await node.snapshot()?.drains.map(TaskReport.init) ?? []) + restarts.own.all)
         return TaskList(sum: await parts(own, "/v1/tasks", reach))
     }
 

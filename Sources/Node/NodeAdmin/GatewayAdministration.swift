@@ -9,29 +9,32 @@ package struct GatewayAdministration: ProcessAdministration {
     let gateway: Gateway
     let status: GatewayStatus
     let running: RunningSettings
-    let restart: GatewayRestart
+    let restarts: OwnRestarts
     let writer: LogWriter
 
     package init(
         gateway: Gateway,
         status: GatewayStatus,
         running: RunningSettings,
-        restart: GatewayRestart,
+        restarts: OwnRestarts,
         writer: LogWriter
     ) {
         (self.gateway, self.status, self.running) = (gateway, status, running)
-        (self.restart, self.writer) = (restart, writer)
+        (self.restarts, self.writer) = (restarts, writer)
     }
 
     package var asNode: (any NodeAdministration)? { nil }
 
     package func restart(_ request: RestartRequest) async throws(AdministrationError) -> TaskReport {
-        try await restart.start(request)
+        guard !request.isAll, request.node == nil || request.node == gateway.shared.configuration.name else {
+            throw .refused(check: "restart", detail: "a gateway can only restart itself; ask a node to restart nodes")
+        }
+        return try await restarts.start(request)
     }
 
     package func settings() async -> SettingsReport { running.report }
 
-    package func tasks(_ reach: Reach) async -> TaskList { TaskList(tasks: restart.tasks) }
+    package func tasks(_ reach: Reach) async -> TaskList { TaskList(tasks: restarts.all) }
 
     package func log() async -> LogReport { LogReport(node: gateway.shared.configuration.name, lines: writer.tail) }
 

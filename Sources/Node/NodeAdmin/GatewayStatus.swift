@@ -12,14 +12,14 @@ package import SystemdSupport
 /// Keeps a gateway's condition, and reports it to the log and the service manager.
 package final class GatewayStatus: GatewayObserver {
     private let running: RunningSettings
-    private let restart: GatewayRestart
+    private let restarts = Mutex<OwnRestarts?>(nil)
     private let notifier: ServiceNotifier
     private let logger: Logger
     private let events: EventLog
     private let state = Mutex((condition: TopologyFollower.Condition.starting, text: "connecting", isStopping: false))
 
-    package init(running: RunningSettings, restart: GatewayRestart, notifier: ServiceNotifier, logger: Logger) {
-        (self.running, self.restart, self.notifier, self.logger) = (running, restart, notifier, logger)
+    package init(running: RunningSettings, notifier: ServiceNotifier, logger: Logger) {
+        (self.running, self.notifier, self.logger) = (running, notifier, logger)
         events = EventLog(logger: logger, dataDirectory: "")
     }
 
@@ -49,7 +49,6 @@ package final class GatewayStatus: GatewayObserver {
         }
         state.withLock { ($0.condition, $0.text) = (condition, text) }
         notifier.status(text)
-        restart.finishInherited()
     }
 
     package func foundOtherCluster(at address: Endpoint, isFollowed: Bool) {
@@ -70,7 +69,12 @@ package final class GatewayStatus: GatewayObserver {
         notifier.stopping(status: "stopping")
     }
 
-    package func restartRequested() { restart.startBySignal(isBySystemd: RestartSignal.isFromServiceManager) }
+    /// From now on SIGUSR2 begins a restart.
+    package func attach(_ own: OwnRestarts) { restarts.withLock { $0 = own } }
+
+    package func restartRequested() {
+        restarts.withLock { $0 }?.startBySignal(isBySystemd: RestartSignal.isFromServiceManager)
+    }
 
     package func endsAtOnce() {
         events.exitingAtOnce()

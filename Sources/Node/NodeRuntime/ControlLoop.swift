@@ -37,8 +37,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
     /// Workers that may still be sending what the node answered in the life that is over.
     private var unconfirmed = 0
     private var end = NodeEnd.stopped
-    /// The number of the last pause of the clients, and the workers that have not completed it.
-    private var pause = (number: 0, busyWorkers: 0)
+    private var pause: ClientPause
 
     init(
         loop: EventLoop,
@@ -59,6 +58,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
         self.observer = observer
         listeners = ListenerGroup(loop: loop, shared: shared, log: observer.log)
         clients = ClientAcceptor(source: source, group: listeners, shared: shared)
+        pause = ClientPause(shared.workers)
         resolver = try Resolver(waking: loop.waker)
         let configuration = shared.configuration
         hello = Hello(
@@ -89,6 +89,8 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
 
     /// The cluster as this node sees it at its end.
     func lastSnapshot() -> ClusterSnapshot { plane.snapshot(now: loop.now) }
+
+    var isKeptStoreUnused: Bool { plane.isKeptStoreUnused }
 
     /// Answers who asked too late to be answered in a turn.
     func answerRemaining() {
@@ -210,10 +212,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
             examinations.append(reply)
             tell { $0.examine(&$1) }
         case .stopByHandOver: plane.setStopAction(.handOver)
-        case .paused(let number):
-            guard number == pause.number else { return }
-            pause.busyWorkers -= 1
-            if pause.busyWorkers == 0 { tell { $0.clientsPaused(&$1) } }
+        case .paused(let number): if pause.noteWorker(pausedIn: number) { tell { $0.clientsPaused(&$1) } }
         case .restart(let keepsStore, let mayLoseItems, let reply):
             let obstacle = plane.restartObstacle(keepsStore: keepsStore, mayLoseItems: mayLoseItems)
             if obstacle == nil { tell { $0.restart(keepsStore: keepsStore, &$1) } }
@@ -326,11 +325,8 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
             observer.answer(target) { [shared] answer in
                 shared.control.post(.answered(id: id, answer, to: peer))
             }
-        case .pauseClients(let closesStuck):
-            clients.assignIdle()
-            pause = (pause.number + 1, shared.workers.count)
-            for worker in shared.workers { worker.post(.pauseClients(number: pause.number, closesStuck: closesStuck)) }
-        case .resumeClients: for worker in shared.workers { worker.post(.resumeClients) }
+        case .pauseClients(let closesStuck): pause.begin(closesStuck: closesStuck, clients)
+        case .resumeClients: pause.end()
         case .checkpointed(let checkpoint): observer.checkpointed(checkpoint)
         case .restart(let routes):
             end = .restarting(routes)

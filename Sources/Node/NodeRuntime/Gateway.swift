@@ -18,15 +18,21 @@ package protocol GatewayObserver: AnyObject, Sendable {
 }
 
 /// A gateway on its threads: a node's workers without a store, and a control thread that only follows the topology.
-package final class Gateway: Sendable {
+package final class Gateway: Restartable {
     package enum End: Sendable {
         case stopped
         case failed(String)
-        /// The listeners are open, and `keptConnections` has the clients. `nodes` are for the next process.
-        case restarting(nodes: [Endpoint])
+        /// The listeners are open, and `keptConnections` has the clients.
+        case restarting(KnownNodes)
+    }
+
+    /// What the control thread has last decided, for other threads.
+    final class Progress: Sendable {
+        let state = Mutex<(isStarting: Bool, restartObstacle: String?)>((true, nil))
     }
 
     package let shared: SharedState
+    private let progress: Progress
     private let threads: [ThreadHandle]
     private let ends: AsyncStream<End>
 
@@ -35,6 +41,7 @@ package final class Gateway: Sendable {
         _ configuration: RuntimeConfiguration,
         clients: any ClientListenerSource,
         kept: [KeptConnection],
+        previous: KnownNodes,
         observer: any GatewayObserver
     ) throws(SystemError) {
         var loops: [EventLoop] = []
@@ -61,12 +68,13 @@ package final class Gateway: Sendable {
             zone: own.zone,
             clients: addresses,
             seeds: configuration.seeds,
-            remembered: configuration.remembered,
+            previous: previous,
             now: SystemClock.monotonic(),
             randomSeed: configuration.randomSeed
         )
         let workers = try shared.startWorkers(loops, loginLoop: loginLoop, topology: follower.topology)
         let (ends, ending) = AsyncStream.makeStream(of: End.self)
+        let progress = Progress()
         let parcel = Parcel((controlLoop, follower, kept))
         let control = try ThreadHandle(name: "henge-control") {
             let (loop, follower, kept) = parcel.open()
@@ -77,43 +85,57 @@ package final class Gateway: Sendable {
                     follower: follower,
                     clients: clients,
                     kept: kept,
+                    progress: progress,
                     observer: observer
                 )
+                var isStopRequested = false
                 let signals = try SignalWatcher(on: loop) { signal in
                     switch signal {
                     case .hangUp: shared.control.post(.reload(asker: nil))
                     case .user1: break
                     case .user2: observer.restartRequested()
-                    case .terminate, .interrupt: shared.control.post(.stop)
+                    case .terminate, .interrupt:
+                        isStopRequested = true
+                        shared.control.post(.stop)
                     }
                 }
                 let end = control.run()
                 // A restart would lose the signal.
-                let isStopped = signals.cancel().contains { $0 == .terminate || $0 == .interrupt }
-                ending.yield(isStopped ? .stopped : end)
+                if signals.cancel().contains(where: { $0 == .terminate || $0 == .interrupt }) { isStopRequested = true }
+                ending.yield(isStopRequested ? .stopped : end)
             } catch {
                 ending.yield(.failed("\(error)"))
             }
         }
-        (self.shared, threads, self.ends) = (shared, workers + [control], ends)
+        (self.shared, self.progress, threads, self.ends) = (shared, progress, workers + [control], ends)
     }
 
     /// Returns when the gateway has ended. Call it once.
     package func ended() async -> End { await ends.first { _ in true } ?? .stopped }
-
-    /// After `End.restarting`: waits for the workers, and returns the client connections. Call it once.
-    package func keptConnections() -> [KeptConnection] { shared.workers.flatMap { $0.kept.wait() } }
-
-    /// Begins a hot restart. `refused` is called if the gateway is ending already.
-    package func restart(refused: @escaping @Sendable (String) -> Void) {
-        shared.control.post(.restart(keepsStore: false, mayLoseItems: true) { if let reason = $0 { refused(reason) } })
-    }
-
-    package func stop() { shared.control.post(.stop) }
 
     /// From now on these hold.
     package func adopt(_ settings: LiveSettings) {
         shared.adopt(settings)
         shared.control.post(.settings(settings))
     }
+
+    // MARK: - Restarts
+
+    /// Its start is complete when it knows whether it reaches the nodes.
+    package func restartFacts() -> RestartFacts? { RestartFacts(isReady: !progress.state.withLock { $0.isStarting }) }
+
+    package func restartObstacle(keepsStore: Bool, mayLoseItems: Bool) -> String? {
+        progress.state.withLock { $0.restartObstacle }
+    }
+
+    package func restart(keepsStore: Bool, mayLoseItems: Bool) async -> String? {
+        if let obstacle = progress.state.withLock({ $0.restartObstacle }) { return obstacle }
+        return await withCheckedContinuation { continuation in
+            shared.control.post(.restart(keepsStore: false, mayLoseItems: true) { continuation.resume(returning: $0) })
+        }
+    }
+
+    package func keptConnections() -> [KeptConnection] { shared.workers.flatMap { $0.kept.wait() } }
+
+    package func stopByHandOver() { shared.control.post(.stop) }
 }

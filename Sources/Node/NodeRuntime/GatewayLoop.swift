@@ -6,36 +6,23 @@ import Reactor
 import Sealing
 import Synchronization
 
-/// A gateway's control thread: it runs the `TopologyFollower`, accepts clients, and ends the workers.
+/// A gateway's control thread: it runs the `TopologyFollower` and the `GatewayLifecycle`, and accepts clients.
 final class GatewayLoop {
-    private enum Phase {
-        case serving
-        /// `/readyz` fails, and clients are still served.
-        case announcingStop(until: Instant)
-        /// Connections close when their requests are answered.
-        case draining(until: Instant)
-        /// A hot restart waits for the workers' requests in flight. Clients that do not read are closed from `closeAt` on.
-        case pausing(busyWorkers: Int, closeAt: Instant?, until: Instant)
-    }
-
-    /// A little longer than a request may take.
-    private static let endMilliseconds: UInt64 = 5500
-    private static let stuckMilliseconds: UInt64 = 100
-    private static let pollMilliseconds: UInt64 = 5
-
     private let loop: EventLoop
     private let shared: SharedState
     private let observer: any GatewayObserver
     private let listeners: ListenerGroup
     private let clients: ClientAcceptor
     private let resolver: Resolver
+    private let progress: Gateway.Progress
     private var follower: TopologyFollower
     private var effects: [TopologyFollower.Effect] = []
     private var call: TopologyCall?
     private var lastFailure = ""
     private var stopDelayMilliseconds: UInt64
-    private var phase = Phase.serving
-    private var pauseNumber = 0
+    private var lifecycle: GatewayLifecycle
+    private var actions: [GatewayLifecycle.Action] = []
+    private var pause: ClientPause
     private var loginLogAt = Instant(nanoseconds: 0)
     private var end = Gateway.End.stopped
 
@@ -45,9 +32,12 @@ final class GatewayLoop {
         follower: TopologyFollower,
         clients source: any ClientListenerSource,
         kept: [KeptConnection],
+        progress: Gateway.Progress,
         observer: any GatewayObserver
     ) throws(SystemError) {
         (self.loop, self.shared, self.follower, self.observer) = (loop, shared, follower, observer)
+        self.progress = progress
+        (lifecycle, pause) = (GatewayLifecycle(now: loop.now.instant), ClientPause(shared.workers))
         stopDelayMilliseconds = shared.configuration.live.control.stopDelayMilliseconds
         listeners = ListenerGroup(loop: loop, shared: shared, log: observer.log)
         clients = ClientAcceptor(source: source, group: listeners, shared: shared)
@@ -83,20 +73,23 @@ final class GatewayLoop {
             observer.log(.loginsRefused(count: refused.count, last: refused.address.map { "\($0)" } ?? "this host"))
         }
         shared.controlTurnedAt.store(now.nanoseconds, ordering: .relaxed)
-        return min(follower.nextDeadline, listeners.nextDeadline, clients.nextDeadline, advancePhase(now))
+        advanceLifecycle(now)
+        return min(
+            follower.nextDeadline,
+            listeners.nextDeadline,
+            clients.nextDeadline,
+            lifecycle.nextDeadline(after: now)
+        )
     }
 
     private func take(_ message: ControlPort.Message, _ now: Instant) {
         switch message {
-        case .stop: stop(now)
+        case .stop: lifecycle.receiveStopSignal(now: now, delayMilliseconds: stopDelayMilliseconds, actions: &actions)
         case .restart(_, _, let reply):
-            guard case .serving = phase else { return reply("the gateway is stopping or restarting") }
-            let (closeAt, until) = (Self.stuckMilliseconds, Self.endMilliseconds)
-            pause(closeAt: now.advanced(byMilliseconds: closeAt), until: now.advanced(byMilliseconds: until))
-            reply(nil)
-        case .paused(pauseNumber):
-            guard case .pausing(let busy, let closeAt, let until) = phase else { return }
-            phase = .pausing(busyWorkers: busy - 1, closeAt: closeAt, until: until)
+            let obstacle = lifecycle.restartObstacle
+            if obstacle == nil { lifecycle.restart(now: now, actions: &actions) }
+            reply(obstacle)
+        case .paused(let number): if pause.noteWorker(pausedIn: number) { lifecycle.clientsPaused(actions: &actions) }
         case .reload(let asker): shared.reload(for: asker, by: observer.reload)
         case .settings(let settings):
             Node.raiseDescriptorLimit(for: settings, observer.log)
@@ -146,45 +139,29 @@ final class GatewayLoop {
         }
     }
 
-    // MARK: - Ending
+    // MARK: - The life cycle
 
-    private func stop(_ now: Instant) {
-        switch phase {
-        case .serving, .pausing:
-            for worker in shared.workers { worker.post(.resumeClients) }
-            phase = .announcingStop(until: now.advanced(byMilliseconds: stopDelayMilliseconds))
-            observer.stopping()
-        case .announcingStop, .draining: observer.endsAtOnce()
+    private func advanceLifecycle(_ now: Instant) {
+        if lifecycle.isDrainingClients, shared.connections.load(ordering: .relaxed) == 0 {
+            lifecycle.clientsClosed(now: now, actions: &actions)
         }
-    }
-
-    private func pause(closeAt: Instant?, until: Instant) {
-        clients.assignIdle()
-        pauseNumber += 1
-        phase = .pausing(busyWorkers: shared.workers.count, closeAt: closeAt, until: until)
-        for worker in shared.workers { worker.post(.pauseClients(number: pauseNumber, closesStuck: closeAt == nil)) }
-    }
-
-    /// Returns when to call it again.
-    private func advancePhase(_ now: Instant) -> Instant {
-        switch phase {
-        case .serving: return .distantFuture
-        case .announcingStop(let until):
-            guard until <= now else { return until }
-            clients.close()
-            for worker in shared.workers { worker.post(.drainClients) }
-            phase = .draining(until: now.advanced(byMilliseconds: Self.endMilliseconds))
-        case .draining(let until):
-            if until <= now || shared.connections.load(ordering: .relaxed) == 0 { finish(.stop) }
-        case .pausing(let busy, let closeAt, let until):
-            if busy == 0 || until <= now {
-                end = .restarting(nodes: follower.nodeAddresses)
+        lifecycle.advance(to: now, actions: &actions)
+        progress.state.withLock { $0 = (follower.condition == .starting, lifecycle.restartObstacle) }
+        for action in exchange(&actions, with: []) {
+            switch action {
+            case .reportStopping: observer.stopping()
+            case .closeClients:
+                clients.close()
+                for worker in shared.workers { worker.post(.drainClients) }
+            case .pauseClients(let closesStuck): pause.begin(closesStuck: closesStuck, clients)
+            case .resumeClients: pause.end()
+            case .finish: finish(.stop)
+            case .restart:
+                end = .restarting(follower.knownNodes)
                 finish(.restart)
-            } else if let closeAt, closeAt <= now {
-                pause(closeAt: nil, until: until)
+            case .abort: observer.endsAtOnce()
             }
         }
-        return now.advanced(byMilliseconds: Self.pollMilliseconds)
     }
 
     private func finish(_ message: WorkerPort.Message) {

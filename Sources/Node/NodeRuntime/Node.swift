@@ -20,6 +20,8 @@ package protocol NodeObserver: AnyObject, Sendable {
     func answer(_ target: String, done: @escaping @Sendable (PeerAnswer) -> Void)
     /// An orderly end has begun.
     func stopping()
+    /// SIGUSR1 has arrived. Returns whether the node is to stop.
+    func stopsOnUserSignal() -> Bool
     /// SIGUSR2 asks for a hot restart.
     func restartRequested()
     /// The shards have unmapped their arenas, which this describes.
@@ -53,7 +55,7 @@ package enum NodeEnd: Sendable {
 }
 
 /// A node on its threads.
-package final class Node: Sendable {
+package final class Node: Restartable {
     package let shared: SharedState
     private let workers: [ThreadHandle]
     private let control: ThreadHandle
@@ -71,6 +73,7 @@ package final class Node: Sendable {
             var end = NodeEnd.stopped
             /// The cluster as the node saw it last.
             var last: ClusterSnapshot?
+            var isKeptStoreUnused = true
             var waiting: [@Sendable () -> Void] = []
         }
 
@@ -201,7 +204,11 @@ package final class Node: Sendable {
                 let signals = try SignalWatcher(on: loop) { signal in
                     switch signal {
                     case .hangUp: shared.control.post(.reload(asker: nil))
-                    case .user1: shared.control.post(.stopByHandOver)
+                    case .user1:
+                        shared.control.post(.stopByHandOver)
+                        guard observer.stopsOnUserSignal() else { return }
+                        isStopRequested = true
+                        shared.control.post(.stop)
                     case .user2: observer.restartRequested()
                     case .terminate, .interrupt:
                         isStopRequested = true
@@ -213,6 +220,7 @@ package final class Node: Sendable {
                 // A restart would lose the signal. The next start finds the conflict again.
                 if case .needsNewIdentity = end, isStopRequested { end = .stopped }
                 if case .restarting = end, isStopRequested { end = .stopped }
+                outcome.state.withLock { $0.isKeptStoreUnused = control.isKeptStoreUnused }
                 outcome.end(end, last: control.lastSnapshot())
                 control.answerRemaining()
             } catch {
@@ -237,12 +245,30 @@ package final class Node: Sendable {
         return outcome.state.withLock { $0.end }
     }
 
-    /// After `NodeEnd.restarting`: waits for the workers, and returns the client connections. Call it once.
+    /// After the end: whether the next process may use the items that this one has inherited.
+    package var isKeptStoreUnused: Bool { outcome.state.withLock { $0.isEnded && $0.isKeptStoreUnused } }
+
+    // MARK: - Restarts
+
+    package func restartFacts() async -> RestartFacts? {
+        guard let snapshot = await snapshot() else { return nil }
+        let turn = RestartTurn(
+            of: shared.configuration.own.name,
+            among: snapshot.members.map(\.record),
+            isUnderReplicated: snapshot.short + snapshot.unavailable > 0,
+            isForced: false
+        )
+        return RestartFacts(
+            isReady: snapshot.isReady,
+            needsEqualSettings: snapshot.upgrade.version == .first && snapshot.members.count > 1,
+            willHandOff: snapshot.replicas > 0 && snapshot.ringSize > 1 && turn == .restart
+        )
+    }
+
     package func keptConnections() -> [KeptConnection] {
         shared.workers.flatMap { $0.kept.wait() }
     }
 
-    /// Begins a hot restart; returns why not. The arguments are those of `ControlPlane.restartObstacle`.
     package func restart(keepsStore: Bool, mayLoseItems: Bool) async -> String? {
         await withCheckedContinuation { continuation in
             let isPosted = post(
@@ -252,7 +278,6 @@ package final class Node: Sendable {
         }
     }
 
-    /// What `restart` would answer.
     package func restartObstacle(keepsStore: Bool, mayLoseItems: Bool) async -> String? {
         await look { plane, _ in plane.restartObstacle(keepsStore: keepsStore, mayLoseItems: mayLoseItems) }
             ?? "\(AdminRefusal.nodeStopped)"

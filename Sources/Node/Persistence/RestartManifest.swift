@@ -1,4 +1,4 @@
-import CacheNode
+package import CacheNode
 package import ClusterControl
 package import ClusterCore
 
@@ -42,10 +42,8 @@ package struct RestartManifest: Sendable {
     package var connections: [(descriptor: Int32, state: [UInt8])] = []
     /// The restart tasks, as JSON.
     package var tasks: [UInt8] = []
-    /// The cluster addresses that a gateway knew.
-    package var nodes: [Endpoint] = []
-    /// That gateway's seeds. Release 0.3 passes none.
-    package var seeds: [String] = []
+    /// Of a gateway.
+    package var knownNodes = KnownNodes()
     /// A command line, and its `Preflight.Reply.flags`.
     package var flags: (arguments: [String], parsed: String)?
 
@@ -88,8 +86,8 @@ package struct RestartManifest: Sendable {
         if let routes { field(.routes) { routes.append(to: &$0) } }
         for (descriptor, state) in connections { field(.connection, descriptor) { $0.append(state) } }
         field(.tasks) { $0.appendBlock { $0.append(tasks) } }
-        for node in nodes { field(.nodes) { $0.appendShortText(node.description) } }
-        for seed in seeds { field(.seed) { $0.appendBlock { $0.append(seed) } } }
+        for node in knownNodes.addresses { field(.nodes) { $0.appendShortText(node.description) } }
+        for seed in knownNodes.seeds { field(.seed) { $0.appendBlock { $0.append(seed) } } }
         if let flags {
             field(.flags) {
                 $0.appendBlock { $0.append(flags.parsed) }
@@ -140,19 +138,14 @@ package struct RestartManifest: Sendable {
                 )
             case .routes: routes = try KeptRoutes(&field)
             case .connection: connections.append((try descriptor(), Array(try field.bytes(field.remaining))))
-            case .nodes: if let node = Endpoint(try field.shortText()) { nodes.append(node) }
-            case .seed: seeds.append(try field.text())
+            case .nodes: if let node = Endpoint(try field.shortText()) { knownNodes.addresses.append(node) }
+            case .seed: knownNodes.seeds.append(try field.text())
             case .tasks: tasks = Array(try field.block())
             case .flags:
                 flags = ([], try field.text())
                 for _ in 0..<(try field.integer(UInt32.self)) { flags?.arguments.append(try field.text()) }
             }
         }
-    }
-
-    /// The `nodes` that a gateway with these seeds may use. Other seeds may mean another cluster.
-    package func nodes(forSeeds present: [HostAndPort]) -> [Endpoint] {
-        seeds.isEmpty || Set(seeds) == Set(present.map(\.description)) ? nodes : []
     }
 
     package var descriptors: [Int32] {

@@ -7,7 +7,8 @@ import Reactor
 ///
 ///     "henge-store 1\n" │ length │ header │ checksum │ for each shard: the touched part of its arena, checksum
 ///
-/// The header has the node, the generation in its data directory, the time, the store's format and the checkpoint.
+/// The header has the node, the generation in its data directory, the time, the store's format and the checkpoint. A process
+/// that ends without having used the items appends its own generation and a checksum, which then count instead.
 struct SavedStore {
     /// Why a file is not loaded.
     struct Refusal: Error, CustomStringConvertible {
@@ -18,10 +19,13 @@ struct SavedStore {
     private static let headerBytesMax = 1 << 30
     /// Hashed and copied while it is in the processor's cache. A multiple of the size of a huge page.
     private static let blockBytes = 2 << 20
+    /// A `Life` and a checksum.
+    private static let trailerBytes = 32
     private static let damaged = Refusal(description: "the file is truncated or damaged")
 
     private let directory: String
     var path: String { directory + "/store" }
+    /// While the file is written, and from `take` until `discard` or `putBack`.
     private var partialPath: String { path + ".new" }
 
     init(in directory: String) { self.directory = directory }
@@ -76,14 +80,14 @@ struct SavedStore {
         try WholeFile.sync(directory, operation)
     }
 
-    /// Removes the file for good, so that it is used once, and returns it opened; nil if there is none.
+    /// Moves the file away, so that it is used once, and returns it opened; nil if there is none.
     func take() throws(Refusal) -> Int32? {
         unlink(partialPath)
         let operation = SystemError.Operation.other("read and remove \(path)")
         let file = open(path, O_RDONLY | O_CLOEXEC)
         if file < 0, errno == ENOENT { return nil }
         do throws(SystemError) {
-            guard file >= 0, unlink(path) == 0 else { throw .last(operation) }
+            guard file >= 0, rename(path, partialPath) == 0 else { throw .last(operation) }
             try WholeFile.sync(directory, operation)
             return file
         } catch {
@@ -91,6 +95,27 @@ struct SavedStore {
             unlink(path)
             throw Refusal(description: "\(error)")
         }
+    }
+
+    /// Removes the file that was taken.
+    func discard() { unlink(partialPath) }
+
+    /// Leaves the file that was taken to the next start.
+    ///
+    /// - Parameter life: the node, with the generation that its data directory holds.
+    func putBack(_ header: Header, as life: Life) throws(SystemError) {
+        let operation = SystemError.Operation.other("write \(path)")
+        let file = open(partialPath, O_WRONLY | O_APPEND | O_CLOEXEC)
+        guard file >= 0 else { throw .last(operation) }
+        defer { close(file) }
+        var buffer = ByteBuffer()
+        buffer.append(life)
+        let checksum = KeyHash.hash(buffer.bytes, seed: header.checksum)
+        buffer.appendInteger(checksum)
+        guard WholeFile.write(buffer.bytes, to: file), fsync(file) == 0, rename(partialPath, path) == 0 else {
+            throw .last(operation)
+        }
+        try WholeFile.sync(directory, operation)
     }
 
     /// The start of a file.
@@ -125,7 +150,16 @@ struct SavedStore {
                 checksum: checksum
             )
         }
-        guard let header, KeyHash.hash(bytes) == checksum else { throw damaged }
+        guard var header, KeyHash.hash(bytes) == checksum else { throw damaged }
+        var trailer = [UInt8](repeating: 0, count: trailerBytes)
+        guard pread(file, &trailer, trailerBytes, status.st_size - trailerBytes) == trailerBytes else { throw damaged }
+        let expected = trailer.dropLast(8).withUnsafeBytes { KeyHash.hash($0, seed: checksum) }
+        let life = try? ByteReader.read(trailer) { reader throws(MalformedBytes) in
+            let life = try reader.life()
+            guard try reader.integer() as UInt64 == expected else { throw MalformedBytes() }
+            return life
+        }
+        header.life = life ?? header.life
         return header
     }
 

@@ -18,6 +18,8 @@ package final class StoreMemory: Sendable {
         package var shardCount: Int
         package var arena: SharedArena?
         package var kept: Inheritance.Store?
+        /// If the content is from a saved store.
+        var header: SavedStore.Header?
     }
 
     package let shardCount: Int
@@ -25,6 +27,9 @@ package final class StoreMemory: Sendable {
     /// Nil if the store is in private memory, and cannot be kept.
     package let arena: SharedArena?
     private let file: SavedStore
+    /// Of the saved store, as long as its file is kept.
+    private let loaded: Mutex<SavedStore.Header?>
+    private let fileQueue = DispatchQueue(label: "henge.saved-store")
     private let logger: Logger
     private let checkpoint = Mutex<StoreCheckpoint?>(nil)
     private let passed = Mutex<RestartManifest.Store?>(nil)
@@ -34,6 +39,7 @@ package final class StoreMemory: Sendable {
         format = Self.format(shardCount: opened.shardCount, settings)
         arena = opened.arena
         file = SavedStore(in: settings.dataDirectory)
+        loaded = Mutex(opened.header)
         self.logger = logger
     }
 
@@ -64,13 +70,17 @@ package final class StoreMemory: Sendable {
         logger: Logger,
         progress: () -> Void
     ) -> Opened {
+        let saved = SavedStore(in: settings.dataDirectory)
+        var isLoaded = false
+        defer { if !isLoaded { saved.discard() } }
         do throws(Refusal) {
-            let file = try SavedStore(in: settings.dataDirectory).take()
+            let file = try saved.take()
             defer { if let file { close(file) } }
             if let manifest, manifest.store != nil { return try inherit(manifest, settings, after: last, logger) }
             if let file {
                 let opened = try load(file, settings, after: last, logger, progress: progress)
                 logger.notice("loaded the saved store")
+                isLoaded = true
                 return opened
             }
         } catch {
@@ -155,7 +165,7 @@ package final class StoreMemory: Sendable {
         }
         try SavedStore.readArenas(from: file, after: header, checkpoint, into: memory, progress: progress)
         let kept = Inheritance.Store(origin: checkpoint.origin, validUntil: validUntil) { checkpoint }
-        return Opened(shardCount: header.shardCount, arena: memory, kept: kept)
+        return Opened(shardCount: header.shardCount, arena: memory, kept: kept, header: header)
     }
 
     /// Every start raises the generation in the data directory, so a checkpoint passes at most once.
@@ -177,7 +187,24 @@ package final class StoreMemory: Sendable {
         return SystemClock.monotonic().advanced(byMilliseconds: lifetime - ageMilliseconds)
     }
 
+    /// The node is in its cluster, so the file of the saved store is outdated. Returns at once.
+    package func discardLoadedFile() {
+        if loaded.withLock({ $0.take() }) != nil { fileQueue.async { self.file.discard() } }
+    }
+
     // MARK: - The end
+
+    /// Leaves the file of the saved store to the next start if the node has not used its items, and otherwise removes it.
+    package func releaseLoadedFile(isUnused: Bool, as life: Life) {
+        guard let header = loaded.withLock({ $0.take() }) else { return }
+        guard isUnused else { return file.discard() }
+        do throws(SystemError) {
+            try file.putBack(header, as: life)
+            logger.notice("kept the saved store, because the node has not joined its cluster")
+        } catch {
+            logger.error("cannot keep the saved store; the node will start empty", metadata: ["reason": "\(error)"])
+        }
+    }
 
     /// Takes the shards' checkpoint. Memory that is not needed is freed now, because that would delay the exit.
     package func note(_ checkpoint: StoreCheckpoint, isForRestart: Bool, isForSaving: Bool) {
@@ -207,6 +234,8 @@ package final class StoreMemory: Sendable {
     /// Writes the saved store, if there is a checkpoint. A failure is only logged.
     package func save(as life: Life, progress: () -> Void) {
         guard let arena, let checkpoint = checkpoint.withLock({ $0 }) else { return }
+        // It may still be removing the file that was loaded.
+        fileQueue.sync {}
         let began = SystemClock.monotonic()
         do throws(SystemError) {
             try file.save(checkpoint, arena, as: life, progress: progress)

@@ -1,5 +1,4 @@
 import CacheNode
-package import ClusterControl
 import ClusterCore
 import Dispatch
 package import HengeCommands
@@ -11,21 +10,22 @@ package import Startup
 import Synchronization
 package import SystemdSupport
 
-/// The old process's part of a hot restart: the preflight, the bundle, and the start of the next program.
+/// The old process's part in a hot restart of a node or a gateway: the preflight, the bundle, and the start of the next program.
 package final class HotRestart: Sendable {
     private struct Plan {
         var reply: Preflight.Reply
         /// systemd starts the next process. Otherwise this one executes the program.
         var isBySystemd: Bool
         var wantsInterim: Bool
-        /// The generation that is on disk for the next process.
-        var generation: UInt64
+        /// The generation that is on disk for the next process; nil for a gateway.
+        var generation: UInt64?
     }
 
     private let image: ProcessImage
-    private let files: NodeFiles
+    /// These two are nil for a gateway.
+    private let files: NodeFiles?
+    private let memory: StoreMemory?
     private let listeners: Listeners
-    private let memory: StoreMemory
     private let preflight: Preflight
     private let notifier: ServiceNotifier
     private let logger: Logger
@@ -35,9 +35,9 @@ package final class HotRestart: Sendable {
 
     package init(
         image: ProcessImage,
-        files: NodeFiles,
+        files: NodeFiles?,
         listeners: Listeners,
-        memory: StoreMemory,
+        memory: StoreMemory?,
         preflight: Preflight,
         notifier: ServiceNotifier,
         logger: Logger
@@ -54,48 +54,59 @@ package final class HotRestart: Sendable {
     /// Whether a restart is under way that needs the store's memory.
     package var keepsStore: Bool { plan.withLock { $0?.reply.keepsStore ?? false } }
 
-    /// Throws why the node cannot restart now.
-    func check(_ node: Node, mayLoseItems: Bool) async throws(CommandError) -> Preflight.Reply {
-        let snapshot = await node.snapshot()
+    /// What the process does after the preflight, for the task's report.
+    var firstStep: String { memory == nil ? "pausing clients" : "handing off slices" }
+
+    /// Throws why the process cannot restart now.
+    func check(_ process: any Restartable, mayLoseItems: Bool) async throws(CommandError) -> Preflight.Reply {
         var reply = try await preflight.run(
             memory: memory,
-            connections: mayLoseItems ? 0 : Int(node.shared.facts().process.connections),
-            needsEqualSettings: snapshot.map { $0.upgrade.version == .first && $0.members.count > 1 } ?? false
+            connections: mayLoseItems ? 0 : Int(process.shared.facts().process.connections),
+            needsEqualSettings: await process.restartFacts()?.needsEqualSettings ?? false
         )
-        if memory.arena == nil { reply.keepsStore = false }
-        if let obstacle = await node.restartObstacle(keepsStore: reply.keepsStore, mayLoseItems: mayLoseItems) {
+        if memory?.arena == nil { reply.keepsStore = false }
+        if let obstacle = await process.restartObstacle(keepsStore: reply.keepsStore, mayLoseItems: mayLoseItems) {
             throw CommandError(.refused, obstacle)
         }
         return reply
     }
 
-    /// Begins the restart that `check` has allowed. The node ends with `restarting`, unless a stop comes in between.
-    func begin(_ node: Node, _ reply: Preflight.Reply, mayLoseItems: Bool, isBySystemd: Bool) async throws(CommandError)
-    {
+    /// Begins the restart that `check` has allowed. The process ends with `restarting`, unless a stop comes in between.
+    func begin(
+        _ process: any Restartable,
+        _ reply: Preflight.Reply,
+        mayLoseItems: Bool,
+        isBySystemd: Bool
+    ) async throws(CommandError) {
         let keepsStore = reply.keepsStore
-        let reserved = await offThread { [files] in Result { () throws(SystemError) in try files.reserveGeneration() } }
+        let reserved = await offThread { [files] in
+            Result { () throws(SystemError) in try files?.reserveGeneration() }
+        }
         let generation = try reserved.mapError { CommandError(.refused, "\($0)") }.get()
-        // An interim process must become ready soon: it cannot pass on items that it has not checked against the log.
-        let wantsInterim = isBySystemd && keepsStore ? await node.snapshot()?.isReady == true : false
+        var wantsInterim = isBySystemd
+        // A node's interim process must become ready soon: it cannot pass on items that it has not checked against the log.
+        if isBySystemd, memory != nil { wantsInterim = await process.restartFacts()?.isReady == true && keepsStore }
         let next = Plan(reply: reply, isBySystemd: isBySystemd, wantsInterim: wantsInterim, generation: generation)
         let previous = plan.withLock { exchange(&$0, with: next) }
-        if let obstacle = await node.restart(keepsStore: keepsStore, mayLoseItems: mayLoseItems) {
+        if let obstacle = await process.restart(keepsStore: keepsStore, mayLoseItems: mayLoseItems) {
             plan.withLock { $0 = previous }
             throw CommandError(.refused, obstacle)
         }
-        logger.notice("restarting", metadata: ["program": "\(image.program.path)", "keeps-items": "\(keepsStore)"])
+        var metadata: Logger.Metadata = ["program": "\(image.program.path)"]
+        if memory != nil { metadata["keeps-items"] = "\(keepsStore)" }
+        logger.notice("restarting", metadata: metadata)
     }
 
     /// Restarts an interim process into the unit's next main process. The preflight of the first restart covers this one.
-    package func complete(_ interim: InterimProcess, _ node: Node, flags: String?) async {
-        let isReady = { await node.snapshot()?.isReady ?? true }
-        guard await interim.waitForSuccessor(isReady: isReady, stop: node.stopByHandOver) else { return }
+    package func complete(_ interim: InterimProcess, _ process: any Restartable, flags: String?) async {
+        let isReady = { await process.restartFacts()?.isReady ?? true }
+        guard await interim.waitForSuccessor(isReady: isReady, stop: { process.stopByHandOver() }) else { return }
         do throws(CommandError) {
-            let reply = Preflight.Reply(keepsStore: memory.arena != nil, flags: flags)
-            try await begin(node, reply, mayLoseItems: true, isBySystemd: true)
+            let reply = Preflight.Reply(keepsStore: memory?.arena != nil, flags: flags)
+            try await begin(process, reply, mayLoseItems: true, isBySystemd: true)
         } catch {
             logger.error("restart refused", metadata: ["reason": "\(error)"])
-            node.stopByHandOver()
+            process.stopByHandOver()
         }
     }
 
@@ -103,26 +114,30 @@ package final class HotRestart: Sendable {
         await withCheckedContinuation { continuation in queue.async { continuation.resume(returning: body()) } }
     }
 
-    /// Passes everything to the next process, after the node has ended. Returns only with an error.
+    /// Passes everything to the next process, after this one has ended. Returns only with an error.
     ///
-    /// - Parameter tasks: the restart tasks as JSON; if it gets a failure, it reports the running ones as failed.
+    /// - Parameters:
+    ///   - tasks: the restart tasks as JSON; if it gets a failure, it reports the running ones as failed.
+    ///   - addRoutes: adds what the next process needs to forward requests at once.
     package func finish(
-        _ node: Node,
-        routes: KeptRoutes,
+        _ process: any Restartable,
         tasks: (_ failure: String?) -> [UInt8],
-        flushLog: () -> Void
+        flushLog: () -> Void,
+        addRoutes: (inout RestartManifest) -> Void
     ) -> CommandError {
         guard let plan = plan.withLock({ $0 }) else { preconditionFailure("a restart without a plan") }
-        var manifest = RestartManifest(life: files.life, madeAt: SystemClock.monotonic())
-        manifest.routes = routes
+        // A gateway draws a new id at each start.
+        let life = files?.life ?? Life(node: NodeID(high: 0, low: 0), generation: 1)
+        var manifest = RestartManifest(life: life, madeAt: SystemClock.monotonic())
+        addRoutes(&manifest)
         manifest.tasks = tasks(nil)
-        manifest.store = memory.forManifest
+        manifest.store = memory?.forManifest
         manifest.flags = plan.reply.flags.map { (image.program.arguments, $0) }
-        manifest.keep(node.keptConnections())
-        files.finishSaving()
+        manifest.keep(process.keptConnections())
+        files?.finishSaving()
         manifest.isGenerationUnused = plan.generation == manifest.life.generation
         manifest.sockets = listeners.inUse
-        manifest.lock = files.lock
+        manifest.lock = files?.lock
         let successor = Successor(image: image, notifier: notifier, logger: logger)
         return successor.start(
             with: manifest,

@@ -2,23 +2,18 @@ package import AdminServer
 import ClusterControl
 import ClusterCore
 import FoundationEssentials
-import HengeCommands
-package import Logging
 import Membership
 package import NodeRuntime
 package import PeerProtocol
-import Reactor
-import Synchronization
 
 /// Hot restarts as tasks: of this node, of another one, and of all nodes in turn.
 ///
-/// Each node keeps the tasks of its own restarts and passes them to its successor. The node that is asked to restart all
-/// keeps that task too, and restarts itself last.
+/// Each node keeps the tasks of its own restarts. The node that is asked to restart all keeps that task too, and restarts
+/// itself last.
 package final class RestartTasks: Sendable {
     /// Begins a member's question that asks for a restart. No route does, so the admin port cannot forward one.
     package static let questionPrefix = "restart "
 
-    private static let checking = "checking the new program"
     private static let pollMilliseconds = 50
     /// For what this node is about to finish.
     private static let shortPollMilliseconds = 10
@@ -28,30 +23,11 @@ package final class RestartTasks: Sendable {
     /// How long a restart of all nodes waits for a drain or a join that has begun meanwhile.
     private static let changeSecondsMax = 600
 
+    package let own: OwnRestarts
     private let node: Node
-    private let name: String
-    private let restart: HotRestart
-    private let logger: Logger
-    private let tasks: Mutex<[TaskReport]>
+    private var name: String { own.name }
 
-    /// - Parameter inherited: what `encoded` returned in the previous process.
-    package init(node: Node, name: String, restart: HotRestart, inherited: [UInt8], logger: Logger) {
-        self.node = node
-        self.name = name
-        self.restart = restart
-        self.logger = logger
-        tasks = Mutex(
-            inherited.isEmpty ? [] : (try? JSONDecoder().decode([TaskReport].self, from: Data(inherited))) ?? []
-        )
-    }
-
-    package var all: [TaskReport] { tasks.withLock { $0 } }
-
-    /// - Parameter failure: ends the running tasks.
-    package func encoded(failure: String?) -> [UInt8] {
-        if let failure { for task in all { end(task.id, failure: failure) } }
-        return (try? JSONEncoder().encode(all)).map(Array.init) ?? []
-    }
+    package init(node: Node, own: OwnRestarts) { (self.node, self.own) = (node, own) }
 
     // MARK: - Requests
 
@@ -59,23 +35,14 @@ package final class RestartTasks: Sendable {
         var request = request
         request.caller += " at \(name)"
         if request.isAll { return try await startAll(request) }
-        if request.isDryRun {
-            do throws(CommandError) {
-                _ = try await restart.check(node, mayLoseItems: request.isForced)
-            } catch {
-                throw .refused(check: "restart", detail: error.description)
-            }
-            var task = TaskReport.restart(of: name, total: 1, by: request.caller)
-            task.state = .done
-            return task
-        }
+        if request.isDryRun { return try await own.start(request) }
         let members = await node.members()
         let target = request.node ?? name
         guard let member = members.first(where: { $0.record.isCalled(target) }) else {
             throw .unknownNode(target, members: members.map(\.record.name))
         }
         let first = try await begin(at: member.record.name, request)
-        let task = await follow(first) { $0.step != Self.checking }
+        let task = await follow(first) { $0.step != OwnRestarts.checking }
         if task.state == .failed { throw .refused(check: "restart", detail: task.blocked ?? "") }
         return task
     }
@@ -84,31 +51,24 @@ package final class RestartTasks: Sendable {
     package func answer(_ question: String) -> PeerAnswer {
         let text = Data(question.dropFirst(Self.questionPrefix.count).utf8)
         guard let request = try? JSONDecoder().decode(RestartRequest.self, from: text),
-            let body = try? JSONEncoder().encode(beginOwn(request))
+            let body = try? JSONEncoder().encode(own.begin(request))
         else { return PeerAnswer(status: 400, body: []) }
         return PeerAnswer(status: 200, body: Array(body))
     }
 
-    /// SIGUSR2. systemd waits for the process to end, so there a refusal means a plain stop.
-    package func startBySignal(isBySystemd: Bool) {
-        let request = RestartRequest(node: nil, isForced: isBySystemd, caller: isBySystemd ? "systemd" : "SIGUSR2")
-        let task = beginOwn(request, isBySystemd: isBySystemd)
-        if isBySystemd, task.state == .failed { node.stopByHandOver() }
-    }
-
     /// Ends the tasks that the previous process has left running, once this node is in sync.
     package func finishInherited() async {
-        let running = all.filter { $0.state == .running }
+        let running = own.all.filter { own.inherited.contains($0.id) }
         if running.isEmpty { return }
-        for task in running { update(task.id) { $0.step = task.node == name ? "resyncing" : "\(name): resyncing" } }
+        for task in running { own.update(task.id) { $0.step = task.node == name ? "resyncing" : "\(name): resyncing" } }
         let obstacle = await waitUntilInSync()
-        for task in running { end(task.id, failure: obstacle.map { "\(name) \($0)" }) }
+        for task in running { own.end(task.id, failure: obstacle.map { "\(name) \($0)" }) }
     }
 
     // MARK: - One node
 
     private func begin(at member: String, _ request: RestartRequest) async throws(AdministrationError) -> TaskReport {
-        if member == name { return beginOwn(request) }
+        if member == name { return own.begin(request) }
         let text = (try? JSONEncoder().encode(request)).map { String(decoding: $0, as: UTF8.self) } ?? ""
         guard case let answer?? = await node.ask(node: member, Self.questionPrefix + text) else {
             throw .unavailable("\(member) does not answer")
@@ -121,42 +81,6 @@ package final class RestartTasks: Sendable {
             )
         }
         return task
-    }
-
-    private func beginOwn(_ request: RestartRequest, isBySystemd: Bool = false) -> TaskReport {
-        var task = TaskReport.restart(of: name, total: 1, by: request.caller)
-        task.step = Self.checking
-        guard add(task) else {
-            (task.state, task.step, task.blocked) = (.failed, nil, "\(name) is already restarting")
-            return task
-        }
-        Task { [id = task.id] in
-            do throws(CommandError) {
-                let reply = try await restart.check(node, mayLoseItems: request.isForced)
-                update(id) { ($0.step, $0.adminAddresses) = ("handing off slices", reply.adminAddresses) }
-                // Whoever waits for the preflight must get the answer from this process. A handoff leaves time for that.
-                if !isBySystemd, await !willHandOff() {
-                    try? await Task.sleep(for: .milliseconds(2 * Self.pollMilliseconds))
-                }
-                try await restart.begin(
-                    node,
-                    reply,
-                    mayLoseItems: request.isForced,
-                    isBySystemd: isBySystemd
-                )
-            } catch {
-                logger.error("restart refused", metadata: ["reason": "\(error)"])
-                end(id, failure: error.description)
-                if isBySystemd { node.stopByHandOver() }
-            }
-        }
-        return task
-    }
-
-    /// Whether replicas will take this node's slices. It then forwards requests for at least 100 ms before it is replaced.
-    private func willHandOff() async -> Bool {
-        guard let snapshot = await node.snapshot(), snapshot.replicas > 0, snapshot.ringSize > 1 else { return false }
-        return await turn(of: name) == .restart
     }
 
     /// Polls a node's task until it has ended or `isEnough` says so. It counts as failed if the node is silent for long.
@@ -176,7 +100,7 @@ package final class RestartTasks: Sendable {
     }
 
     private func reports(of member: String) async -> [TaskReport] {
-        if member == name { return all }
+        if member == name { return own.all }
         guard case let answer?? = await node.ask(node: member, "/v1/tasks") else { return [] }
         return (try? JSONDecoder().decode(TaskList.self, from: Data(answer.body)))?.tasks ?? []
     }
@@ -186,8 +110,8 @@ package final class RestartTasks: Sendable {
         let deadline = ContinuousClock.now + .seconds(Self.syncSecondsMax)
         while true {
             guard let snapshot = await node.snapshot() else { return "has stopped" }
-            let own = snapshot.members.first(where: \.isOwn)
-            let hasItsSlices = own.map { Int($0.report.primaries) >= $0.wantedPrimaries } ?? false
+            let member = snapshot.members.first(where: \.isOwn)
+            let hasItsSlices = member.map { Int($0.report.primaries) >= $0.wantedPrimaries } ?? false
             // Slices of a member that is down stay under-replicated, whatever this node does.
             let isWhole = snapshot.members.allSatisfy(\.record.isLiving)
             if snapshot.isReady, hasItsSlices, !isWhole || snapshot.settled >= Slice.count { return nil }
@@ -207,14 +131,14 @@ package final class RestartTasks: Sendable {
         let others = await node.members().filter { !$0.isOwn && $0.record.isLiving }.map(\.record.name)
         var task = TaskReport.restart(of: "all", total: others.count + 1, by: request.caller)
         // The caller must know by this node's turn where to follow the task. A refusal is reported in that turn.
-        task.adminAddresses = try? await restart.check(node, mayLoseItems: true).adminAddresses
-        guard add(task, isExclusive: true) else {
+        task.adminAddresses = try? await own.check(isForced: true)
+        guard own.add(task, isExclusive: true) else {
             throw .refused(check: "restart", detail: "a restart is already running")
         }
         Task { [id = task.id] in
             for member in others + [name] {
                 if let failure = await restartInTurn(member, request, of: id) {
-                    return end(id, failure: "\(member): \(failure)")
+                    return own.end(id, failure: "\(member): \(failure)")
                 }
             }
         }
@@ -227,11 +151,11 @@ package final class RestartTasks: Sendable {
             let turn = await awaitTurn(of: member, isForced: request.isForced, task: id)
             if let obstacle = turn.obstacle { return "not restarted, because \(obstacle)" }
             if turn == .skip {
-                update(id) { $0.total -= 1 }
+                own.update(id) { $0.total -= 1 }
                 return nil
             }
             guard let failure = await restartAndFollow(member, request, of: id) else {
-                update(id) { $0.done += 1 }
+                own.update(id) { $0.done += 1 }
                 return nil
             }
             // It has not failed if it has begun to drain, or has left.
@@ -250,7 +174,7 @@ package final class RestartTasks: Sendable {
                 deadline = min(changeDeadline, ContinuousClock.now + .seconds(Self.silenceSecondsMax))
             }
             guard let obstacle = turn.obstacle, ContinuousClock.now < deadline else { return turn }
-            update(id) { $0.step = "\(member): waiting, because \(obstacle)" }
+            own.update(id) { $0.step = "\(member): waiting, because \(obstacle)" }
             try? await Task.sleep(for: .milliseconds(Self.pollMilliseconds))
         }
     }
@@ -258,7 +182,7 @@ package final class RestartTasks: Sendable {
     private func restartAndFollow(_ member: String, _ request: RestartRequest, of id: String) async -> String? {
         do throws(AdministrationError) {
             let task = await follow(try await begin(at: member, request)) { task in
-                update(id) { $0.step = "\(member): \(task.step ?? "")" }
+                own.update(id) { $0.step = "\(member): \(task.step ?? "")" }
                 return false
             }
             return task.state == .done ? nil : task.blocked ?? task.state.rawValue
@@ -278,54 +202,5 @@ package final class RestartTasks: Sendable {
             isUnderReplicated: snapshot.short + snapshot.unavailable > 0,
             isForced: isForced
         )
-    }
-
-    // MARK: - The list
-
-    /// False if a task for the same target is running; with `isExclusive`, if any is.
-    private func add(_ task: TaskReport, isExclusive: Bool = false) -> Bool {
-        tasks.withLock { tasks in
-            let isSame = { (other: TaskReport) in other.node == task.node && other.total == task.total }
-            if tasks.contains(where: { $0.state == .running && (isExclusive || isSame($0)) }) { return false }
-            if tasks.count >= TaskList.tasksMax, let oldest = tasks.firstIndex(where: { $0.state != .running }) {
-                tasks.remove(at: oldest)
-            }
-            tasks.append(task)
-            return true
-        }
-    }
-
-    /// Changes a task if it is running.
-    private func update(_ id: String, _ change: (inout TaskReport) -> Void) {
-        tasks.withLock { tasks in
-            if let index = tasks.firstIndex(where: { $0.id == id && $0.state == .running }) { change(&tasks[index]) }
-        }
-    }
-
-    private func end(_ id: String, failure: String?) {
-        update(id) { $0.endRestart(failure: failure) }
-    }
-}
-
-extension TaskReport {
-    /// A restart that begins now.
-    static func restart(of target: String, total: Int, by caller: String) -> TaskReport {
-        var task = TaskReport(
-            id: "r" + hexadecimal(UInt64.random(in: 0...UInt64.max)).suffix(7),
-            kind: TaskReport.restartKind,
-            node: target,
-            state: .running,
-            done: 0,
-            total: total,
-            bytes: 0
-        )
-        (task.by, task.startedUnixMilliseconds) = (caller, SystemClock.wallMilliseconds())
-        return task
-    }
-
-    mutating func endRestart(failure: String?) {
-        (state, step, blocked) = (failure == nil ? .done : .failed, nil, failure)
-        endedUnixMilliseconds = SystemClock.wallMilliseconds()
-        if failure == nil { done = total }
     }
 }

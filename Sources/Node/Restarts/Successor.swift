@@ -1,14 +1,14 @@
 import ClusterCore
 import Glibc
 import HengeCommands
-package import Logging
+import Logging
 import NodeRuntime
 import Persistence
 import Reactor
-package import SystemdSupport
+import SystemdSupport
 
 /// Starts the next process of a hot restart, which finds the manifest as its `Predecessor`.
-package struct Successor: Sendable {
+struct Successor: Sendable {
     /// When the main process exits, systemd sets up the next sandbox, which would compete for the processor with the start
     /// of the interim process. Waiting as another program ends all threads and closes all sockets at once.
     private static let exitDelay = Program(
@@ -20,10 +20,6 @@ package struct Successor: Sendable {
     let image: ProcessImage
     let notifier: ServiceNotifier
     let logger: Logger
-
-    package init(image: ProcessImage, notifier: ServiceNotifier, logger: Logger) {
-        (self.image, self.notifier, self.logger) = (image, notifier, logger)
-    }
 
     /// Returns only with an error. If the installed program cannot be executed, the running one takes over.
     ///

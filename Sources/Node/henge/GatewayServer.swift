@@ -1,4 +1,5 @@
 import AdminServer
+import CacheNode
 import ClusterControl
 import ClusterCore
 import FoundationEssentials
@@ -32,8 +33,7 @@ enum GatewayServer {
 
         let plan = try StartPlan(resolved, directory: nil)
         let (access, live) = (plan.access, plan.configuration.live)
-        var configuration = plan.configuration
-        configuration.remembered = manifest?.nodes(forSeeds: configuration.seeds) ?? []
+        let configuration = plan.configuration
         let gate = AdminGate(
             access.tokens,
             certificates: access.adminCertificates,
@@ -57,25 +57,40 @@ enum GatewayServer {
         predecessor.consume(notifier: notifier, logger: logger)
         try listeners.bind(plan.placesToBind)
         try Server.starting { () throws(SystemError) in try listeners.queueClients(at: configuration.clientPlaces) }
-        let restart = GatewayRestart(
-            name: settings.name,
-            successor: Successor(image: image, notifier: notifier, logger: logger),
+        let restart = HotRestart(
+            image: image,
+            files: nil,
             listeners: listeners,
+            memory: nil,
             preflight: Preflight(image: image, plan: plan, listeners: listeners),
-            inherited: manifest?.tasks ?? []
+            notifier: notifier,
+            logger: logger
         )
-        let status = GatewayStatus(running: running, restart: restart, notifier: notifier, logger: logger)
+        let status = GatewayStatus(running: running, notifier: notifier, logger: logger)
         Node.prepareProcess(for: live, status.log)
         let kept = predecessor.connections(for: configuration, logger: logger)
         let gateway = try Server.starting { () throws(SystemError) in
-            try Gateway(configuration, clients: listeners, kept: kept, observer: status)
+            try Gateway(
+                configuration,
+                clients: listeners,
+                kept: kept,
+                previous: manifest?.knownNodes ?? KnownNodes(),
+                observer: status
+            )
         }
-        restart.attach(gateway)
+        let restarts = OwnRestarts(
+            gateway,
+            name: settings.name,
+            restart: restart,
+            inherited: manifest?.tasks ?? [],
+            logger: logger
+        )
+        status.attach(restarts)
         let administration = GatewayAdministration(
             gateway: gateway,
             status: status,
             running: running,
-            restart: restart,
+            restarts: restarts,
             writer: writer
         )
         let admins = try await Server.openAdminPorts(settings, listeners, administration, gate, logger)
@@ -88,12 +103,16 @@ enum GatewayServer {
         )
         if let interim = image.interim {
             Task { [flags = manifest?.flags?.parsed] in await restart.complete(interim, gateway, flags: flags) }
+        } else {
+            Task { await restarts.finishInheritedWhenReady() }
         }
         let watchdog = Task { await status.report(on: gateway) }
 
         let end = await gateway.ended()
         if case .restarting(let nodes) = end {
-            throw restart.finish(gateway, nodes: nodes, flushLog: { writer.flush() })
+            throw restart.finish(gateway, tasks: restarts.encoded, flushLog: { writer.flush() }) {
+                $0.knownNodes = nodes
+            }
         }
         watchdog.cancel()
         for admin in admins { await admin.stop() }

@@ -38,6 +38,7 @@ final class Observer: NodeObserver {
     func log(_ event: NodeEvent) { events.log(event) }
 
     func clientsOpened() {
+        memory.discardLoadedFile()
         events.serving()
         service.serving()
     }
@@ -47,10 +48,12 @@ final class Observer: NodeObserver {
         service.stopping()
     }
 
+    func stopsOnUserSignal() -> Bool { saveSignal?.receive() ?? false }
+
     func restartRequested() {
         let isBySystemd = RestartSignal.isFromServiceManager
         if isBySystemd { service.restarting() }
-        admin.withLock { $0 }?.restarts.startBySignal(isBySystemd: isBySystemd)
+        admin.withLock { $0 }?.restarts.own.startBySignal(isBySystemd: isBySystemd)
     }
 
     func checkpointed(_ checkpoint: StoreCheckpoint) {

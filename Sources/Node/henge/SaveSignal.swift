@@ -1,5 +1,4 @@
 import Glibc
-import NodeRuntime
 import Reactor
 import Synchronization
 
@@ -7,19 +6,18 @@ import Synchronization
 ///
 /// Scripts send SIGTERM right after it. That must not count as a second signal, which would end the process unsaved.
 final class SaveSignal: Sendable {
-    private static let pollInterval = Duration.milliseconds(100)
-
+    private let hasArrived = Atomic(false)
     /// Whether the node has got one more request to stop than SIGTERM and SIGINT account for.
     private let hasExtraStop = Atomic(false)
 
     /// Call it before the node starts, so that the signal does not kill a process that loads or saves its store.
     init() { signal(SIGUSR1, SIG_IGN) }
 
-    /// Stops the node once its signal handler has seen SIGUSR1.
-    func watch(_ node: Node) async throws {
-        while ProcessSignal.user1.lastSender == nil { try await Task.sleep(for: Self.pollInterval) }
+    /// Returns whether it is the first one, which stops the node.
+    func receive() -> Bool {
+        if hasArrived.exchange(true, ordering: .relaxed) { return false }
         hasExtraStop.store(true, ordering: .releasing)
-        node.stopByHandOver()
+        return true
     }
 
     /// Whether a repeated request to stop is explained by SIGUSR1. True at most once.

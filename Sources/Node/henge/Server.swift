@@ -65,7 +65,7 @@ enum Server {
         let queuesClients = configuration.opensPortFirst || manifest != nil
         if !queuesClients { listeners.refuseClients(at: configuration.clientPlaces) }
 
-        // Every check has passed. From here on a failure loses a saved store.
+        // Every check has passed that needs no other node.
         let files = try NodeFiles(directory, lock: lock, keyRing: configuration.keyRing, logger: logger)
         configuration.storedLog = files.storedLog
         for (key, value, origin) in resolved.derived {
@@ -123,6 +123,8 @@ enum Server {
             saveSignal: saveSignal
         )
         Node.prepareProcess(for: configuration.live, observer.log)
+        var isStoreUnused = true
+        defer { memory.releaseLoadedFile(isUnused: isStoreUnused, as: files.life) }
         let node = try starting { () throws(SystemError) in
             try Node(
                 configuration,
@@ -133,13 +135,15 @@ enum Server {
                 observer: observer
             )
         }
-        let restarts = RestartTasks(
-            node: node,
+        isStoreUnused = false
+        let own = OwnRestarts(
+            node,
             name: settings.name,
             restart: restart,
             inherited: manifest?.tasks ?? [],
             logger: logger
         )
+        let restarts = RestartTasks(node: node, own: own)
         let administration = Administration(
             node: node,
             settings: settings,
@@ -171,16 +175,15 @@ enum Server {
         )
         service.started()
         let status = Task { await service.report(on: node) }
-        let saveWatch = Task { try await saveSignal?.watch(node) }
         let end = await node.ended()
         if case .stopped = end { saveSignal?.protectSaving() }
-        saveWatch.cancel()
         if case .restarting(let routes) = end {
-            throw restart.finish(node, routes: routes, tasks: restarts.encoded, flushLog: { writer.flush() })
+            throw restart.finish(node, tasks: own.encoded, flushLog: { writer.flush() }) { $0.routes = routes }
         }
         status.cancel()
         history.cancel()
         files.finishSaving()
+        if case .needsNewIdentity = end {} else { isStoreUnused = node.isKeptStoreUnused }
         await administration.waitForLastLook()
         for admin in admins { await admin.stop() }
         switch end {

@@ -183,7 +183,7 @@ extension World {
         client.life += 1
         var open = runningMembers.filter { $0.isOpen && $0.node.takesClients }
         if options.gateways > 0, client.index % 2 == 1 {
-            open = gatewayMachines.filter { nodes[$0.index].takesClients }.compactMap(\.process)
+            open = gatewayMachines.filter { nodes[$0.index].takesClients }.compactMap(\.process).filter(\.isOpen)
         }
         guard let process = open.randomElement(using: &client.random) else { return }
         client.process = process

@@ -277,6 +277,7 @@ extension World {
                 && max(connection.atOpener.lastArrival, connection.atAcceptor.lastArrival) > time + 50_000_000
         }
         if isLate { return "packets are late" }
+        if let gateway = endingGateway { return "\(gateway.name) is stopping or restarting" }
         var ring: UInt64?
         var held = 0
         for process in alive {

@@ -12,6 +12,8 @@ struct Network {
     /// One in so many messages is slow.
     var slowOneIn: UInt64 = 200
     var slowMicroseconds: ClosedRange<UInt64> = 500...8000
+    /// Topologies for gateways arrive no earlier.
+    var feedsResumeAt: UInt64 = 0
     static let usualDuplicateThousandths: UInt64 = 5
     static let usualDelayMicroseconds: ClosedRange<UInt64> = 50...300
     private(set) var blocked: Set<Path> = []

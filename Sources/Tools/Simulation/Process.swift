@@ -165,6 +165,8 @@ final class Process {
     var awaitedSlices: Set<Int> = []
     let arena: SimulatedArena
     var checkpoint: KeptMemory?
+    /// What it has started from, unless a hot restart has passed that on.
+    var savedStore: KeptMemory?
     /// A hot restart waits for the requests in flight.
     var areClientsPaused = false
 

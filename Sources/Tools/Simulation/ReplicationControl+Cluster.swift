@@ -182,6 +182,30 @@ extension ReplicationControl {
             breaks: .survival,
             like: "the last saved store comes late"
         ),
+        ReplicationControl(
+            "gatewaysPreferLowestSeed",
+            NodeRules(cluster: .without(\.gatewaysPreferLowestSeed)),
+            breaks: .oneClusterOfGateways,
+            like: "gateways beside a second cluster"
+        ),
+        ReplicationControl(
+            "gatewaysKeepCluster",
+            NodeRules(cluster: .without(\.gatewaysKeepCluster)),
+            breaks: .oneClusterOfGateways,
+            like: "gateways beside a second cluster"
+        ),
+        ReplicationControl(
+            "newSeedsResetGateways",
+            NodeRules(cluster: .without(\.newSeedsResetGateways)),
+            breaks: .oneClusterOfGateways,
+            like: "gateways get the seeds of another cluster"
+        ),
+        ReplicationControl(
+            "gatewaysOutlastLateFeeds",
+            NodeRules(cluster: .without(\.gatewaysOutlastLateFeeds)),
+            breaks: .silentChanges,
+            like: "late topologies"
+        ),
     ]
 
     /// A control whose schedule is a named scenario.

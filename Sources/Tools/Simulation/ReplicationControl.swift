@@ -23,6 +23,8 @@ package enum Invariant: String, Sendable {
     case fullDrain = "A9"
     case equalRings = "A6"
     case oneCluster = "TWO CLUSTERS"
+    /// Gateways with the same seeds use the same cluster.
+    case oneClusterOfGateways = "WRONG CLUSTER"
     /// All slices are served soon after a fault.
     case service = "NO SERVICE"
     case noLease = "UNEXPECTED LEASE"

@@ -52,6 +52,19 @@ extension Scenario {
             partition: .auto,
             stopped([0, 1]) + [.start(0), .run(4000), .start(1), settled]
         ),
+        Scenario(
+            "a saved store outlasts a start that finds no cluster",
+            nodes: 3,
+            replicas: 0,
+            stopped([0, 1, 2]) + [.start(0), .run(1000), .stop(0), .awaitEnd(0, 20_000), .startAll, settled]
+        ),
+        Scenario(
+            "a stop at every step of a start from a saved store",
+            nodes: 3,
+            [1, 3, 6, 10, 20, 40].flatMap { (delay: UInt64) -> [Step] in
+                stopped([1]) + [.start(1), .run(delay)] + stopped([1]) + [.start(1), settled]
+            }
+        ),
         Scenario("a saved store is missing", nodes: 3, stopped([0, 1, 2]) + [.loseSavedStore(1), .startAll, settled]),
         Scenario("a saved store falls behind", nodes: 3, stopped([0]) + [.flushAll, .run(2000), .start(0), settled]),
     ]

@@ -62,6 +62,15 @@ package struct Scenario: Sendable {
         case restartGateways
         /// For so many milliseconds, which pass.
         case pauseGateways(UInt64)
+        /// An orderly stop or a hot restart of all gateways begins; `settle` waits for their next processes.
+        case stopGateways
+        case hotRestartGateways
+        /// The seeds of every later start of a gateway. It gets no clients unless one of them is a member.
+        case setGatewaySeeds([Int])
+        /// No topology reaches a gateway for so many milliseconds, which pass.
+        case delayFeeds(UInt64)
+        /// So many new machines form a second cluster.
+        case addCluster(Int)
 
         /// A hot restart begins.
         case restart(Int)
@@ -331,6 +340,11 @@ extension Scenario {
         case .stopWrites: world.areWritesStopped = true
         case .restartGateways: world.restartGateways()
         case .pauseGateways(let milliseconds): world.pauseGateways(milliseconds: milliseconds)
+        case .stopGateways: world.stopGateways()
+        case .hotRestartGateways: world.hotRestartGateways()
+        case .setGatewaySeeds(let indices): world.gatewaySeeds = indices
+        case .delayFeeds(let milliseconds): world.delayFeeds(milliseconds: milliseconds)
+        case .addCluster(let count): world.addCluster(of: count)
         case .restart(let index): world.restart(index)
         case .awaitSuccessor(let index, let limit): world.awaitSuccessor(index, within: limit)
         case .saveOnStop: world.saveOnStop()
@@ -379,7 +393,7 @@ extension Scenario {
     private static let takeoverMillisecondsMax: UInt64 = 2000
 
     /// The stories that are told by name.
-    package static let all = basics + recoveries + restarts
+    package static let all = basics + recoveries + restarts + ofGateways
 
     /// With clients that contend for few keys, and close their connection after 100 ms without a reply.
     private static func impatient(_ scenario: Scenario) -> Scenario {
@@ -698,8 +712,12 @@ extension Scenario {
         }
         guard Bool.random(using: &random) else { return }
         gateways = 2
-        let fault: Step =
-            Bool.random(using: &random) ? .restartGateways : .pauseGateways(.random(in: 50...3000, using: &random))
+        let milliseconds = UInt64.random(in: 50...3000, using: &random)
+        let faults: [Step] = [
+            .restartGateways, .pauseGateways(milliseconds), .stopGateways, .hotRestartGateways,
+            .delayFeeds(milliseconds),
+        ]
+        let fault = faults[Int.random(in: faults.indices, using: &random)]
         // Not while requests are timed.
         let places = steps.indices.filter { index in
             let marks = steps[..<index].map(\.text)

@@ -45,6 +45,11 @@ extension Scenario.Step {
         case .compareSurplus(let node): "compareSurplus \(name(node))"
         case .restartGateways: "restartGateways"
         case .pauseGateways(let milliseconds): "pauseGateways \(milliseconds)"
+        case .stopGateways: "stopGateways"
+        case .hotRestartGateways: "hotRestartGateways"
+        case .setGatewaySeeds(let nodes): (["setGatewaySeeds"] + nodes.map(name)).joined(separator: " ")
+        case .delayFeeds(let milliseconds): "delayFeeds \(milliseconds)"
+        case .addCluster(let count): "addCluster \(count)"
         case .restart(let node): "restart \(name(node))"
         case .awaitSuccessor(let node, let limit): "awaitSuccessor \(name(node)) \(limit)"
         case .saveOnStop: "saveOnStop"
@@ -126,6 +131,11 @@ extension Scenario.Step {
         case "compareSurplus": self = .compareSurplus(try words.node())
         case "restartGateways": self = .restartGateways
         case "pauseGateways": self = .pauseGateways(try words.number("a time"))
+        case "stopGateways": self = .stopGateways
+        case "hotRestartGateways": self = .hotRestartGateways
+        case "setGatewaySeeds": self = .setGatewaySeeds(try words.nodes())
+        case "delayFeeds": self = .delayFeeds(try words.number("a time"))
+        case "addCluster": self = .addCluster(Int(try words.number("a number of nodes", in: 1...8)))
         case "restart": self = .restart(try words.node())
         case "awaitSuccessor": self = .awaitSuccessor(try words.node(), try words.number("a time"))
         case "saveOnStop": self = .saveOnStop
@@ -190,7 +200,7 @@ extension Scenario.Step {
         case .partition(let left, let right): left + right
         case .cloneApart(let nodes), .setSeeds(let nodes), .moveClients(let nodes), .slowDisk(_, let nodes),
             .setReplicas(_, let nodes), .setPartition(_, let nodes), .setFenceDelay(_, let nodes),
-            .expectFenced(let nodes):
+            .expectFenced(let nodes), .setGatewaySeeds(let nodes):
             nodes
         case .cut(let left, let right), .reset(let left, let right), .forget(let left, let right): [left, right]
         case .run, .settle, .addNode, .heal, .flushAll, .flushOther, .flushLater, .loss, .lossOfAll, .slow, .late,
@@ -198,7 +208,7 @@ extension Scenario.Step {
             .endStrict, .beginTimes, .endTimes, .startAll, .removeClones, .allowSecondCluster, .awaitService,
             .keepLeases, .awaitVersion, .awaitReplicas, .bearLoad, .watchResync, .compareReplicas,
             .compareFrequencies, .saveOnStop, .endReadTimes, .stopWrites, .restartGateways, .pauseGateways, .visit,
-            .checkVisits:
+            .checkVisits, .stopGateways, .hotRestartGateways, .delayFeeds, .addCluster:
             []
         }
     }
@@ -208,6 +218,7 @@ extension Scenario.Step {
         switch self {
         case .addNode, .clone: 1
         case .cloneApart(let originals): originals.count
+        case .addCluster(let count): count
         default: 0
         }
     }

@@ -52,7 +52,7 @@ extension World {
         for index in clones { start(index) }
     }
 
-    /// Ends the machines of `cloneApart` for good.
+    /// Ends the machines of `cloneApart` and `addCluster` for good.
     package func removeClones() {
         for node in nodes where !node.isMember {
             node.role = .removed

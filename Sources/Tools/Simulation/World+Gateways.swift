@@ -10,13 +10,18 @@ import PeerProtocol
 /// What a gateway's process has in place of the control plane.
 final class SimulatedGateway {
     var follower: TopologyFollower
+    var lifecycle: GatewayLifecycle
     var effects: [TopologyFollower.Effect] = []
     /// To the node that it follows.
     var connection: Connection?
     /// Until when its requests have failed at once.
     var cutOffUntil: UInt64 = 0
 
-    init(_ follower: TopologyFollower) { self.follower = follower }
+    init(_ follower: TopologyFollower, now: Instant) {
+        (self.follower, lifecycle) = (follower, GatewayLifecycle(now: now))
+    }
+
+    func nextDeadline(after now: Instant) -> Instant { min(follower.nextDeadline, lifecycle.nextDeadline(after: now)) }
 }
 
 extension World {
@@ -30,14 +35,18 @@ extension World {
         for machine in gatewayMachines where machine.process == nil { startGateway(on: machine) }
     }
 
-    private func startGateway(on machine: SimulatedNode) {
+    func startGateway(on machine: SimulatedNode, after handOver: GatewayHandOver? = nil) {
+        guard machine.process == nil else { return lose(handOver?.clients ?? []) }
+        let seeds = (gatewaySeeds ?? seeds).map { nodes[$0] }
         machine.directory.id = NodeID(using: &random)
         let (now, zone) = (machine.instant(at: time), options.zones == 0 ? "" : "z\(machine.index % options.zones)")
         let follower = TopologyFollower(
             life: Life(node: machine.id, generation: 1),
             name: machine.name,
             zone: zone,
-            seeds: seeds.map { HostAndPort(host: nodes[$0].host, port: 11_311) },
+            seeds: seeds.map { HostAndPort(host: $0.host, port: 11_311) },
+            previous: handOver?.nodes ?? KnownNodes(),
+            rules: options.rules.cluster,
             now: now,
             randomSeed: random.next()
         )
@@ -84,19 +93,15 @@ extension World {
             SimulatedThread(index: 0, role: .control, rules: options.rules),
             SimulatedThread(index: 1, role: .worker, rules: options.rules),
         ]
-        process.gateway = SimulatedGateway(follower)
+        process.gateway = SimulatedGateway(follower, now: now)
         process.clockSetting = ClockSetting(origin: machine.now(at: time).origin)
-        process.isOpen = true
+        // The history knows only one cluster.
+        process.isOpen = seeds.contains(where: \.isMember)
         processes.append(process)
         machine.process = process
         log("\(machine.name) starts")
+        adopt(handOver?.clients ?? [], process)
         finishTurn(process, process.threads[0])
-    }
-
-    /// Kills all gateways, and starts them again.
-    func restartGateways() {
-        for process in gatewayMachines.compactMap(\.process) { end(process, isOrderly: true) }
-        startGateways()
     }
 
     func pauseGateways(milliseconds: UInt64) {
@@ -105,6 +110,33 @@ extension World {
         for process in paused { (process.isPaused, process.pausedAt) = (true, time) }
         run(milliseconds: milliseconds)
         for process in paused { resume(process) }
+    }
+
+    /// For so long, which passes, no topology reaches a gateway. Everything else does.
+    func delayFeeds(milliseconds: UInt64) {
+        log("topologies are late for \(milliseconds) ms")
+        network.feedsResumeAt = time + milliseconds * 1_000_000
+        run(milliseconds: milliseconds)
+    }
+
+    /// How much longer than usual these bytes take.
+    func feedDelay(of bytes: [UInt8]) -> UInt64 {
+        guard time < network.feedsResumeAt else { return 0 }
+        let isFeed = bytes.withUnsafeBytes { (try? Frame.next(in: $0))?.kind == .topology }
+        return isFeed ? network.feedsResumeAt - time : 0
+    }
+
+    /// Starts so many blank machines, seeded only with each other.
+    func addCluster(of count: Int) {
+        let indices = (0..<count).map { _ in addNode() }
+        for index in indices { nodes[index].role = .outsider(seeds: indices) }
+        for index in indices { start(index) }
+    }
+
+    /// No schedule stops all members beside a second cluster, so a gateway with clients has no reason to follow that.
+    private func checkCluster(of topology: Topology, at process: Process) {
+        let other = nodes.first { node in !node.isMember && topology.peers.contains { $0.cluster == node.endpoint } }
+        if let other, process.isOpen { fail("WRONG CLUSTER: \(process.node.name) sends requests to \(other.name)") }
     }
 
     // MARK: - The gateway's end
@@ -132,6 +164,7 @@ extension World {
                     if let connection = gateway.connection { append(buffer.bytes, to: connection, process, thread) }
                 case .publish(let topology):
                     if !topology.isCutOff, gateway.cutOffUntil == time { gateway.cutOffUntil += 10_000_000 }
+                    checkCluster(of: topology, at: process)
                     post(.topology(topology), to: 1, of: process)
                 case .adjustClock(let setting): process.clockSetting = setting
                 case .report(let condition): log("\(process.node.name) is \(condition)")

@@ -177,7 +177,7 @@ extension World {
 
     private func deliver(_ bytes: [UInt8], _ connection: Connection, toOpener: Bool, after extraDelay: UInt64) {
         let lost = network.retransmissionDelay(using: &random)
-        let delay = network.delay(using: &random) + extraDelay + lost
+        let delay = network.delay(using: &random) + extraDelay + lost + feedDelay(of: bytes)
         if toOpener {
             let at = max(connection.atOpener.lastArrival + 1, time + delay)
             connection.atOpener.lastArrival = at

@@ -113,6 +113,7 @@ extension World {
             shards: shards,
             control: control
         )
+        if handOver == nil { process.savedStore = kept }
         for worker in 0..<options.workers {
             process.workers.append(
                 WorkerBox(
@@ -131,7 +132,7 @@ extension World {
         processes.append(process)
         node.process = process
         log("\(node.name) starts in generation \(generation)")
-        if let handOver { adoptClients(handOver, process) }
+        adopt(handOver?.clients ?? [], process)
         for thread in process.threads { finishTurn(process, thread) }
         release()
     }

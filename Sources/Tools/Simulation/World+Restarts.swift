@@ -14,9 +14,11 @@ struct KeptMemory {
 /// What a hot restart passes to the next process, apart from the memory.
 struct HandOver {
     var routes: KeptRoutes
-    /// `life` tells whether the client is still on that connection.
-    var clients: [(client: Client, life: Int, state: [UInt8])]
+    var clients: [KeptClient]
 }
+
+/// `life` tells whether the client is still on that connection.
+typealias KeptClient = (client: Client, life: Int, state: [UInt8])
 
 extension World {
     /// `henge restart`. Nothing happens if the node refuses.
@@ -84,33 +86,43 @@ extension World {
 
     func handOver(_ routes: KeptRoutes, _ process: Process) {
         log("\(process.node.name) is replaced")
-        var next = HandOver(routes: routes, clients: [])
-        for client in process.clients {
-            guard let state = client.session?.exportState(), client.session?.output.isEmpty == true else { continue }
-            var buffer = ByteBuffer()
-            state.append(to: &buffer)
-            next.clients.append((client, client.life, buffer.array()))
-            (client.process, client.session) = (nil, nil)
-        }
-        process.clients.removeAll { $0.process == nil }
+        let next = HandOver(routes: routes, clients: takeClients(of: process))
         end(process, isOrderly: true)
         process.node.handOver = next
         process.node.keptMemory = process.checkpoint
         schedule(.restart(node: process.node.index), after: UInt64.random(in: 5...60, using: &random) * 1_000_000)
     }
 
+    /// Leaves the process only the clients that are busy.
+    func takeClients(of process: Process) -> [KeptClient] {
+        var kept: [KeptClient] = []
+        for client in process.clients {
+            guard let state = client.session?.exportState(), client.session?.output.isEmpty == true else { continue }
+            var buffer = ByteBuffer()
+            state.append(to: &buffer)
+            kept.append((client, client.life, buffer.array()))
+            (client.process, client.session) = (nil, nil)
+        }
+        process.clients.removeAll { $0.process == nil }
+        return kept
+    }
+
+    func lose(_ kept: [KeptClient]) {
+        for (client, life, _) in kept where client.life == life { client.lose(history, at: time) }
+    }
+
     /// A kill between two programs. Returns false if the node is not there.
     func dropHandOver(_ node: SimulatedNode) -> Bool {
         guard let lost = node.handOver.take() else { return false }
         node.keptMemory = nil
-        for (client, life, _) in lost.clients where client.life == life { client.lose(history, at: time) }
+        lose(lost.clients)
         return true
     }
 
     // MARK: - The new process
 
-    func adoptClients(_ handOver: HandOver, _ process: Process) {
-        for (client, life, bytes) in handOver.clients where client.life == life {
+    func adopt(_ kept: [KeptClient], _ process: Process) {
+        for (client, life, bytes) in kept where client.life == life {
             let state = try? ByteReader.read(bytes) { reader throws(MalformedBytes) in
                 try SessionState(&reader, itemBytesMax: 1 << 20)
             }

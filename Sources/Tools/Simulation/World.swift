@@ -71,6 +71,8 @@ package final class World {
     var gatewayMachines: [SimulatedNode] = []
     /// The machines that members name as seeds at their next start.
     var seeds: [Int]
+    /// The same for gateways; nil: those of the members.
+    var gatewaySeeds: [Int]?
     var processes: [Process] = []
     var connections: [Connection] = []
     private var connectionCounter: UInt32 = 0
@@ -234,6 +236,7 @@ package final class World {
                 finishTurn(process, thread)
             }
         case .restart(let index): start(index)
+        case .startGateway(let machine, let handOver): startGateway(on: machine, after: handOver)
         case .clientInput(let client, let life):
             guard client.life == life, let process = client.process, isRunning(process, kind) else { return }
             note(5, UInt64(client.index), UInt64(life))
@@ -318,7 +321,9 @@ package final class World {
     private func wake(_ process: Process, _ thread: SimulatedThread) {
         thread.wakeAt = nil
         switch thread.role {
-        case .control: if process.gateway == nil { refreshClients(process) }
+        case .control:
+            if let gateway = process.gateway { advanceLifecycle(of: gateway, process) } else { refreshClients(process) }
+            guard process.isAlive else { return }
         case .worker:
             work(process, thread) { plane, turn in
                 plane.advance(&turn)
@@ -380,7 +385,12 @@ package final class World {
     /// Carries out what a turn wants done, and sets the next wake.
     func finishTurn(_ process: Process, _ thread: SimulatedThread) {
         if let gateway = process.gateway {
-            if thread.index == 0 { advance(gateway, process) } else { deliverWorker(process, thread) }
+            if thread.index == 0 {
+                advance(gateway, process)
+            } else {
+                deliverWorker(process, thread)
+                reportPause(process)
+            }
         } else if thread.index == 0 {
             tell(process) { _, _ in }
             if process.control.mayAdvance(to: now(process).instant) {
@@ -409,7 +419,7 @@ package final class World {
     func schedule(_ process: Process, _ thread: SimulatedThread) {
         var next: UInt64
         if thread.index == 0, let gateway = process.gateway {
-            next = process.node.time(of: gateway.follower.nextDeadline)
+            next = process.node.time(of: gateway.nextDeadline(after: process.node.instant(at: time)))
         } else if thread.index == 0 {
             next = process.node.time(of: process.control.nextDeadline)
             if !process.isOpen || process.control.lifecycle.needsPolling { next = min(next, time + 20_000_000) }
@@ -582,6 +592,7 @@ package final class World {
         case .restart(let routes): handOver(routes, process)
         case .finished:
             if process.node.savesOnStop { process.node.keptMemory = process.checkpoint }
+            if process.control.isKeptStoreUnused { process.node.keptMemory = process.savedStore }
             log("\(process.node.name) has finished")
             checkArrivals(process)
             end(process, isOrderly: true)

@@ -13,7 +13,7 @@ struct GatewayRoutes {
     private var lastNumber = Self.ownNumber
 
     // By the peer numbers of the node that is followed.
-    private(set) var nodes: [TopologyUpdate.Node] = []
+    private var nodes: [TopologyUpdate.Node] = []
     private var holders = [PeerNumber](repeating: .none, count: Slice.count)
     private var epochs = [UInt32](repeating: 0, count: Slice.count)
     private var wanted = [PeerNumber](repeating: .none, count: Slice.count)

@@ -4,14 +4,14 @@ import ClusterCore
 struct GatewaySeeds {
     private static let resolveMilliseconds: UInt64 = 1000
 
-    private let names: [HostAndPort]
+    let names: [HostAndPort]
     /// Looked up only. A name that could not be resolved yet has no addresses; one without a result has no entry.
     private var resolved: [HostAndPort: [Endpoint]] = [:]
     private var resolveAt = Instant(nanoseconds: 0)
 
     init(_ names: [HostAndPort]) { self.names = names }
 
-    /// Sorted, so that all gateways with these seeds try them in the same order.
+    /// Sorted, so that the order of a set has no effect.
     var addresses: [Endpoint] { Set(names.flatMap { resolved[$0] ?? [] }).sorted() }
 
     var hasAllResults: Bool { names.allSatisfy { resolved[$0] != nil } }

@@ -5,10 +5,7 @@ package import PeerProtocol
 /// fails or loses its lease.
 ///
 /// It has one connection at a time. An outdated topology costs a hop, because the nodes check every request.
-///
-/// Gateways on different clusters would serve each other stale values. A gateway therefore begins with the cluster of the
-/// lowest seed address that responds, and follows another cluster only when no node of its own responds. It recognizes its
-/// cluster by the ids of the nodes, which every release sends.
+/// `ClusterChoice` decides which nodes it may follow.
 package struct TopologyFollower {
     package enum Effect {
         case resolve(HostAndPort)
@@ -57,13 +54,12 @@ package struct TopologyFollower {
     private static let roundMilliseconds: UInt64 = 100
     /// A gateway is cut off only when it has heard nothing for this long, so it outlasts the hot restart of a single node.
     private static let cutOffMilliseconds: UInt64 = 500
-    /// A gateway that has chosen a cluster looks for a second one at so many of the seed addresses that are not its nodes'.
-    private static let checkedSeedsMax = 2
     /// A delayed update shows too early a cluster time, so the latest of so many counts.
     private static let clockSamplesMax = 8
 
     private let startedAt: Instant
-    private let remembered: [Endpoint]
+    private let rules: ClusterRules
+    private var cluster: ClusterChoice
     private var seeds: GatewaySeeds
     private var routes: GatewayRoutes
     private var state: State
@@ -72,7 +68,6 @@ package struct TopologyFollower {
     private var lastAddress: Endpoint?
     /// Whether the node at `lastAddress` belongs to the cluster.
     private var isCallingMember = false
-    private var hasReportedOtherCluster = false
     /// When a node of the cluster last responded.
     private var heardAt: Instant
     private var clockOrigins: [Int64] = []
@@ -82,26 +77,30 @@ package struct TopologyFollower {
 
     /// - Parameters:
     ///   - clients: where this gateway's clients connect.
-    ///   - remembered: `nodeAddresses` of the previous process, if it had the same seeds.
+    ///   - previous: `knownNodes` of the previous process.
     package init(
         life: Life,
         name: String,
         zone: String,
         clients: Topology.Clients = Topology.Clients(),
         seeds: [HostAndPort],
-        remembered: [Endpoint] = [],
+        previous: KnownNodes = KnownNodes(),
+        rules: ClusterRules = .all,
         now: Instant,
         randomSeed: UInt64
     ) {
-        (self.seeds, self.remembered, startedAt) = (GatewaySeeds(seeds), remembered, now)
+        (self.seeds, self.rules, startedAt) = (GatewaySeeds(seeds), rules, now)
+        cluster = ClusterChoice(seeds: seeds.map(\.description), previous: previous, rules: rules)
         routes = GatewayRoutes(life: life, name: name, zone: zone, clients: clients)
         topology = routes.publish(isCutOff: false)
         (state, heardAt) = (.idle(until: now), now)
         random = Xoshiro256(seed: randomSeed)
     }
 
-    /// The cluster addresses of the nodes in the last update.
-    package var nodeAddresses: [Endpoint] { routes.nodes.isEmpty ? remembered : routes.nodes.map(\.cluster) }
+    /// For the next process.
+    package var knownNodes: KnownNodes {
+        KnownNodes(addresses: cluster.addresses, seeds: seeds.names.map(\.description))
+    }
 
     package var nextDeadline: Instant {
         switch state {
@@ -128,13 +127,15 @@ package struct TopologyFollower {
     /// The node has sent its hello.
     package mutating func connected(to node: NodeID, now: Instant, effects: inout [Effect]) {
         guard case .connecting = state, let lastAddress else { return }
-        isCallingMember = isMember(node, at: lastAddress)
-        if isCallingMember, !routes.nodes.isEmpty { heardAt = now }
+        isCallingMember = cluster.isMember(node, at: lastAddress)
+        if isCallingMember, cluster.hasUpdate { noteResponse(at: now) }
         ask(0, now, &effects)
     }
 
-    /// A worker has received a response, so a late topology does not mean that the gateway is cut off.
-    package mutating func noteResponse(at time: Instant) { heardAt = max(heardAt, time) }
+    /// A node has responded, for example to a worker. A late topology then does not mean that the gateway is cut off.
+    package mutating func noteResponse(at time: Instant) {
+        if rules.gatewaysOutlastLateFeeds { heardAt = max(heardAt, time) }
+    }
 
     package mutating func disconnected(now: Instant, effects: inout [Effect]) {
         if case .idle = state { return }
@@ -143,7 +144,7 @@ package struct TopologyFollower {
 
     package mutating func receive(_ update: TopologyUpdate, now: Instant, effects: inout [Effect]) {
         guard case .asking(let known, _) = state else { return }
-        let isFirstChoice = nodeAddresses.isEmpty
+        let isFirstChoice = cluster.isOpen
         guard update.version != 0, isCallingMember || admit(update, &effects) else {
             if isCallingMember {
                 heardAt = now
@@ -156,36 +157,27 @@ package struct TopologyFollower {
         (isCallingMember, heardAt) = (true, now)
         adjustClock(to: update.clusterMilliseconds, now, &effects)
         guard update.version != known else { return ask(known, now, &effects) }
+        cluster.adopt(update)
         routes.apply(update)
         publish(isCutOff: false, &effects)
         change(to: .following, &effects)
-        guard isFirstChoice, !untried.isEmpty || routes.nodes.count > 1 else {
+        guard isFirstChoice, !untried.isEmpty || update.nodes.count > 1 else {
             state = .pausing(known: update.version, until: now.advanced(byMilliseconds: Self.updateMilliseconds))
             return
         }
-        // All gateways have come to this node. They spread over its cluster.
-        let members = nodeAddresses.shuffled(using: &random)
-        let checked = Array(untried.filter { !members.contains($0) }.prefix(Self.checkedSeedsMax))
-        round = Round(beganAt: now, remaining: ArraySlice(checked + members))
+        round = Round(beganAt: now, remaining: cluster.candidates(afterChoosingBefore: untried, using: &random)[...])
         effects.append(.disconnect)
         tryNext(now, &effects)
     }
 
-    /// Until the first update, only the remembered addresses identify the cluster. Without those, any cluster will do.
-    private func isMember(_ node: NodeID, at address: Endpoint) -> Bool {
-        guard routes.nodes.isEmpty else { return routes.nodes.contains { $0.life.node == node } }
-        return remembered.isEmpty || remembered.contains(address)
-    }
-
-    /// Whether to follow an unknown node: it has joined the cluster, or the cluster is gone.
+    /// Whether to follow an unknown node.
     private mutating func admit(_ update: TopologyUpdate, _ effects: inout [Effect]) -> Bool {
-        if update.nodes.contains(where: { isMember($0.life.node, at: $0.cluster) }) { return true }
         let isGone = condition == .cutOff && round.map { heardAt <= $0.beganAt } ?? true
-        if let lastAddress, isGone || !hasReportedOtherCluster {
-            effects.append(.reportOtherCluster(at: lastAddress, isFollowed: isGone))
+        let decision = cluster.decide(about: update, isClusterGone: isGone)
+        if let lastAddress, decision == .changeCluster || decision == .ignore(isFirst: true) {
+            effects.append(.reportOtherCluster(at: lastAddress, isFollowed: decision == .changeCluster))
         }
-        hasReportedOtherCluster = !isGone
-        return isGone
+        return decision == .follow || decision == .changeCluster
     }
 
     private mutating func ask(_ known: UInt64, _ now: Instant, _ effects: inout [Effect]) {
@@ -195,16 +187,14 @@ package struct TopologyFollower {
 
     private mutating func beginRound(_ now: Instant, _ effects: inout [Effect]) {
         for seed in seeds.takeDue(at: now) { effects.append(.resolve(seed)) }
-        var members = nodeAddresses.shuffled(using: &random)
         let resolvedBy = startedAt.advanced(byMilliseconds: Self.responseMilliseconds)
         // The choice of a cluster must not depend on which name is resolved first.
-        guard !members.isEmpty || seeds.hasAllResults || resolvedBy <= now else {
+        guard !cluster.isOpen || seeds.hasAllResults || resolvedBy <= now else {
             state = .idle(until: resolvedBy)
             return
         }
-        // The node that has just failed comes last.
-        if let last = lastAddress, let index = members.firstIndex(of: last) { members.swapAt(index, members.count - 1) }
-        round = Round(beganAt: now, remaining: ArraySlice(members + seeds.addresses.filter { !members.contains($0) }))
+        let candidates = cluster.candidates(seeds: seeds.addresses, failed: lastAddress, using: &random)
+        round = Round(beganAt: now, remaining: candidates[...])
         tryNext(now, &effects)
     }
 

@@ -1,0 +1,11 @@
+package import ClusterCore
+
+/// What a gateway's hot restart passes on about its cluster.
+package struct KnownNodes: Hashable, Sendable {
+    /// The cluster addresses of the nodes.
+    package var addresses: [Endpoint]
+    /// The seeds that led to them. Release 0.3 passes none.
+    package var seeds: [String]
+
+    package init(addresses: [Endpoint] = [], seeds: [String] = []) { (self.addresses, self.seeds) = (addresses, seeds) }
+}

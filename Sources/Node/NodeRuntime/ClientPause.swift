@@ -1,0 +1,24 @@
+/// Pauses the workers' clients for a hot restart, and tells when all workers have completed their requests.
+struct ClientPause {
+    private let workers: [WorkerPort]
+    /// Tells a worker's report about this pause from one about an earlier pause.
+    private var number = 0
+    private var busyWorkers = 0
+
+    init(_ workers: [WorkerPort]) { self.workers = workers }
+
+    mutating func begin(closesStuck: Bool, _ clients: ClientAcceptor) {
+        clients.assignIdle()
+        (number, busyWorkers) = (number + 1, workers.count)
+        for worker in workers { worker.post(.pauseClients(number: number, closesStuck: closesStuck)) }
+    }
+
+    /// A worker has no request in flight. Returns whether it was the last one.
+    mutating func noteWorker(pausedIn pause: Int) -> Bool {
+        guard pause == number else { return false }
+        busyWorkers -= 1
+        return busyWorkers == 0
+    }
+
+    func end() { for worker in workers { worker.post(.resumeClients) } }
+}

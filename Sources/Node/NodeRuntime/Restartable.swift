@@ -1,0 +1,25 @@
+/// A node or a gateway, as a hot restart sees it.
+package protocol Restartable: AnyObject, Sendable {
+    var shared: SharedState { get }
+
+    /// Nil if the process has ended before it began.
+    func restartFacts() async -> RestartFacts?
+    /// What `restart` would answer.
+    func restartObstacle(keepsStore: Bool, mayLoseItems: Bool) async -> String?
+    /// Begins a hot restart; returns why not. The arguments are those of `ControlPlane.restartObstacle`.
+    func restart(keepsStore: Bool, mayLoseItems: Bool) async -> String?
+    /// After it has ended for a restart: waits for the workers, and returns the client connections. Call it once.
+    func keptConnections() -> [KeptConnection]
+    /// Stops in order, without a drain.
+    func stopByHandOver()
+}
+
+/// What a hot restart has to know about the running process.
+package struct RestartFacts: Sendable {
+    /// Whether it has completed its start.
+    package var isReady: Bool
+    /// Whether the members refuse a node whose cluster-wide settings differ from theirs.
+    package var needsEqualSettings = false
+    /// Whether replicas will take its slices. It then forwards requests for at least 100 ms before it is replaced.
+    package var willHandOff = false
+}

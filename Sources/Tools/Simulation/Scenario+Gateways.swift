@@ -1,0 +1,44 @@
+// Scenarios of gateways: their own restarts, a second cluster, changed seeds and late topologies.
+
+extension Scenario {
+    private static let settled = Step.settle(60_000)
+
+    /// Two more machines, n4 and n5, form a cluster of their own.
+    private static let secondCluster: [Step] = [.addCluster(2), .run(3000)]
+
+    private static func withTwoGateways(_ name: String, _ steps: [Step]) -> Scenario {
+        var scenario = Scenario(name, nodes: 3, steps)
+        scenario.gateways = 2
+        return scenario
+    }
+
+    static let ofGateways: [Scenario] = [
+        withTwoGateways(
+            "hot restarts and stops of gateways",
+            [
+                .beginStrict, .visit(20), .hotRestartGateways, .visit(300), settled, .checkVisits, .restart(1),
+                .hotRestartGateways, .awaitSuccessor(1, 20_000), settled, .stopGateways, settled, .run(300), .endStrict,
+            ]
+        ),
+        withTwoGateways(
+            "gateways restart during a failover",
+            [.powerLoss(2), .run(50), .hotRestartGateways, .run(2000), .start(2), settled, .pause(2), .stopGateways]
+        ),
+        // The partition leaves g1 only a node without a lease, and the other cluster.
+        withTwoGateways(
+            "gateways beside a second cluster",
+            secondCluster + [
+                .setGatewaySeeds([4, 3, 1]), .restartGateways, .run(500), .restartGateways, .run(500),
+                .partition([0], [1, 2]), .run(3000), .heal, settled, .hotRestartGateways, settled,
+            ]
+        ),
+        withTwoGateways(
+            "gateways get the seeds of another cluster",
+            secondCluster + [
+                .setGatewaySeeds([3, 4]), .restartGateways, .run(500), .setGatewaySeeds([0, 1]), .hotRestartGateways,
+                settled, .run(500),
+            ]
+        ),
+        withTwoGateways("late topologies", [.beginStrict, .delayFeeds(4000), .run(500), .endStrict]),
+    ]
+}
