@@ -77,12 +77,7 @@ struct TopologyPublisher: Sendable {
         let takers = peers.filter { !$0.isGone }.compactMap(\.record)
             .filter { $0.lifecycle == .up && $0.isLiving && !$0.isWitness }
         let endpoints = takers.map(\.client).filter { $0.port != 0 }.sorted()
-        let secured = takers.compactMap(\.securedClient).sorted()
-        if endpoints != clients.endpoints || secured != clients.secured {
-            clients.endpoints = endpoints
-            clients.secured = secured
-            clients.changedAt = now.unixSeconds
-        }
+        clients.update(endpoints: endpoints, secured: takers.compactMap(\.securedClient).sorted(), now: now)
         topology = Topology(
             version: topology.version + 1,
             own: topology.own,

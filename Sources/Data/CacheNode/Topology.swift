@@ -39,10 +39,32 @@ package final class Topology: Sendable {
         package var endpoints: [Endpoint] = []
         /// Where they connect by TLS.
         package var secured: [Endpoint] = []
-        /// When the list last changed, in Unix seconds: it hardly falls where a client asks another node.
+        /// When the list last changed, in Unix seconds. Each further change within a second counts as a second.
         package var changedAt: UInt32 = 0
+        /// From this second on, it is the list's version in place of `changedAt`.
+        private var settledAt: UInt32 = 0
+
+        /// How far another node's `changedAt` may be ahead of this one's.
+        private static let leadSecondsMax: UInt32 = 10
 
         package init() {}
+
+        /// Clients adopt only a list with a higher version, and some read it as a signed number of 32 bits. It follows the
+        /// cluster time, so that it also rises from one node or process to the next.
+        func version(at now: Now) -> UInt32 { now.unixSeconds >= settledAt ? max(settledAt, changedAt) : changedAt }
+
+        /// Takes the present lists.
+        ///
+        /// In a burst of changes, a node that has left or restarted may have given out a higher version than this one has
+        /// reached. So the version rises once more when the clock has passed all of those.
+        package mutating func update(endpoints: [Endpoint], secured: [Endpoint], now: Now) {
+            guard endpoints != self.endpoints || secured != self.secured else { return }
+            let last = version(at: now)
+            let isBurst = last == 0 || now.unixSeconds < last + Self.leadSecondsMax
+            (self.endpoints, self.secured) = (endpoints, secured)
+            changedAt = max(last + 1, now.unixSeconds)
+            settledAt = isBurst ? changedAt + Self.leadSecondsMax : changedAt
+        }
     }
 
     /// Rises with every publication.

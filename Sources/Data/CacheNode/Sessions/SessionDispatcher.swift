@@ -401,7 +401,7 @@ struct SessionDispatcher: ~Copyable {
             )
             let isLocal = !listings.coversOtherNodes(in: router.topology)
             session.storage.pointee.state.listing = KeyListing.answer(query, isLocal: isLocal, session)
-        case .configuration: statistics.answerConfiguration(request, session, router.topology.clients)
+        case .configuration: statistics.answerConfiguration(request, session, router.topology.clients, turn.now)
         case .shutdown:
             if case .refused(let error) = ShutdownMode(arguments: request.arguments(in: bytes), enabled: false) {
                 session.write { format.write(error, to: &$0) }

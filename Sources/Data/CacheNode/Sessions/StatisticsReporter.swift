@@ -126,10 +126,11 @@ struct StatisticsReporter {
     }
 
     /// The members that take clients. Old clients ask for them as if they were a value.
-    func answerConfiguration(_ request: Request, _ session: ClientSession, _ clients: Topology.Clients) {
+    func answerConfiguration(_ request: Request, _ session: ClientSession, _ clients: Topology.Clients, _ now: Now) {
         let places = session.isSecured ? clients.secured : clients.endpoints
         let members = places.map { "\($0.address)|\($0.address)|\($0.port)" }.joined(separator: " ")
-        let list = "\(clients.changedAt)\n\(members)"
+        let version = clients.version(at: now)
+        let list = "\(version)\n\(members)"
         session.write { buffer in
             guard request.keyCount > 0 else {
                 ResponseWriter.configuration(list + "\n", to: &buffer)
@@ -142,7 +143,7 @@ struct StatisticsReporter {
                     key: UnsafeRawBufferPointer(start: key.utf8Start, count: key.utf8CodeUnitCount),
                     flags: 0,
                     value: value,
-                    unique: request.style.returns.isEmpty ? nil : UInt64(clients.changedAt),
+                    unique: request.style.returns.isEmpty ? nil : UInt64(version),
                     to: &buffer
                 )
             }
