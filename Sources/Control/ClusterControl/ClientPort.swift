@@ -4,6 +4,9 @@ import ClusterCore
 ///
 /// A former member listens from its start, so that clients see no refusal during a quick restart. Their connections wait
 /// in the kernel until the node can forward requests. If that takes long, a refusal is better: clients then try another node.
+///
+/// A node that starts alone listens from its start too. Its clients have no other node, so it does not call `queue`, and
+/// they wait without a limit. A new node with seeds refuses them until it can answer, because a join may take any time.
 package struct ClientPort: Sendable {
     package enum Action: Hashable, Sendable {
         /// Open the listeners if they are closed, and accept connections.

@@ -66,10 +66,17 @@ package struct RuntimeConfiguration: Sendable {
     /// The cluster version of the data directory.
     package var storedVersion = ClusterVersion.first
 
-    /// Whether the client port listens from the start; see `ClientPort`. A blank node has no clients to keep waiting.
-    package var opensPortFirst: Bool { memory.members != nil }
+    /// Whether the node knows no other, and so will soon answer by itself.
+    var startsAlone: Bool { seeds.isEmpty && (memory.members ?? []).isEmpty }
 
-    package var store: StoreConfiguration { StoreConfiguration(memoryBytes: memoryBytes, itemBytesMax: itemBytesMax) }
+    /// Whether the client port listens from the start; see `ClientPort`.
+    package var opensPortFirst: Bool { startsAlone || memory.members != nil }
+
+    package var store: StoreConfiguration {
+        var store = StoreConfiguration(memoryBytes: memoryBytes, itemBytesMax: itemBytesMax)
+        store.withheldBytes = withheldBytes
+        return store
+    }
 
     /// How gossip travels.
     package enum GossipTransport: Sendable {
