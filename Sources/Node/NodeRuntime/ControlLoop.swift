@@ -74,7 +74,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
         clients.adopt(kept, now: loop.readMonotonicClock())
         guard configuration.opensPortFirst else { return }
         try clients.listen()
-        self.plane.queueClients(now: loop.now.instant)
+        if !configuration.startsAlone { self.plane.queueClients(now: loop.now.instant) }
     }
 
     /// Runs until the node has stopped.
