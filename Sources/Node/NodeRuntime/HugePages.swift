@@ -28,12 +28,13 @@ struct HugePages {
         guard nextLook <= now else { return }
         nextLook = now.advanced(byMilliseconds: Self.lookMilliseconds)
         for index in seenBytes.indices {
-            let bytes = shards.withShard(index) { $0.store.touchedBytes }
+            let (bytes, store) = shards.withShard(index) { ($0.store.touchedBytes, $0.store.configuration) }
             let growth = bytes - seenBytes[index]
             guard growth >= Self.stepBytes else { continue }
             seenBytes[index] = bytes
             let ahead = 2 * min(growth, 8 * Self.stepBytes)
-            queue.async { [arena] in arena.prepare(index, bytes: bytes + ahead) }
+            let limit = (store.memoryBytes - store.withheldBytes) / Self.stepBytes * Self.stepBytes
+            queue.async { [arena] in arena.prepare(index, bytes: min(bytes + ahead, limit)) }
         }
     }
 }

@@ -46,7 +46,9 @@ struct SegmentTable {
     let rows: UnsafeMutablePointer<SegmentRow>
     /// Where the first segment begins.
     let base: UnsafeMutableRawPointer
-    let count: Int
+    /// Segments that may be used, and further ones behind them that may not.
+    private(set) var count: Int
+    private var withheld: Int
     let segmentBytes: Int
     private let shift: UInt64
 
@@ -64,15 +66,17 @@ struct SegmentTable {
         rows: UnsafeMutablePointer<SegmentRow>,
         base: UnsafeMutableRawPointer,
         count: Int,
+        withheld: Int = 0,
         segmentBytes: Int,
         isBlank: Bool = true
     ) {
         self.rows = rows
         self.base = base
-        self.count = count
+        self.count = count - withheld
+        self.withheld = withheld
         self.segmentBytes = segmentBytes
         shift = UInt64(segmentBytes.trailingZeroBitCount &- 2)
-        freeCount = count
+        freeCount = count - withheld
         if isBlank { rows.initialize(repeating: SegmentRow(), count: count) }
     }
 
@@ -85,7 +89,7 @@ struct SegmentTable {
         }
         buffer.appendInteger(firstFree)
         buffer.appendInteger(firstVirgin)
-        buffer.appendInteger(freeCount)
+        buffer.appendInteger(freeCount + withheld)
     }
 
     mutating func restore(from reader: inout ByteReader) throws(MalformedBytes) {
@@ -94,6 +98,10 @@ struct SegmentTable {
         }
         (small, main, tombstones, index) = (try list(), try list(), try list(), try list())
         (firstFree, firstVirgin, freeCount) = (try reader.integer(), try reader.integer(), try reader.integer())
+        let used = max(0, firstVirgin - count)
+        guard used <= withheld else { throw MalformedBytes() }
+        (count, withheld) = (count + used, withheld - used)
+        freeCount -= withheld
     }
 
     /// Rows that have ever been in use are below this.

@@ -136,6 +136,10 @@ public struct Shard: ~Copyable {
             rows: (base + layout.segmentRowsOffset).bindMemory(to: SegmentRow.self, capacity: layout.segmentCount),
             base: base + layout.segmentsOffset,
             count: layout.segmentCount,
+            withheld: min(
+                (configuration.withheldBytes + layout.segmentBytes - 1) / layout.segmentBytes,
+                layout.segmentCount - StoreLayout.segmentsMin
+            ),
             segmentBytes: layout.segmentBytes,
             isBlank: isBlank
         )

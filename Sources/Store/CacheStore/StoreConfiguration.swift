@@ -4,6 +4,9 @@ import ClusterCore
 public struct StoreConfiguration: Sendable, Hashable {
     /// All memory of the shard in bytes: items, index, rows and ghosts. More means fewer evictions.
     public var memoryBytes: Int
+    /// The part of `memoryBytes` that is never touched. Unlike less memory, it leaves the layout and so the checkpoint's
+    /// format as they are. A shard keeps whatever part of it the checkpoint has used already.
+    public var withheldBytes = 0
     /// The largest value in bytes; larger ones are refused. A greater limit lets one store push out more small items.
     public var itemBytesMax: Int
     /// How long a tombstone stays at least, in seconds, unless a cap drops it. More protects copies that were away

@@ -75,6 +75,7 @@ package final class ShardTable: @unchecked Sendable {
         let size = Slice.count / count
         var each = store
         each.memoryBytes = store.memoryBytes / count
+        each.withheldBytes = store.withheldBytes / count
         each.tombstoneBytesMax = store.tombstoneBytesMax / count
         for index in 0..<count {
             (memory + index * Self.strideBytes).bindMemory(to: ShardPlane.self, capacity: 1).initialize(
