@@ -40,8 +40,8 @@ private func started(_ line: String, isRoot: Bool = false, conf: String = "") as
         ),
         ("-l|*", "--listen|0.0.0.0"), ("-t 3|-m=32", "--workers|3|--memory|32M"),
         (
-            "--port=5|--memory-limit|128|--conn-limit=9|--threads=1",
-            "--listen|:5|--memory|128M|--max-connections|9|--workers|1"
+            "--port=5|--memory-limit|100|--conn-limit=9|--threads=1",
+            "--listen|:5|--memory|100M|--max-connections|9|--workers|1"
         ),
         ("-p|11211|-u|memcached|-m|64|-c|1024|-l|127.0.0.1,::1", "--listen|127.0.0.1,::1"),
         ("-s|/s|-a|0770|-p|5", "--unix-socket|/s|--unix-mode|770|--listen|none"),
@@ -111,6 +111,24 @@ private func started(_ line: String, isRoot: Bool = false, conf: String = "") as
         #expect(await run("serve \(options)", context) == 0)
         #expect(recorder.started?.dataDirectory == wanted)
         #expect(recorder.complaints.contains("SIGUSR1 does not stop") == (wanted != "/v/m.henge"))
+    }
+
+    @Test(arguments: [
+        ("-m 128", "2 8 48"), ("-m 128 -t 4", "4 8 48"), ("-m 512", "8 32 17"),
+        ("-m 512 --buffer-memory 64M", "8 64 49"),
+        ("-m 1024", "16 64 0"), ("-m 64", "32 64 0"), ("-m 128 --seeds a", "2 8 64"),
+        ("-m 128 --seeds a -I 64m", "2 8 48"), ("--memory 128M", "32 64 0"),
+    ])
+    func `only -m shrinks the workers, the buffers and the store's share`(
+        _ options: String,
+        _ wanted: String
+    ) async throws {
+        let recorder = Recorder()
+        var context = recorder.context()
+        context.host.processors = 32
+        #expect(await run("serve \(options)", context) == 0)
+        let settings = try #require(recorder.started)
+        #expect("\(settings.workers) \(settings.bufferBytes >> 20) \(settings.withheldBytes >> 20)" == wanted)
     }
 
     @Test func `ignored options are named once`() async {

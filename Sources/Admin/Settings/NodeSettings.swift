@@ -107,6 +107,8 @@ package struct NodeSettings: Hashable, Sendable {
 
     /// Memory for items, their index included, in bytes. At least `memoryBytesMin`, at most `memoryBytesAvailable`.
     package var memoryBytes = 64 << 20
+    /// The part of `memoryBytes` that the store leaves to the rest of the process; see `MemoryAllowance`.
+    package var withheldBytes = 0
     /// What the host has; see `HostFacts`.
     package let memoryBytesAvailable: Int
     package let memoryBytesUnthrottled: Int
@@ -223,7 +225,7 @@ package struct NodeSettings: Hashable, Sendable {
         settings.unixSocket = nil
         settings.usersFile = nil
         settings.workers = 1
-        settings.memoryBytes = Self.memoryBytesMin
+        (settings.memoryBytes, settings.withheldBytes) = (Self.memoryBytesMin, 0)
         settings.itemBytesMax = 1 << 20
         return settings
     }

@@ -65,7 +65,7 @@ package struct SettingsLayers: Sendable {
     /// Whether this process can create files in a directory.
     package var isWritable: @Sendable (_ directory: String) -> Bool = { _ in false }
     /// Whether another process had the default cluster or admin port when the node started.
-    fileprivate var areDefaultPortsTaken = false
+    fileprivate(set) var areDefaultPortsTaken = false
 
     package init(host: HostFacts) {
         self.host = host
@@ -136,17 +136,7 @@ package struct SettingsLayers: Sendable {
                 "unlike in memcached, --unix-socket leaves the TCP port open; --listen none closes it"
             )
         }
-        if resolved.origins["data-dir"] == nil {
-            resolved.settings.dataDirectory = host.dataDirectory(forNode: resolved.settings.name)
-        }
-        let hasMoved = (memcachedFile != nil || !memcachedArguments.isEmpty) && resolved.avoidCollisions()
-        resolved.followMemoryFile()
-        if resolved.origins["admin.socket"] == nil, !isGateway {
-            var host = host
-            // The instances of one unit file may share it.
-            if hasMoved { host.runtimeDirectory = nil }
-            resolved.settings.adminSocket = host.adminSocket(dataDirectory: resolved.settings.dataDirectory)
-        }
+        resolved.deriveDefaults()
         for setting in SettingsTable.all
         where isGateway && !SettingsTable.gateway.contains(where: { $0.key == setting.key }) {
             guard let origin = resolved.origins[setting.key] else { continue }
@@ -154,9 +144,6 @@ package struct SettingsLayers: Sendable {
         }
         return (resolved, faults + resolved.settings.faults)
     }
-
-    /// Whether a node has started with that data directory.
-    fileprivate func hasNode(in directory: String) -> Bool { hasFile(directory + "/node.json") }
 
     /// A relative path to a file is relative to the working directory if the file is there, and else to the settings file.
     private func located(_ value: SettingValue, of setting: Setting) -> SettingValue {
@@ -310,51 +297,11 @@ package struct ResolvedSettings: Sendable {
         origins["client.listen"] = .flag("-p")
     }
 
-    /// Replaces the defaults with which the node would not start. Returns whether it has replaced all of them.
-    fileprivate mutating func avoidCollisions() -> Bool {
-        let spare = InstanceDefaults(settings, host: layers.host) { origins[$0] == nil }
-        let colliding = spare.ports.filter { settings.hasClients(at: $0.usual) }
-        let hasDefaultDirectory = origins["data-dir"] == nil
-        // A node that alternated between two directories could load an outdated store.
-        let mustStay = hasDefaultDirectory && settings.savesOnStop && layers.hasNode(in: spare.dataDirectory)
-        let movesAll = settings.isStandalone && (!colliding.isEmpty || layers.areDefaultPortsTaken || mustStay)
-        let origin = SettingOrigin.derived(from: "the client address")
-        for (key, _, port) in movesAll ? spare.ports : colliding {
-            if key == "admin.listen" { settings.adminListen.port = port } else { settings.clusterListen.port = port }
-            origins[key] = origin
-        }
-        if movesAll, hasDefaultDirectory {
-            (settings.dataDirectory, origins["data-dir"]) = (spare.dataDirectory, origin)
-        }
-        if settings.isStandalone, !movesAll { spareDefaults = spare }
-        return movesAll
-    }
-
-    /// Puts the data directory of a new node beside the file of `-e`, whose volume may be all that outlasts the process.
-    fileprivate mutating func followMemoryFile() {
-        guard let file = memoryFile else { return }
-        let directory = file + ".henge"
-        guard let obstacle = obstacle(toDataDirectory: directory) else {
-            (settings.dataDirectory, origins["data-dir"]) = (directory, .derived(from: "-e"))
-            return
-        }
-        notes.append(
-            "-e: the items are saved in the data directory, and SIGUSR1 does not stop the node, because \(obstacle)"
-        )
-    }
-
-    private func obstacle(toDataDirectory directory: String) -> String? {
-        // The container image always sets the variable, so it does not show a choice.
-        switch origins["data-dir"] {
-        case .flag, .file: return "data-dir is set"
-        case .builtIn, .environment, .derived, nil: break
-        }
-        if layers.hasNode(in: directory) { return nil }
-        if layers.hasNode(in: settings.dataDirectory) { return "\(settings.dataDirectory) has a node already" }
-        let parent = directory.lastIndex(of: "/").map { String(directory[...$0]) } ?? "."
-        guard layers.isWritable(parent) else { return "\(parent) is not writable" }
-        let socket = origins["admin.socket"] == nil ? "\(directory)/\(NodeSettings.adminSocketName)" : ""
-        return socket.utf8.count > NodeSettings.socketPathBytesMax ? "\(socket) is too long for a socket path" : nil
+    /// Sets the defaults that depend on other settings.
+    fileprivate mutating func deriveDefaults() {
+        let defaults = DerivedDefaults(settings, origins: origins, memoryFile: memoryFile, layers: layers)
+        (settings, origins, spareDefaults) = (defaults.settings, defaults.origins, defaults.spare)
+        notes += defaults.notes
     }
 
     /// Each setting with its value in `settings`, which may have changed since, as the file writes it; and its origin.

@@ -41,6 +41,8 @@ package struct RuntimeConfiguration: Sendable {
     package var workers: Int
     package var shards: Int
     package var memoryBytes: Int
+    /// See `StoreConfiguration`.
+    package var withheldBytes = 0
     package var itemBytesMax: Int
     /// What holds at first.
     package var live: LiveSettings

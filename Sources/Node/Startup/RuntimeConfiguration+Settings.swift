@@ -61,7 +61,7 @@ extension RuntimeConfiguration {
             admin: shown(admin, advertised),
             configurationHash: KeyHash.hash(Array(membership.settings.utf8)),
             protocolVersion: Frame.version,
-            memoryBytes: settings.isWitness ? 0 : UInt64(settings.memoryBytes),
+            memoryBytes: settings.isWitness ? 0 : UInt64(settings.memoryBytes - settings.withheldBytes),
             sawThree: identity.sawThree
         )
         var random = SystemRandomNumberGenerator()
@@ -93,6 +93,7 @@ extension RuntimeConfiguration {
             gossip: settings.gossip == .tcp ? .tcp : .udp,
             keyRing: keyRing
         )
+        configuration.withheldBytes = settings.withheldBytes
         configuration.backlog = settings.backlog
         configuration.prefixSeparator = String(Unicode.Scalar(settings.prefixSeparator))
         configuration.memory = identity.memory

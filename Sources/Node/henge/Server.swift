@@ -74,6 +74,12 @@ enum Server {
                 metadata: ["setting": "\(key) = \(value)", "origin": "\(origin)"]
             )
         }
+        if settings.withheldBytes > 0 {
+            logger.notice(
+                "the store uses less than -m, so that the process fits into 1.2 times -m; --memory does not do that",
+                metadata: ["store": "\((settings.memoryBytes - settings.withheldBytes) >> 20)MiB"]
+            )
+        }
         let pidFile = resolved.pidFile.map { PidFile(writing: $0, logger: logger) }
         defer { pidFile?.remove() }
         let gate = AdminGate(

@@ -1,0 +1,101 @@
+"""Charts for memcached limit a container to 1.2 times `-m`. Only an optimized program is small enough."""
+
+from __future__ import annotations
+
+import contextlib
+import pathlib
+
+import support
+from harness import large_reads
+from harness.flood import flood
+from harness.full_cache import FullCache, Values
+from harness.generator import Generator
+from harness.memory_watch import MIB, MemoryWatch
+from harness.nodes import Cluster, Node
+from support import ClusterTest, reports
+from test_upgrade import MixedTest, RollingCluster
+from test_users import Talk
+
+
+class MemcachedCluster(Cluster):
+    """Has `-m` in place of `--memory`, and the default number of workers."""
+
+    def command(self, node: Node) -> list[str]:
+        command = super().command(node)
+        for flag in ("--memory", "--workers"):
+            del command[command.index(flag) : command.index(flag) + 2]
+        return [*command, "-m", self.memory]
+
+
+@support.quiet
+class MemoryOptionTest(ClusterTest):
+    def check(self, megabytes: int, *arguments: str) -> None:
+        memory, generator = megabytes * MIB, Generator(pathlib.Path(support.henge).parent)
+        with MemcachedCluster(support.henge, 1, seeds=False, memory=str(megabytes), arguments=arguments) as cluster:
+            cluster.start_all()
+            cluster.wait_ready()
+            with MemoryWatch(cluster.process_ids).running() as watch:
+                FullCache(generator, memory, seed=support.seed, values=Values.of(300)).fill(cluster.clients(), 1.3)
+                small = ("--connections", 900, "--depth", 16, "--get-share", 0.5, "--seconds", 2, "--key-size", 24)
+                generator.start("closed", [cluster.nodes[0].client_address], *small).result()
+                reads = large_reads.LargeReads(large_reads.MANY_UNREAD, cluster.nodes[0].client, memory)
+                with reads.sent(), flood(generator, cluster.clients(), memory, seconds=3, seed=support.seed) as flooded:
+                    pass
+            self.assertGreater(flooded.stored, 0, flooded.reasons)
+            reports.append(f"-m {megabytes} {' '.join(arguments)}: peak {watch.peak_bytes / MIB:.1f} MiB")
+            self.assertLessEqual(watch.peak_bytes, 1.2 * memory)
+            self.assertGreater(watch.peak_bytes, 0.9 * memory, "the store is not full")
+
+            with watch.running():
+                large = ("--connections", 900, "--depth", 4, "--get-share", 0.5, "--seconds", 2, "--key-size", 22)
+                sizes = ("--keys", 1000, "--value-size", "1000..100000")
+                generator.start("closed", [cluster.nodes[0].client_address], *large, *sizes).result()
+            status = pathlib.Path(f"/proc/{cluster.process_ids()['n1']}/status").read_text()
+            file_bytes = int(status.partition("RssFile:")[2].split()[0]) << 10
+            reports.append(f"with 900 clients of large values: {watch.peak_bytes / MIB:.1f} MiB")
+            self.assertLessEqual(watch.peak_bytes - file_bytes, 1.2 * memory, "without pages that the kernel can drop")
+
+    @support.long
+    def test_a_full_node_under_load_stays_within_1_2_times_m(self) -> None:
+        for megabytes, *arguments in ((128,), (128, "-t", "4"), (256, "-t", "4"), (512, "-t", "8")):
+            with self.subTest(megabytes=megabytes, arguments=arguments):
+                self.check(megabytes, *arguments)
+
+
+class RollingMemcachedCluster(MemcachedCluster, RollingCluster):
+    pass
+
+
+class MemoryOptionUpgradeTest(MixedTest):
+    def make(self, count: int, **options) -> RollingCluster:
+        self.nodes = RollingMemcachedCluster(support.henge, count, **options)
+        return self.nodes
+
+    @support.long
+    def test_a_full_store_passes_between_the_releases_whole(self) -> None:
+        cluster = self.cluster(1, start=False, memory="128", arguments=("--save-on-stop",))
+        keys = [f"key:{number}" for number in range(1600)]
+
+        def fill() -> None:
+            with contextlib.closing(Talk(cluster.nodes[0].client)) as talk:
+                self.assertEqual({talk.set(key, "x" * 100_000) for key in keys}, {"STORED"})
+
+        def present() -> int:
+            with contextlib.closing(Talk(cluster.nodes[0].client)) as talk:
+                return sum(talk.ask(f"mg {key}") == "HD" for key in keys)
+
+        cluster.install("n1", self.old)
+        self.start("n1")
+        self.hot_restart("n1", self.new)
+        fill()
+        smaller = present()
+        self.hot_restart("n1", self.old)
+        self.assertEqual(present(), smaller)
+        fill()
+        whole = present()
+        self.assertGreater(whole, smaller)
+        self.hot_restart("n1", self.new)
+        self.assertEqual(present(), whole)
+        self.hot_restart("n1", self.old)
+        self.restart("n1", self.new)
+        self.assertEqual(present(), whole)
