@@ -94,6 +94,8 @@ package struct CommandContext: Sendable {
     var lockingFile: @Sendable (_ path: String, _ body: () throws -> Void) throws -> Void = { try $1() }
     /// Reads all that a node with these settings would read before it starts, and throws what is wrong.
     package var checkStart: @Sendable (ResolvedSettings) throws(CommandError) -> Void = { _ in }
+    /// The settings with the defaults that a start chooses on this machine, for another user or a second instance.
+    package var predictStart: @Sendable (ResolvedSettings) throws -> ResolvedSettings = { $0 }
     /// The admin sockets of this machine where a node answers to this user.
     package var adminSockets: @Sendable () -> [String] = { [] }
     /// The terminal, for commands that draw on it; nil where there is none.

@@ -100,7 +100,12 @@ struct Config: ParsableCommand {
                 }
                 return .done
             }
-            let resolved = try flags.parsed(in: context).resolve(in: context)
+            var resolved = try flags.parsed(in: context).resolve(in: context)
+            do {
+                resolved = try context.predictStart(resolved)
+            } catch {
+                context.complain("henge: warning: \(error)\n")
+            }
             for warning in resolved.warnings { context.complain("henge: warning: \(warning)\n") }
             context.output(resolved.printed())
             return .done

@@ -1,4 +1,5 @@
 import ClusterCore
+import Glibc
 import HengeCommands
 import Reactor
 package import Settings
@@ -34,5 +35,22 @@ package struct DefaultPorts {
         let isSecond =
             !ports.isEmpty && ports.allSatisfy { port in running.contains { $0.hasSuffix(":\(port.derived)") } }
         resolved = isSecond ? try given.asSecondInstance() : given
+    }
+
+    /// What a start would choose, or has chosen. It binds nothing, which would mislead an instance that is starting.
+    init(predicting given: ResolvedSettings, listening: Set<UInt16>) throws(SettingsError) {
+        let (ports, settings) = (given.spareDefaults?.ports ?? [], given.settings)
+        let isRunning =
+            (settings.clientListen + settings.tlsListen).first.map { listening.contains($0.port) }
+            ?? settings.unixSocket.map { access($0, F_OK) == 0 } ?? false
+        let isSecond = ports.contains { listening.contains(isRunning ? $0.derived : $0.usual.port) }
+        resolved = isSecond ? try given.asSecondInstance() : given
+    }
+
+    /// The TCP ports at which anybody listens; see proc_net(5).
+    static func listeningPorts() -> Set<UInt16> {
+        let tables = ["tcp", "tcp6"].flatMap { (try? WholeFile.read("/proc/self/net/\($0)")) ?? [] }
+        let rows = String(decoding: tables, as: UTF8.self).split(separator: "\n").map { $0.split(separator: " ") }
+        return Set(rows.filter { $0.count > 3 && $0[3] == "0A" }.compactMap { UInt16($0[1].suffix(4), radix: 16) })
     }
 }

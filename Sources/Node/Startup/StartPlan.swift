@@ -68,6 +68,12 @@ package struct StartPlan {
         return ["unix:" + directory + settings.adminSocket, port]
     }
 
+    /// `henge config print`: the settings of a start, or of the node that runs with them. It drops root's privileges too.
+    package static func predict(_ given: ResolvedSettings) throws -> ResolvedSettings {
+        let resolved = try UserSwitch(given, createsHome: false).resolved
+        return try DefaultPorts(predicting: resolved, listening: DefaultPorts.listeningPorts()).resolved
+    }
+
     /// `henge config check`: beside a node that may be running, and perhaps as another user.
     package static func check(_ resolved: ResolvedSettings) throws(CommandError) {
         let given = resolved.settings

@@ -16,7 +16,7 @@ package struct UserSwitch {
     package private(set) var variables: [String: String?] = [:]
 
     /// Drops the privileges for good, if the settings name a user other than root.
-    package init(_ given: ResolvedSettings) throws {
+    package init(_ given: ResolvedSettings, createsHome: Bool = true) throws {
         resolved = given
         guard let name = given.user else { return }
         guard let entry = getpwnam(name)?.pointee else {
@@ -48,7 +48,9 @@ package struct UserSwitch {
         var corrected = environment
         for (variable, value) in variables { corrected[variable] = value }
         resolved = try given.resolved(on: .current(environment: corrected))
-        if resolved.settings.dataDirectory.hasPrefix(spareHome + "/") { try Self.createPrivately(spareHome) }
+        if createsHome, resolved.settings.dataDirectory.hasPrefix(spareHome + "/") {
+            try Self.createPrivately(spareHome)
+        }
     }
 
     private static func isOwnDirectory(_ path: String) -> Bool {
