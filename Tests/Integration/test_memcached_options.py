@@ -66,6 +66,10 @@ class MemcachedOptionsTest(ClusterTest):
             self.fail(f"{error}\n{self.log.read_text()}")
         return talk
 
+    def printed(self, *arguments: str, **options: Any) -> str:
+        command = [self.program, "config", "print", *arguments]
+        return subprocess.check_output(command, stderr=subprocess.STDOUT, text=True, timeout=30, **options)
+
     def restart(self, socket: str) -> None:
         command = [self.program, "restart", "--timeout", "60s", "-n", f"unix:{socket}"]
         done = subprocess.run(command, capture_output=True, text=True, timeout=90)
@@ -92,6 +96,7 @@ class MemcachedOptionsTest(ClusterTest):
         talk = self.talk(11211)
         self.assertEqual(talk.set("key", "value"), "STORED")
         self.assert_unprivileged(process)
+        self.assertIn(f'data-dir = "/var/tmp/henge-{NOBODY}/', self.printed("-u", "nobody", env=variables))
         self.assertEqual({(path.stat().st_uid, path.stat().st_gid) for path in spare.rglob("*")}, {(NOBODY, NOBODY)})
         self.restart(str(next(spare.glob(f"henge-{NOBODY}/**/admin.sock"))))
         self.assertEqual(talk.get("key"), "value")
@@ -128,12 +133,27 @@ class MemcachedOptionsTest(ClusterTest):
         for port in (21212, 31212, 21311, 31311):
             Talk(("127.0.0.1", port)).close()
             self.assertIn(f":{port}", self.log.read_text())
+        self.assertRegex(self.printed("-p", "11311"), 'data-dir = ".*@11311"')
+        self.assertRegex(self.printed("-p", "11411"), 'data-dir = ".*@11411"')
         for process in (first, second):
             process.kill()
             process.wait()
         self.start("-p", 11311)
         self.talk(11311)
         self.assertEqual(nodes.http_get(("127.0.0.1", 11213), "/version")[0], 200)
+        self.assertNotRegex(self.printed("-p", "11311"), 'data-dir = ".*@')
+
+    def test_a_first_start_listens_before_it_is_ready_unless_it_has_seeds(self) -> None:
+        self.start("-p", 11211)
+        self.start("-p", 11311, "--seeds", "127.0.0.1:9", "--cluster", "127.0.0.1:11312", "--admin", "127.0.0.1:11313",
+                   "--name", "joining")
+        deadline = time.monotonic() + 30
+        for port in (11213, 11313):
+            nodes.poll("the admin port", deadline, lambda port=port: nodes.http_get(("127.0.0.1", port), "/version"))
+        talk = Talk(("127.0.0.1", 11211))
+        self.addCleanup(talk.close)
+        self.assertEqual(talk.set("key", "value"), "STORED")
+        self.assertRaises(ConnectionRefusedError, Talk, ("127.0.0.1", 11311))
 
     def test_sigusr1_saves_the_items_in_the_volume_of_the_memory_file(self) -> None:
         file = self.folder("volume") / "memory"

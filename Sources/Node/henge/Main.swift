@@ -33,6 +33,7 @@ enum Main {
         var context = CommandContext.process(version: Release.version, start: start)
         context.commit = Release.commit
         context.checkStart = { resolved throws(CommandError) in try StartPlan.check(resolved) }
+        context.predictStart = { try StartPlan.predict($0) }
         context.protocolVersions = Int(Frame.oldestVersion)...Int(Frame.version)
         if let flags { exit(await HengeProgram.serve(flags, in: context)) }
         exit(await HengeProgram.run(arguments, in: context))
