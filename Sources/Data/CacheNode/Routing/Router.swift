@@ -389,8 +389,8 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             windows.occupy(request.transferBytes, of: primary)
         }
         if !isForwarded, frame.isCarriedOutOnce {
-            // The answer needs the key at most; only a read is asked for again where this node loses the slice meanwhile.
-            let bare = RequestFrame(id: 0, epoch: 0, verb: frame.verb, key: frame.key)
+            // Only a read is asked for again where this node loses the slice meanwhile, so the value is not needed.
+            let bare = RequestFrame(id: 0, epoch: 0, verb: frame.verb, exptime: frame.exptime, key: frame.key)
             return requests.insert(request, frame: bare, attachment: suspension.attachment)
         }
         return requests.insert(request, frame: frame, attachment: suspension.attachment)
