@@ -157,8 +157,8 @@ let package = Package(
         shell(
             "Node/NodeRuntime",
             [
-                "Accounts", "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "Membership", "PeerProtocol",
-                "Raft", "Reactor", "Sealing", "TLS", deque,
+                "Accounts", "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "Membership",
+                "MemcacheProtocol", "PeerProtocol", "Raft", "Reactor", "Sealing", "TLS", deque,
             ]
         ),
         shell("Node/SystemdSupport", ["CSystemd", logging]),

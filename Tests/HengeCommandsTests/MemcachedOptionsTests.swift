@@ -46,7 +46,7 @@ private func started(_ line: String, isRoot: Bool = false, conf: String = "") as
         ("-p|11211|-u|memcached|-m|64|-c|1024|-l|127.0.0.1,::1", "--listen|127.0.0.1,::1"),
         ("-s|/s|-a|0770|-p|5", "--unix-socket|/s|--unix-mode|770|--listen|none"),
         ("-p|0|--unix-socket|/s", "--unix-socket|/s|--listen|none"),
-        ("-FX|-b|5", "--disable-flush-all|--listings|none|--backlog|5"),
+        ("-FWX|-b|5", "--disable-flush-all|--disable-watch|--listings|none|--backlog|5"),
         ("-rkL|-vvv|-D/", "--log-level|trace|--prefix-separator|/"),
         ("-e|/tmp/memory", "--save-on-stop"), ("-o|modern,idle_timeout=9|-o hashpower=20", "--idle-timeout|9"),
         (

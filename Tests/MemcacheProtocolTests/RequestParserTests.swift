@@ -20,7 +20,7 @@ private func spaces(_ count: Int) -> String { String(repeating: " ", count: coun
         }
         let errors: [ErrorReply] = [
             .unknownCommand, .badCommandLine, .badDataChunk, .invalidDelta, .invalidExptime, .memoryLimitTooSmall,
-            .memoryLimitInBytes, .watchNotAllowed, .tooManyFlags, .invalidFlag, .duplicateFlag, .undecodableKey,
+            .memoryLimitInBytes, .tooManyFlags, .invalidFlag, .duplicateFlag, .undecodableKey,
             .badToken, .invalidInitial, .invalidMetaDelta, .invalidOrDuplicateFlag, .invalidSetMode,
             .invalidArithmeticMode, .opaqueTooLong,
         ]

@@ -61,7 +61,7 @@ private let others: [(key: String, text: String, toml: String)] = [
     ("admin.metrics-listen", "10.0.0.7:9100", "\"10.0.0.7:9100\""), ("admin.insecure", "true", "true"),
     ("client.backlog", "77", "77"), ("client.listings", "node", "\"node\""), ("cluster.cas-bits", "32", "32"),
     ("client.disable-flush-all", "true", "true"), ("admin.hide-keys", "true", "true"),
-    ("admin.prefix-separator", "/", "\"/\""),
+    ("admin.prefix-separator", "/", "\"/\""), ("client.disable-watch", "true", "true"),
     ("admin.tls-certificate", "a.pem", "\"a.pem\""), ("admin.tls-key", "b.pem", "\"b.pem\""),
 ]
 
@@ -95,7 +95,7 @@ private func expectOthers(_ settings: NodeSettings) {
     #expect(settings.adminSocket == "/run/a.sock" && settings.tokensFile == "/etc/tokens")
     #expect(settings.metricsListen?.description == "10.0.0.7:9100")
     #expect(settings.backlog == 77 && settings.listings == .node && settings.casBits == .short)
-    #expect(settings.disablesFlush && settings.hidesKeys)
+    #expect(settings.disablesFlush && settings.disablesWatch && settings.hidesKeys)
     #expect(settings.logLevel == .debug)
 }
 

@@ -50,6 +50,7 @@ struct GatewayCommand: ContextCommand {
     @Option(help: help("client.write-timeout", "TIME")) var writeTimeout: String?
     @Option(help: help("client.backlog", "N")) var backlog: String?
     @Flag(help: ArgumentHelp("refuse flush_all from this gateway's clients")) var disableFlushAll = false
+    @Flag(help: help("client.disable-watch", "")) var disableWatch = false
     @Option(help: ArgumentHelp("cluster addresses of some nodes (default port 11212)", valueName: "ADDR,…")) var seeds:
         [String] = []
     @Option(help: ArgumentHelp("cluster name, as on the nodes", valueName: "NAME")) var clusterName: String?
@@ -109,7 +110,7 @@ struct GatewayCommand: ContextCommand {
             ("admin.listen", admin), ("admin.socket", adminSocket), ("admin.tokens-file", tokensFile),
             ("admin.tls-certificate", adminTlsCertificate), ("admin.tls-key", adminTlsKey),
             ("admin.metrics-listen", metricsListen), ("admin.insecure", adminInsecure ? "true" : nil),
-            ("log.level", logLevel),
+            ("log.level", logLevel), ("client.disable-watch", disableWatch ? "true" : nil),
         ]
         var flags = NodeFlags()
         (flags.isGateway, flags.file) = (true, config)

@@ -33,6 +33,7 @@ struct SettingsFlags: ParsableArguments {
     @Option(name: .long, help: help("client.backlog", "N")) var backlog: String?
     @Option(name: .long, help: help("client.listings", "SCOPE")) var listings: String?
     @Flag(name: .long, help: help("client.disable-flush-all", "")) var disableFlushAll = false
+    @Flag(name: .long, help: help("client.disable-watch", "")) var disableWatch = false
     @Option(name: .customLong("cluster-name"), help: help("cluster.name", "NAME")) var clusterName: String?
     @Option(name: .customLong("cluster-key-file"), help: help("cluster.key-file", "FILE"), completion: .file())
     var clusterKeyFile: String?
@@ -130,6 +131,7 @@ struct SettingsFlags: ParsableArguments {
         add("client.backlog", "--backlog", backlog)
         add("client.listings", "--listings", listings)
         add("client.disable-flush-all", "--disable-flush-all", disableFlushAll ? "true" : nil)
+        add("client.disable-watch", "--disable-watch", disableWatch ? "true" : nil)
         add("cluster.name", "--cluster-name", clusterName)
         add("cluster.key-file", "--cluster-key-file", clusterKeyFile)
         add("cluster.gateways-file", "--gateways-file", gatewaysFile)

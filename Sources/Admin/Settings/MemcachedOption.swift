@@ -56,7 +56,7 @@ struct MemcachedOption: Sendable {
         .init("-k", "--lock-memory", .ignored),
         .init("-L", "--enable-largepages", .ignored),
         .init("-C", "--disable-cas", .ignored),
-        .init("-W", "--disable-watch", .ignored),
+        .init("-W", "--disable-watch", .special),
         .init("-A", "--enable-shutdown", .ignored),
         .init("-i", "--license", .ignored),
         .init("-M", "--disable-evictions", .refused("Henge always evicts items when its memory is full")),

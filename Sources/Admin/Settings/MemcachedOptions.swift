@@ -159,6 +159,7 @@ package struct MemcachedOptions: Sendable {
         if let size = given["-m"]?.last { set("store.memory", "-m", Double(size) == nil ? size : size + "MiB") }
         if let count = given["-v"]?.count { set("log.level", "-v", count == 1 ? "debug" : "trace") }
         if given["-F"] != nil { set("client.disable-flush-all", "-F", "true") }
+        if given["-W"] != nil { set("client.disable-watch", "-W", "true") }
         if given["-X"] != nil { set("client.listings", "-X", "none") }
         if memoryFile != nil { set("store.save-on-stop", "-e", "true") }
         if let port = given["-U"]?.last, port != "0" {

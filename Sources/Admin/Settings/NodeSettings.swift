@@ -135,6 +135,7 @@ package struct NodeSettings: Hashable, Sendable {
     package var backlog = 1024
     package var listings = ListingScope.cluster
     package var disablesFlush = false
+    package var disablesWatch = false
     package var casBits = CASBits.long
     /// Whether callers on loopback need a token to see cache keys at the admin port.
     package var hidesKeys = false

@@ -248,7 +248,7 @@ package enum SettingsTable {
             .choice,
             help: """
                 which keys 'lru_crawler metadump', 'lru_crawler mgdump' and 'stats cachedump' list: cluster (all), node \
-                (those of which this node is the primary) or none (listings are refused)
+                (those of which this node is the primary) or none (listings and watch are refused)
                 """,
             show: { quoted($0.listings.rawValue) },
             apply: { value, settings throws(SettingsError) in settings.listings = try value.asChoice(ListingScope.self)
@@ -261,6 +261,14 @@ package enum SettingsTable {
             help: "refuse flush_all from this node's clients; 'henge flush' still works",
             show: { String($0.disablesFlush) },
             apply: { value, settings throws(SettingsError) in settings.disablesFlush = try value.asBoolean() }
+        ),
+        Setting(
+            "client.disable-watch",
+            "--disable-watch",
+            .boolean,
+            help: "refuse the watch command, which shows a client the keys that other clients use",
+            show: { String($0.disablesWatch) },
+            apply: { value, settings throws(SettingsError) in settings.disablesWatch = try value.asBoolean() }
         ),
     ]
 

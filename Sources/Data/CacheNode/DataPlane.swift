@@ -1,6 +1,7 @@
 package import Accounts
 import CacheStore
 package import ClusterCore
+package import MemcacheProtocol
 package import PeerProtocol
 
 // A worker's part of the node, in three layers. Each names only the types of those after it:
@@ -87,6 +88,7 @@ package struct DataPlane: ~Copyable {
     package mutating func close(_ session: ClientSession) {
         session.isGone = true
         sessions.responder.budget.close(session)
+        sessions.watchers.remove(session)
     }
 
     /// Whether the shell should read little at a time from clients, since it has to keep what is not consumed.
@@ -169,6 +171,7 @@ package struct DataPlane: ~Copyable {
     package mutating func restoreSession(_ state: SessionState, token: Int) -> ClientSession {
         let session = ClientSession(token: token, state: state)
         sessions.responder.assignAccount(to: session)
+        if session.isWatching, sessions.addWatcher(session, state.watched) != nil { session.isClosing = true }
         return session
     }
 
@@ -180,7 +183,9 @@ package struct DataPlane: ~Copyable {
 
     /// Whether a client may stay by the users file as it is now; who has not logged in begins anew.
     package mutating func mayStay(_ session: ClientSession) -> Bool {
-        sessions.authenticator.mayStay(session, &sessions.responder)
+        if sessions.authenticator.mayStay(session, &sessions.responder) { return true }
+        sessions.watchers.remove(session)
+        return false
     }
 
     package var hasErrands: Bool { sessions.authenticator.hasErrands }
@@ -200,6 +205,23 @@ package struct DataPlane: ~Copyable {
     package mutating func finishRefresh(_ id: UInt64, isDone: Bool) {
         sessions.authenticator.finishRefresh(id, isDone: isDone, &sessions.responder.scheduler)
     }
+
+    // MARK: - Watchers
+
+    /// Without it, `watch` is refused.
+    package var watchExchange: (any WatchExchange)? {
+        get { sessions.watchers.exchange }
+        set { sessions.watchers.exchange = newValue }
+    }
+
+    /// Records requests of these topics from now on: those of `WatchQueues.topics`.
+    package mutating func record(_ topics: WatchTopics) { sessions.responder.recorder.follow(topics) }
+
+    /// Publishes the recorded requests, and writes to this worker's watchers. Call it each turn while there are topics.
+    package mutating func advanceWatchers(now: Now) { sessions.advanceWatchers(now: now) }
+
+    /// Whether `advanceWatchers` has work for which no other worker will wake this one.
+    package var areWatchersDue: Bool { !sessions.responder.recorder.isEmpty || sessions.watchers.isDue }
 
     // MARK: - Other nodes
 

@@ -23,6 +23,8 @@ package struct DataPlaneConfiguration: Sendable {
     package var gatewayReads: ReadPlace?
     /// Whether clients may use `flush_all`. The admin port always may.
     package var allowsFlush = true
+    /// Whether clients that may list keys may also use `watch`.
+    package var allowsWatch = true
     /// Whether clients may connect by TLS.
     package var hasCertificates = false
     /// Who may use the cache; nil: everybody.

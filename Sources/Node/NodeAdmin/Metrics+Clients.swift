@@ -79,6 +79,7 @@ extension Metrics {
         }
         requests(facts, &page)
         clients(facts, &page)
+        watchers(process.watch, &page)
         page.add(facts.buffers, clientBytesMax: facts.clientBufferBytesMax)
         page.family("process_cpu_seconds_total", "counter", "User and system CPU time used by the process, in seconds.")
         page.sample(
@@ -128,6 +129,21 @@ extension Metrics {
         for kind in [Latencies.Kind.localRead, .forwardedRead] {
             page.sample("henge_request_hits_total", [("place", kind.place)], facts.hits(of: kind))
         }
+    }
+
+    private static func watchers(_ watch: WatchQueues.Statistics, _ page: inout Page) {
+        page.gauge("henge_watchers", "Client connections that stream requests with the watch command.", watch.watchers)
+        page.counter(
+            "henge_watchers_refused_total",
+            "Watch commands refused because there were \(WatchQueues.watchersMax) watchers already.",
+            watch.refusedWatchers
+        )
+        page.counter("henge_watch_lines_total", "Lines queued for watchers.", watch.sentLines)
+        page.counter(
+            "henge_watch_skipped_lines_total",
+            "Lines that watchers did not get, because requests came faster than they read.",
+            watch.skippedLines
+        )
     }
 
     /// Who clients are, and how they come.

@@ -88,6 +88,7 @@ final class ClientConnection: EventHandler {
         activity = OpenConnections.Activity(worker.loop.now.instant, isLocal: isLocal)
         super.init()
         session.token = Int(bitPattern: Unmanaged.passUnretained(self).toOpaque())
+        session.descriptor = descriptor
         guard case .kept(let kept) = client.way else { return }
         input.pointee.append(kept.input)
         session.output.buffer.append(kept.output)

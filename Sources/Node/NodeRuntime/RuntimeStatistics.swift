@@ -53,6 +53,7 @@ final class RuntimeStatistics: StatisticsSource {
                 certificateSeconds: SystemClock.monotonic().milliseconds(since: readAt) / 1000
             )
         }
+        facts.watch = shared.watchers.statistics
         facts.cluster = cluster()
         return facts
     }

@@ -31,6 +31,7 @@ package final class SharedState: Sendable {
     /// When the control loop last turned, for `/livez`.
     let controlTurnedAt = Atomic<UInt64>(0)
     let counters = RuntimeCounters()
+    let watchers: WatchHub
     package let startedAt: Instant
     private let sealing: Mutex<Sealing>
     /// Nil where there is no users file.
@@ -89,6 +90,7 @@ package final class SharedState: Sendable {
         self.configuration = configuration
         self.shards = shards
         self.workers = workers
+        watchers = WatchHub(workers: workers)
         self.control = control
         self.replication = replication
         self.startedAt = SystemClock.monotonic()
@@ -291,6 +293,8 @@ final class WorkerPort: Sendable {
     /// Client connections that the worker has, or is about to get.
     let connections = Atomic<Int>(0)
     let open = OpenConnections()
+    /// The raw value of `WatchQueues.topics`. A message could arrive after a request that a new watcher must see.
+    let watchedTopics = Atomic<UInt8>(0)
     let kept = Promise<[KeptConnection]>()
 
     init(waker: Waker) {

@@ -3,6 +3,7 @@ import CacheNode
 import CacheStore
 import ClusterCore
 import Membership
+import MemcacheProtocol
 import PeerProtocol
 import Reactor
 import Synchronization
@@ -74,6 +75,8 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     private var keepsClients = false
     /// Connections to a unix socket do not say how long they have waited, so a stall counts even without clients.
     private let hasLocalListener: Bool
+    /// The port's `watchedTopics`, as the data plane has them.
+    private var watchedTopics: UInt8 = 0
     private var readBytes: UInt64 = 0
     private var writtenBytes: UInt64 = 0
     /// What other threads can read of the buffers.
@@ -113,6 +116,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         sealedInput.initialize(to: ByteBuffer(capacity: 0))
         plane.pointee.valueSender = self
         plane.pointee.closureProbe = self
+        plane.pointee.watchExchange = shared.watchers
     }
 
     deinit {
@@ -164,6 +168,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     /// Looks for a pause. Called between reading a batch of requests and executing it, because a request that arrived after
     /// a pause must not be answered under the lease from before.
     private func checkClocks() {
+        followWatchers()
         let setting = shared.clock.load()
         let hasTicked = SystemClock.wallMilliseconds() != loop.now.unixMilliseconds
         clock.pointee.check(hasTicked ? SystemClock.read() : loop.now, setting)
@@ -173,6 +178,15 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         clock.pointee.check(SystemClock.read(), setting)
         noteStall()
         if clock.pointee.suspectsPause { shared.control.waker.wake() }
+    }
+
+    /// Like a pause, a new watcher concerns every request that was read after it.
+    @inline(__always)
+    private func followWatchers() {
+        let topics = port.watchedTopics.load(ordering: .acquiring)
+        guard topics != watchedTopics else { return }
+        watchedTopics = topics
+        plane.pointee.record(WatchTopics(rawValue: topics))
     }
 
     private func noteStall() {
@@ -212,6 +226,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         if sweepAt <= began { sweep(began) }
         gateways?.advance()
         deliver()
+        if watchedTopics != 0 { plane.pointee.advanceWatchers(now: turn.pointee.context.now) }
         let areOutdated = areAnswersOutdated(since: began)
         if areOutdated {
             links.abandonAnswers()
@@ -270,6 +285,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         port.turnedAt.store(began.nanoseconds, ordering: .relaxed)
         shared.replication.wakeIfIdle()
         guard unfinished.isEmpty, !areFramesWaiting else { return Instant(nanoseconds: 0) }
+        if watchedTopics != 0, plane.pointee.areWatchersDue { return Instant(nanoseconds: 0) }
         let planeDeadline = min(
             plane.pointee.nextDeadline,
             plane.pointee.nextStallCheck,
@@ -341,6 +357,8 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             port.counters.store(tenants: plane.pointee.tenantCounters)
         case .drainClients:
             isDraining = true
+            // A watcher that does not read would never be idle.
+            for connection in connections.reversed() where connection.session.isWatching { close(connection) }
             for connection in connections { touch(connection) }
         case .confirm: mustConfirm = true
         case .begin(let generation):
@@ -469,6 +487,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             if sweepAt == .distantFuture { sweepAt = loop.now.instant.advanced(byMilliseconds: Self.sweepMilliseconds) }
             if case .kept(let kept) = client.way { resume(connection, hadUsers: kept.session.hasUsers) }
         } catch {
+            plane.pointee.close(connection.session)
             Socket.close(client.descriptor)
             left()
         }
@@ -641,7 +660,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             let connection = connections[index]
             connection.trimInput(silentSince: before(1))
             connection.trim(silentSince: before(Self.trimSeconds))
-            if isTimed { connection.close(silentSince: before(idleSeconds), self) }
+            if isTimed, !connection.session.isWatching { connection.close(silentSince: before(idleSeconds), self) }
             guard connection.isStranger else { continue }
             let isSlow = connection.loginTimerStart.nanoseconds < before(Self.loginSeconds)
             if isSlow || connection.openedAt.nanoseconds < before(Self.queuedLoginSecondsMax) { close(connection) }

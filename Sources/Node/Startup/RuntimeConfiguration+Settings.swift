@@ -42,6 +42,7 @@ extension RuntimeConfiguration {
         dataPlane.buffers = control.replication.buffers
         dataPlane.hasCertificates = !secured.isEmpty
         (dataPlane.listings, dataPlane.allowsFlush) = (settings.listings, !settings.disablesFlush)
+        dataPlane.allowsWatch = !settings.disablesWatch
         dataPlane.readMilliseconds = settings.readTimeoutMilliseconds
         dataPlane.writeMilliseconds = settings.writeTimeoutMilliseconds
         var membership = MembershipConfiguration()

@@ -159,7 +159,7 @@ enum BinaryRequests {
         case .quit, .noop, .version, .mechanisms: Shape()
         case .authenticate: Shape(key: .needed, hasValue: true)
         case .gets, .gats, .cas, .verbosity, .shutdown, .cacheMemoryLimit, .crawler, .refreshCertificates, .metaGet,
-            .metaDebug, .configuration:
+            .metaDebug, .configuration, .watch:
             nil
         }
     }
@@ -202,7 +202,7 @@ enum BinaryRequests {
             request.keyLength = 0
             request.keyCount = 0
         case .get, .quit, .noop, .version, .gets, .gats, .cas, .verbosity, .shutdown, .cacheMemoryLimit, .crawler,
-            .refreshCertificates, .metaGet, .metaDebug, .configuration, .mechanisms, .authenticate:
+            .refreshCertificates, .metaGet, .metaDebug, .configuration, .mechanisms, .authenticate, .watch:
             break
         }
     }

@@ -31,8 +31,12 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
     case memoryLimitInBytes
     /// cache_memlimit with a limit that the store cannot take.
     case memoryLimitOutOfBounds
-    /// watch, which is not offered.
+    /// watch is switched off (`-W`), or the client may not list keys.
     case watchNotAllowed
+    /// watch with only such topics as have no lines here.
+    case watchTopicsUnsupported
+    /// watch where the process has all the watchers that it allows.
+    case tooManyWatchers
     /// stats detail with another argument than on, off, dump.
     case statsDetailUsage
     /// stats detail where dumps are switched off (`-X`).
@@ -127,6 +131,8 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
         case .memoryLimitInBytes: "MEMLIMIT_ADJUST_FAILED input value is megabytes not bytes\r\n"
         case .memoryLimitOutOfBounds: "MEMLIMIT_ADJUST_FAILED out of bounds or unable to adjust\r\n"
         case .watchNotAllowed: "CLIENT_ERROR watch commands not allowed\r\n"
+        case .watchTopicsUnsupported: "CLIENT_ERROR only fetchers, mutations and deletions can be watched\r\n"
+        case .tooManyWatchers: "WATCHER_TOO_MANY log watcher limit reached\r\n"
         case .statsDetailUsage: "CLIENT_ERROR usage: stats detail on|off|dump\r\n"
         case .statsDetailNotAllowed: "CLIENT_ERROR stats detail not allowed\r\n"
         case .cacheDumpNotAllowed: "CLIENT_ERROR stats cachedump not allowed\r\n"
@@ -177,7 +183,7 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
         case .flushNotAllowed, .unauthenticated, .authenticationFailure, .loginTooLong, .gatewayDenied:
             .authenticationFailed
         case .outOfMemoryStoring, .outOfMemoryIncrementing, .crawlerBusy, .crawlerLocked, .tooManyConnections,
-            .noHolder, .nodeLost, .abandoned, .busy, .flushFailed, .listingFailed, .certificatesKept:
+            .noHolder, .nodeLost, .abandoned, .busy, .flushFailed, .listingFailed, .certificatesKept, .tooManyWatchers:
             .outOfMemory
         case .badCommandLine, .badDataChunk, .invalidDelta, .invalidExptime, .shutdownNotEnabled, .invalidShutdownMode,
             .memoryLimitTooSmall, .memoryLimitInBytes, .memoryLimitOutOfBounds, .watchNotAllowed, .statsDetailUsage,
@@ -185,7 +191,7 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
             .metadumpNotAllowed, .keyDumpNotAllowed, .metadumpPipelined, .keyDumpPipelined, .badClass,
             .crawlerSleepTooLong, .tooManyFlags, .invalidFlag, .duplicateFlag, .undecodableKey, .badToken,
             .invalidInitial, .invalidMetaDelta, .invalidOrDuplicateFlag, .invalidSetMode, .invalidArithmeticMode,
-            .opaqueTooLong, .flushDelayNotAllowed:
+            .opaqueTooLong, .flushDelayNotAllowed, .watchTopicsUnsupported:
             .invalidArguments
         }
     }

@@ -49,6 +49,8 @@ public struct Request: Sendable {
         case mechanisms
         /// A binary client's login; the mechanism stands where others have their key.
         case authenticate
+        /// Its arguments are read by `WatchQuery`.
+        case watch
     }
 
     public var command: Command
@@ -109,8 +111,8 @@ public struct Request: Sendable {
         UnsafeRawBufferPointer(rebasing: bytes[valueOffset..<(valueOffset &+ valueLength)])
     }
 
-    /// The rest of the line of stats, lru_crawler and shutdown, without spaces around it; it is kept where others have
-    /// their keys.
+    /// The rest of the line of stats, lru_crawler, shutdown and watch, without spaces around it; it is kept where
+    /// others have their keys.
     public func arguments(in bytes: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(rebasing: bytes[keyOffset..<keysEnd])
     }

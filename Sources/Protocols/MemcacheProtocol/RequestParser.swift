@@ -133,6 +133,9 @@ public struct RequestParser: Sendable {
         return TextRequests.parse(bytes, lineEnd: end, consumed: consumed, &request, &framing)
     }
 
+    /// Has the parser skip all further input.
+    public mutating func skipRest() { framing.swallowCount = .max }
+
     /// Has the parser begin anew at the start of a request that it has returned already: the caller consumes less than
     /// the steps said, and passes the request's bytes again.
     public mutating func rewind() {

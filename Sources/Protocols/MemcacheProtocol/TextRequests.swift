@@ -16,7 +16,6 @@ enum TextRequests {
             if let meta = MetaRequests.command(name, in: line) {
                 return MetaRequests.parse(&line, meta, consumed: consumed, &request, &framing)
             }
-            if line.equals(name, "watch") { return .refused(Refusal(.watchNotAllowed), consumed: consumed) }
             return unknown(line, consumed: consumed, &framing)
         }
         request.command = command
@@ -39,7 +38,8 @@ enum TextRequests {
             return parseVerbosity(&line, consumed: consumed, &request)
         case .cacheMemoryLimit:
             return parseMemoryLimit(&line, consumed: consumed, &request)
-        case .stats, .crawler, .shutdown:
+        case .stats, .crawler, .shutdown, .watch:
+            request.quiet = command == .watch && line.endsInNoreply(behind: 0)
             let arguments = line.rest
             request.keyOffset = arguments.start
             request.keysLength = arguments.count
@@ -74,6 +74,7 @@ enum TextRequests {
         case 5:
             if line.equals(name, "touch") { return .touch }
             if line.equals(name, "stats") { return .stats }
+            if line.equals(name, "watch") { return .watch }
         case 6:
             if line.equals(name, "delete") { return .delete }
             if line.equals(name, "append") { return .append }

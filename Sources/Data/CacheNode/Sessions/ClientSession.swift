@@ -1,4 +1,5 @@
 package import ClusterCore
+import MemcacheProtocol
 
 /// One client's conversation: bytes in, bytes out, so that any transport can carry it.
 package final class ClientSession {
@@ -48,6 +49,8 @@ package final class ClientSession {
     let storage: UnsafeMutablePointer<Storage>
     /// The shell's own mark.
     package var token: Int
+    /// The connection's number in `stats conns` and in the lines of `watch`.
+    package var descriptor: Int32 = 0
 
     package convenience init(token: Int, itemBytesMax: Int) {
         self.init(token: token, state: SessionState(itemBytesMax: itemBytesMax))
@@ -141,6 +144,9 @@ package final class ClientSession {
 
     /// Whether the client must say who it is before it gets anything.
     package var mustLogIn: Bool { storage.pointee.state.login == .needed }
+
+    /// Whether the client has sent `watch`, and only receives from then on.
+    package var isWatching: Bool { !storage.pointee.state.watched.isEmpty }
 
     /// The number of the client's tenant; 0 is none.
     @inline(__always)

@@ -59,7 +59,7 @@ enum MetaReplies {
             MetaResponse.code(.noop, to: &buffer)
             MetaResponse.lineEnd(to: &buffer)
         case .get, .gets, .gat, .gats, .touch, .flushAll, .version, .verbosity, .stats, .quit, .shutdown,
-            .cacheMemoryLimit, .crawler, .refreshCertificates, .configuration, .mechanisms, .authenticate:
+            .cacheMemoryLimit, .crawler, .refreshCertificates, .configuration, .mechanisms, .authenticate, .watch:
             preconditionFailure("\(format.command) is no meta command")
         }
     }

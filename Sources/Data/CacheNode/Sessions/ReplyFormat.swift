@@ -115,7 +115,7 @@ extension Request.Command {
         case .set, .add, .replace, .append, .prepend, .cas: true
         case .get, .gets, .gat, .gats, .metaGet, .metaDebug, .increment, .decrement, .touch, .delete, .flushAll,
             .version, .verbosity, .stats, .quit, .shutdown, .cacheMemoryLimit, .crawler, .refreshCertificates, .noop,
-            .configuration, .mechanisms, .authenticate:
+            .configuration, .mechanisms, .authenticate, .watch:
             false
         }
     }
@@ -126,7 +126,7 @@ extension Request.Command {
         case .get, .gets, .gat, .gats, .metaGet, .metaDebug: true
         case .set, .add, .replace, .append, .prepend, .cas, .increment, .decrement, .touch, .delete, .flushAll,
             .version, .verbosity, .stats, .quit, .shutdown, .cacheMemoryLimit, .crawler, .refreshCertificates, .noop,
-            .configuration, .mechanisms, .authenticate:
+            .configuration, .mechanisms, .authenticate, .watch:
             false
         }
     }

@@ -44,6 +44,7 @@ struct Responder: ~Copyable, RouterDelegate {
     var budget: ClientBudget
     var metrics: ClientMetrics
     var abandonment: AbandonmentWatch
+    var recorder = WatchRecorder()
     private let hasShortReadTimeout: Bool
     private let hasShortWriteTimeout: Bool
     /// Nil where there are no sockets. It outlives the data plane.
@@ -83,6 +84,7 @@ struct Responder: ~Copyable, RouterDelegate {
     func hit(_ item: ItemView, isReplica: Bool, _ entry: Submitted, of caller: Caller, _ now: Now) {
         let storage = caller._withUnsafeGuaranteedRef { $0.storage }
         counts(in: storage).pointee.getHits &+= 1
+        if recorder.isOn { record(.hit(item), entry, of: caller) }
         if item.value.count >= Self.sentBytesMin, !isReplica, send(item, entry, caller, now) { return }
         let key = entry.pointee.frame.key
         switch entry.pointee.details.format.style.language {
@@ -145,6 +147,7 @@ struct Responder: ~Copyable, RouterDelegate {
         }
         let storage = caller._withUnsafeGuaranteedRef { $0.storage }
         counts(in: storage).pointee.getMisses &+= 1
+        if recorder.isOn { record(.miss, entry, of: caller) }
         if entry.pointee.details.format.isLast {
             ResponseWriter.status(.end, to: &storage.pointee.replies.output.buffer)
         }
@@ -159,6 +162,7 @@ struct Responder: ~Copyable, RouterDelegate {
         let storage = caller._withUnsafeGuaranteedRef { $0.storage }
         let counts = counts(in: storage)
         counts.pointee.sets &+= 1
+        if recorder.isOn { record(outcome, entry, of: caller) }
         if entry.pointee.details.format.command == .cas { counts.pointee.casHits &+= 1 }
         guard !entry.pointee.details.format.quiet else { return }
         if storage.pointee.replies.placeCount > 0 {
@@ -172,9 +176,22 @@ struct Responder: ~Copyable, RouterDelegate {
         let storage = caller._withUnsafeGuaranteedRef { $0.storage }
         let (key, format) = (entry.pointee.frame.key, entry.pointee.details.format)
         counts(in: storage).pointee.count(reply, format)
+        if recorder.isOn { record(reply, entry, of: caller) }
         if reply.isFailure { metrics.latencies.pointee.countError(format.command.isRead ? .localRead : .localWrite) }
         guard format.isPlaced else { return }
         storage.pointee.replies.write { format.write(key, reply, timedOut: false, to: &$0) }
+    }
+
+    @inline(never)
+    private func record(_ outcome: Outcome, _ entry: Submitted, of caller: Caller) {
+        record(ReplyView(outcome), entry, of: caller)
+    }
+
+    @inline(never)
+    private func record(_ reply: ReplyView, _ entry: Submitted, of caller: Caller) {
+        let (frame, format) = (entry.pointee.frame, entry.pointee.details.format)
+        let event = WatchEvent(reply, format, exptime: frame.exptime, of: caller.takeUnretainedValue())
+        recorder.record(event, key: frame.key)
     }
 
     // MARK: - Requests that end later
@@ -215,6 +232,7 @@ struct Responder: ~Copyable, RouterDelegate {
         let attachment = request.pointee.attachment
         request.pointee.tag.format.opaqueStart = attachment
         if request.pointee.substitute.isRefusal { request.pointee.tag.format.refusal = .abandoned }
+        if recorder.isOn { record(reply, of: request) }
         request.pointee.tag.session._withUnsafeGuaranteedRef { session in
             if ending != .answered {
                 metrics.latencies.pointee.gaveUpAt = now
@@ -243,6 +261,13 @@ struct Responder: ~Copyable, RouterDelegate {
         }
         request.pointee.tag.session.release()
         if hasRoom { scheduler.resumeStarved() }
+    }
+
+    @inline(never)
+    private func record(_ reply: ReplyView, of request: UnsafeMutablePointer<PendingRequest<OwedReply>>) {
+        let (frame, owed) = (request.pointee.decodedFrame, request.pointee.tag)
+        let event = WatchEvent(reply, owed.format, exptime: frame.exptime, of: owed.session.takeUnretainedValue())
+        recorder.record(event, key: frame.key)
     }
 
     /// Sends a value directly from another node's response. Returns false if it has to be copied.
@@ -395,7 +420,7 @@ extension CommandCounters {
             if reply.status == .number, reply.head.facts?.isCreated != true { decrementHits += 1 }
             if reply.status == .notFound { decrementMisses += 1 }
         case .flushAll, .version, .verbosity, .stats, .quit, .shutdown, .cacheMemoryLimit, .crawler,
-            .refreshCertificates, .noop, .configuration, .mechanisms, .authenticate:
+            .refreshCertificates, .noop, .configuration, .mechanisms, .authenticate, .watch:
             preconditionFailure("\(format.command) is not about a key")
         }
     }

@@ -27,9 +27,11 @@ struct SessionDispatcher: ~Copyable {
     var responder: Responder
     var authenticator: Authenticator
     var statistics: StatisticsReporter
+    var watchers: Watchers
     private let writesAwaitReads: Bool
     private let listings: ListingScope
     private let allowsFlush: Bool
+    private let allowsWatch: Bool
 
     init(worker: UInt16, configuration: DataPlaneConfiguration) {
         responder = Responder(worker: worker, configuration)
@@ -41,6 +43,7 @@ struct SessionDispatcher: ~Copyable {
             hasCertificates: configuration.hasCertificates
         )
         statistics = StatisticsReporter(worker: worker, configuration)
+        (watchers, allowsWatch) = (Watchers(worker: worker), configuration.allowsWatch)
     }
 
     /// See `DataPlane.receive`.
@@ -367,6 +370,7 @@ struct SessionDispatcher: ~Copyable {
         case .noop, .quit: storage.pointee.replies.silentCount > 0
         // Who asked is another from then on.
         case .authenticate: session.hasRequestsUnderWay
+        case .watch: session.hasRequestsUnderWay
         default: false
         }
     }
@@ -409,6 +413,13 @@ struct SessionDispatcher: ~Copyable {
         case .refreshCertificates: authenticator.refreshCertificates(format, session)
         case .mechanisms: authenticator.answerMechanisms(format, session)
         case .authenticate: authenticator.authenticate(request, bytes, format, session, responder.metrics)
+        case .watch:
+            switch WatchQuery(arguments: request.arguments(in: bytes)) {
+            case .refused(let error): session.write { format.write(error, to: &$0) }
+            case .topics(let topics):
+                if let error = addWatcher(session, topics) { return session.write { format.write(error, to: &$0) } }
+                session.write { ResponseWriter.status(.ok, to: &$0) }
+            }
         case .quit:
             finish(format, session)
             session.isClosing = true
@@ -418,6 +429,14 @@ struct SessionDispatcher: ~Copyable {
     private func mayList(_ session: ClientSession) -> Bool {
         listings != .none && session.storage.pointee.state.rights.contains(.list)
     }
+
+    /// Makes a session a watcher, or returns why not.
+    mutating func addWatcher(_ session: ClientSession, _ topics: WatchTopics) -> ErrorReply? {
+        allowsWatch && mayList(session) ? watchers.add(session, topics) : .watchNotAllowed
+    }
+
+    /// See `DataPlane.advanceWatchers`.
+    mutating func advanceWatchers(now: Now) { watchers.advance(&responder, now: now) }
 
     /// Answers a command without a key.
     private func finish(_ format: ReplyFormat, _ session: ClientSession) {

@@ -21,7 +21,8 @@ extension SessionState {
         let position = parser.position
         append(position.isBinary, of: Self.languages)
         buffer.appendInteger(position.swallowCount)
-        for flag in [position.isClosed, isClosing] { append(flag, of: [false, true]) }
+        // Release 0.3 would send a watcher nothing, so it is told to close the connection.
+        for flag in [position.isClosed, isClosing || !watched.isEmpty] { append(flag, of: [false, true]) }
         append(login, of: Self.logins)
         buffer.appendBlock { $0.append(credential?.description ?? "") }
         append(remainder.length == 0 ? .get : remainder.command, of: Self.multiGets)
@@ -31,6 +32,7 @@ extension SessionState {
         // The monotonic clock is the same for both processes.
         buffer.appendInteger(sentAfter.nanoseconds)
         buffer.appendInteger(writer)
+        if !watched.isEmpty, !isClosing { buffer.append(watched.rawValue) }
     }
 
     /// The session continues with its unconsumed input at once.
@@ -69,6 +71,11 @@ extension SessionState {
         sentAfter = Instant(nanoseconds: try reader.integer())
         let number: UInt32 = try reader.integer()
         assignWriter(number)
+        guard reader.remaining > 0 else { return }
+        let topics = WatchTopics(rawValue: try reader.integer())
+        guard !topics.isEmpty else { return }
+        beginWatching(topics)
+        isClosing = false
     }
 
     /// For a decoded state without unconsumed input. An idle session then takes no buffer until its client sends something.

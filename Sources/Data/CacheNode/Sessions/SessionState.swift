@@ -39,6 +39,8 @@ package struct SessionState: Sendable {
     var remainder = Remainder()
     /// A dump that is being written; nothing else is read meanwhile.
     var listing: KeyListing?
+    /// What the client watches; empty unless it has sent `watch`.
+    private(set) var watched: WatchTopics = []
     /// What the users file must go on admitting; nil where nobody asks, or the client has not said who it is.
     private(set) var credential: Credential?
 
@@ -48,6 +50,11 @@ package struct SessionState: Sendable {
 
     /// A connection keeps the first number that it gets.
     mutating func assignWriter(_ number: @autoclosure () -> UInt32) { if writer == 0 { writer = number() } }
+
+    mutating func beginWatching(_ topics: WatchTopics) {
+        watched = topics
+        parser.skipRest()
+    }
 
     /// Lets the client in as a user.
     ///

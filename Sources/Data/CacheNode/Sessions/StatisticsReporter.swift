@@ -221,6 +221,13 @@ struct StatisticsReporter {
             stat("hash_power_level", UInt64(Int.bitWidth - 1 - max(store.indexBytes / 8, 1).leadingZeroBitCount))
             stat("hash_bytes", UInt64(store.indexBytes))
             for name in Self.zerosOfEngine { stat(name, 0) }
+            stat("log_worker_dropped", facts.watch.droppedEvents)
+            stat("log_worker_written", facts.watch.writtenEvents)
+            stat("log_watcher_skipped", facts.watch.skippedLines)
+            stat("log_watcher_sent", facts.watch.sentLines)
+            stat("log_watchers", facts.watch.watchers)
+            stat("unexpected_napi_ids", 0)
+            stat("round_robin_fallback", 0)
             stat("bytes", UInt64(store.bytes))
             stat("curr_items", UInt64(store.items))
             stat("total_items", store.totalItems)
@@ -355,8 +362,7 @@ struct StatisticsReporter {
             "slab_reassign_chunk_rescues", "slab_reassign_inline_reclaim", "slab_reassign_busy_items",
             "slab_reassign_busy_deletes", "slab_reassign_busy_nomem", "slab_reassign_last_busy_status",
             "slab_reassign_running", "slabs_moved", "lru_crawler_running", "lru_crawler_starts",
-            "lru_maintainer_juggles", "malloc_fails", "log_worker_dropped", "log_worker_written",
-            "log_watcher_skipped", "log_watcher_sent", "log_watchers", "unexpected_napi_ids", "round_robin_fallback",
+            "lru_maintainer_juggles", "malloc_fails",
         ]
     }
 

@@ -31,6 +31,7 @@ package struct ProcessFacts: Sendable {
     /// Nil where nobody connects by TLS.
     package var tls: TLSFacts?
     package var verbosity: UInt64 = 0
+    package var watch = WatchQueues.Statistics()
     /// Name and value of `stats cluster`, in order, without spaces.
     package var cluster: [(name: String, value: String)] = []
 

@@ -31,7 +31,7 @@ enum TextReplies {
             if !format.quiet { ResponseWriter.status(line(reply.status), to: &buffer) }
         case .version: ResponseWriter.status(.version, to: &buffer)
         case .quit: break
-        case .stats, .crawler, .configuration, .shutdown, .refreshCertificates:
+        case .stats, .crawler, .configuration, .shutdown, .refreshCertificates, .watch:
             preconditionFailure("\(format.command) is answered line by line")
         case .metaGet, .metaDebug, .noop, .mechanisms, .authenticate:
             preconditionFailure("\(format.command) is none of the classic text protocol's")

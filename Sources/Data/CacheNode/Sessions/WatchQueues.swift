@@ -1,0 +1,122 @@
+import ClusterCore
+package import MemcacheProtocol
+
+/// The watchers of a process, each with the lines that its worker has not taken yet. All workers share it.
+///
+/// No request waits for a watcher. Once a queue is full, lines are counted instead, until the worker has taken it.
+package struct WatchQueues: ~Copyable {
+    /// memcached's limits.
+    package static let watchersMax = 20
+    static let queueBytesMax = 256 * 1024
+
+    /// Counts since the start, as in memcached's `log_*` statistics.
+    package struct Statistics: Hashable, Sendable {
+        package fileprivate(set) var watchers: UInt64 = 0
+        package fileprivate(set) var refusedWatchers: UInt64 = 0
+        /// Events that workers have passed on, and those that exceeded `WatchRecorder.bytesMax`.
+        fileprivate(set) var writtenEvents: UInt64 = 0
+        fileprivate(set) var droppedEvents: UInt64 = 0
+        /// Counted for each watcher. The skipped ones include dropped events.
+        package fileprivate(set) var sentLines: UInt64 = 0
+        package fileprivate(set) var skippedLines: UInt64 = 0
+    }
+
+    private struct Queue {
+        let id: UInt64
+        let worker: UInt16
+        let tenant: UInt32
+        let topics: WatchTopics
+        var lines: [UInt8] = []
+        var skippedCount: UInt64 = 0
+        /// Each watcher has its own numbers, because common ones would show how busy other tenants are.
+        var lastNumber: UInt64 = 0
+
+        func wants(_ topic: WatchTopics, tenant: UInt32) -> Bool { self.tenant == tenant && topics.contains(topic) }
+    }
+
+    private var queues: [Queue] = []
+    private var lastID: UInt64 = 0
+    private var dueWorkers: [UInt16] = []
+    private var line = ByteBuffer(capacity: 0)
+    package private(set) var statistics = Statistics()
+
+    package init() {}
+
+    /// What any watcher wants.
+    package var topics: WatchTopics { queues.reduce(into: []) { $0.formUnion($1.topics) } }
+
+    /// The workers to wake, because a queue of theirs is no longer empty.
+    package mutating func takeDueWorkers() -> [UInt16] { exchange(&dueWorkers, with: []) }
+
+    /// Returns the id of a new watcher; nil if there are too many.
+    mutating func add(_ topics: WatchTopics, tenant: UInt32, worker: UInt16) -> UInt64? {
+        guard queues.count < Self.watchersMax else {
+            statistics.refusedWatchers += 1
+            return nil
+        }
+        lastID += 1
+        queues.append(Queue(id: lastID, worker: worker, tenant: tenant, topics: topics))
+        statistics.watchers = UInt64(queues.count)
+        return lastID
+    }
+
+    mutating func remove(_ id: UInt64) {
+        queues.removeAll { $0.id == id }
+        statistics.watchers = UInt64(queues.count)
+    }
+
+    mutating func append(_ event: WatchEvent, key: UnsafeRawBufferPointer, now: Now) {
+        statistics.writtenEvents += 1
+        for index in queues.indices where queues[index].wants(event.topic, tenant: event.tenant) {
+            guard queues[index].skippedCount == 0, queues[index].lines.count < Self.queueBytesMax else {
+                skip(1, at: index)
+                continue
+            }
+            advance(index, by: 1)
+            line.removeAll()
+            line.append("ts=")
+            line.appendDecimal(now.unixMilliseconds / 1000)
+            line.append(UInt8(ascii: "."))
+            for unit: UInt64 in [100, 10, 1] { line.appendDecimal(now.unixMilliseconds / unit % 10) }
+            line.append("000 gid=")
+            line.appendDecimal(queues[index].lastNumber)
+            line.append(UInt8(ascii: " "))
+            event.append(key: key, now: now, to: &line)
+            let bytes = line.bytes
+            queues[index].lines += bytes
+            statistics.sentLines += 1
+        }
+    }
+
+    /// Counts events that a worker had no room for.
+    mutating func skip(_ count: UInt64, _ topic: WatchTopics, tenant: UInt32) {
+        statistics.droppedEvents += count
+        for index in queues.indices where queues[index].wants(topic, tenant: tenant) { skip(count, at: index) }
+    }
+
+    private mutating func skip(_ count: UInt64, at index: Int) {
+        advance(index, by: count)
+        queues[index].skippedCount += count
+        statistics.skippedLines += count
+    }
+
+    private mutating func advance(_ index: Int, by count: UInt64) {
+        if queues[index].lines.isEmpty, queues[index].skippedCount == 0 { dueWorkers.append(queues[index].worker) }
+        queues[index].lastNumber += count
+    }
+
+    /// Empties a watcher's queue. The last line says how many were skipped, if any.
+    mutating func take(_ id: UInt64) -> [UInt8] {
+        guard let index = queues.firstIndex(where: { $0.id == id }) else { return [] }
+        var lines = exchange(&queues[index].lines, with: [])
+        let skippedCount = exchange(&queues[index].skippedCount, with: 0)
+        if skippedCount > 0 { lines += "skipped=\(skippedCount)\n".utf8 }
+        return lines
+    }
+}
+
+/// The shell's lock around the `WatchQueues` of a process.
+package protocol WatchExchange: AnyObject, Sendable {
+    /// Afterwards the shell wakes the due workers. Each worker must get the new `topics` before it executes another request.
+    func withQueues(_ body: (inout WatchQueues) -> Void)
+}

@@ -1,0 +1,106 @@
+"""`watch` at nodes and gateways. `WatchTests` has the format of each line."""
+
+from __future__ import annotations
+
+import re
+
+import pylibmc
+
+import support
+from harness import ports
+from harness.nodes import Cluster
+from test_gateway import Gateways, soon
+from test_upgrade import MixedTest
+from test_users import PASSWORD, Talk, is_closed
+
+LINE = re.compile(r"ts=\d+\.\d{6} gid=\d+ type=(\w+) key=(\S+) .*size=\d+\n")
+
+
+class Watcher(Talk):
+    def __init__(self, address: tuple[str, int], login: tuple[str, str] | None = None):
+        super().__init__(address, login)
+        self.lines = self.socket.makefile(newline="\n")
+        self.socket.sendall(b"watch fetchers mutations deletions\r\n")
+        self.reply = self.lines.readline()
+
+    def close(self) -> None:
+        self.lines.close()
+        super().close()
+
+    def take(self, count: int) -> list[str]:
+        """The type and the key of the next lines, sorted."""
+        return sorted(LINE.sub(r"\1 \2", self.lines.readline()) for _ in range(count))
+
+
+class WatchTest(Gateways):
+    def watch(self, address: tuple[str, int], user: str) -> Watcher:
+        watcher = Watcher(address, (user, PASSWORD))
+        self.addCleanup(watcher.close)
+        self.assertEqual(watcher.reply, "OK\r\n")
+        return watcher
+
+    def check_stream(self, address: tuple[str, int], watcher: Watcher) -> None:
+        """Clients on both workers, in all protocols, with keys of all nodes."""
+        blog, text, meta = (self.talk(address, (user, PASSWORD)) for user in ("blog", "shop", "shop"))
+        binary = pylibmc.Client([ports.text_of(address)], binary=True, username="shop", password=PASSWORD)
+        self.addCleanup(binary.disconnect_all)
+        for number in range(8):
+            self.assertEqual(blog.set("secret", "1"), "STORED")
+            self.assertEqual(text.ask(f"set k/{number} 0 90 1\r\nx"), "STORED")
+            self.assertRegex(watcher.lines.readline(), rf"key=k%2F{number} status=stored cmd=set ttl=(89|90) .* size=1")
+            self.assertEqual(binary.get(f"k/{number}"), b"x")
+            self.assertEqual(meta.ask(f"md k/{number}"), "HD")
+            self.assertEqual(watcher.take(2), [f"deleted k%2F{number}", f"item_get k%2F{number}"])
+
+    def check_slow_watcher(self, cluster: Cluster, watcher: Watcher) -> None:
+        """It gets each line or its count, once it reads."""
+        client, asked = self.talk(cluster.nodes[0].client, ("shop", PASSWORD)), 0
+        while cluster.metrics("n1")["henge_watch_skipped_lines_total"] == 0:
+            self.assertLess(asked, 100_000)
+            client.ask("get" + f" {'%' * 250}" * 200, end="END")
+            asked += 200
+        while asked > 0:
+            line = watcher.lines.readline()
+            asked -= 1 if LINE.fullmatch(line) else int(line.removeprefix("skipped="))
+        self.assertEqual(asked, 0)
+
+    def test_watchers_get_their_tenants_requests_across_idle_timeouts_and_restarts_until_a_stop(self) -> None:
+        self.add_teams()
+        options = ("--users-file", str(self.file), "--idle-timeout", "2s")
+        cluster = self.cluster(2, start=False, memory="32M", workers=2, arguments=options)
+        cluster.start_all()
+        cluster.wait_ready(timeout=120)
+        cluster.wait_settled()
+        gateway = self.gateway(cluster, *options, "--workers", 2)
+        node = cluster.nodes[0].client
+        watchers = {address: self.watch(address, "shop") for address in (node, gateway.client)}
+        for address, watcher in watchers.items():
+            self.check_stream(address, watcher)
+        self.check_slow_watcher(cluster, watchers[node])
+        self.assertTrue(is_closed(self.talk(gateway.client, ("shop", PASSWORD)).socket, 20))
+
+        self.assertEqual(cluster.run("restart", via="n1").returncode, 0)
+        gateway.run("restart")
+        soon("the node's watcher is back", lambda: cluster.metrics("n1")["henge_watchers"])
+        soon("the gateway's watcher is back", lambda: gateway.metrics()["henge_watchers"])
+        for address, watcher in watchers.items():
+            self.check_stream(address, watcher)
+
+        watchers[gateway.client].close()
+        soon("the watcher is gone", lambda: gateway.metrics()["henge_watchers"] == 0)
+        self.assertEqual(cluster.stop("n1"), 0)
+        self.assertEqual(watchers[node].lines.read(), "")
+
+
+class WatchRollbackTest(MixedTest):
+    @support.long
+    def test_a_rollback_closes_a_watcher(self) -> None:
+        cluster = self.cluster(1, start=False, replicas=0)
+        cluster.install("n1", self.old)
+        self.start("n1")
+        self.hot_restart("n1", self.new)
+        watcher = Watcher(cluster.nodes[0].client)
+        self.addCleanup(watcher.close)
+        self.assertEqual(watcher.reply, "OK\r\n")
+        self.hot_restart("n1", self.old)
+        self.assertEqual(watcher.lines.read(), "")
