@@ -54,6 +54,13 @@ package final class EventLog: Sendable {
                 "client authentication failed: wrong user name or password",
                 metadata: ["count": "\(count)", "last-from": "\(last)"]
             )
+        case .refusedByNode(let name, let address):
+            logger.error(
+                "a node refuses this gateway, so requests for its keys fail; check its gateways file and its link limit",
+                metadata: ["member": "\(name)", "address": "\(address)"]
+            )
+        case .gatewayTimeouts(let address):
+            logger.warning("a gateway reports that requests have timed out", metadata: ["address": "\(address)"])
         case .control(let event): log(event)
         }
     }

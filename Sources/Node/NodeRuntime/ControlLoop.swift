@@ -105,7 +105,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
             case .inquire(_, _, let reply): reply(.some(nil))
             case .restart(_, _, let reply): reply("\(AdminRefusal.nodeStopped)")
             case .signals, .connection, .interruption, .stored, .logStored, .logReplaced, .logFailed, .confirmed,
-                .answered, .begin, .stop, .stopByHandOver, .reload, .settings, .paused:
+                .answered, .begin, .stop, .stopByHandOver, .reload, .settings, .paused, .log:
                 break
             }
         }
@@ -200,6 +200,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
         case .begin(let generation): begin(generation)
         case .releaseBrake(let reply):
             reply(tell { $0.releaseBrake(&$1) })
+        case .log(let event): observer.log(event)
         case .reload(let asker): shared.reload(for: asker, by: observer.reload)
         case .settings(let settings):
             Node.raiseDescriptorLimit(for: settings, observer.log)

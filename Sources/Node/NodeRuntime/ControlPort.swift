@@ -9,6 +9,8 @@ import Sealing
 final class ControlPort: Sendable {
     enum Message: Sendable {
         case signals([ReplicationSignal])
+        /// A worker has something for the log.
+        case log(NodeEvent)
         case connection(peer: PeerNumber, worker: UInt8, isUp: Bool)
         /// A connection that a member opened to a worker has ended, or begins.
         case interruption(from: PeerNumber)

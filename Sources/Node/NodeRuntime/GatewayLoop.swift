@@ -90,6 +90,7 @@ final class GatewayLoop {
             if obstacle == nil { lifecycle.restart(now: now, actions: &actions) }
             reply(obstacle)
         case .paused(let number): if pause.noteWorker(pausedIn: number) { lifecycle.clientsPaused(actions: &actions) }
+        case .log(let event): observer.log(event)
         case .reload(let asker): shared.reload(for: asker, by: observer.reload)
         case .settings(let settings):
             Node.raiseDescriptorLimit(for: settings, observer.log)
