@@ -342,6 +342,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         case .gateway(let arriving):
             if gateways == nil { gateways = GatewayConnections(worker: self) }
             gateways?.accept(arriving)
+            sweepAt = min(sweepAt, loop.now.instant.advanced(byMilliseconds: Self.sweepMilliseconds))
         case .gatewayKeysChanged: gateways?.closeRevoked()
         case .topology(let topology):
             plane.pointee.adopt(topology, &turn.pointee)
@@ -665,7 +666,8 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             let isSlow = connection.loginTimerStart.nanoseconds < before(Self.loginSeconds)
             if isSlow || connection.openedAt.nanoseconds < before(Self.queuedLoginSecondsMax) { close(connection) }
         }
-        sweepAt = connections.isEmpty ? .distantFuture : now.advanced(byMilliseconds: Self.sweepMilliseconds)
+        let isIdle = connections.isEmpty && gateways == nil
+        sweepAt = isIdle ? .distantFuture : now.advanced(byMilliseconds: Self.sweepMilliseconds)
     }
 
     func countIdleTimeout() { shared.counters.idleTimeouts.add(1, ordering: .relaxed) }
