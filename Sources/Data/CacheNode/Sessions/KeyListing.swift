@@ -66,9 +66,13 @@ struct KeyListing {
     }
 
     /// Writes a part, or an error for one that is missing. Returns whether the listing has ended.
-    mutating func write(_ part: ListingPart?, to buffer: inout ByteBuffer) -> Bool {
+    mutating func write(_ part: Result<ListingPart, SweepFailure>, to buffer: inout ByteBuffer) -> Bool {
+        if case .failure(.denied(let denial)) = part {
+            ResponseWriter.error(denial == .key ? .gatewayDenied : notAllowed, to: &buffer)
+            return true
+        }
         do throws(MalformedBytes) {
-            guard let part else { throw MalformedBytes() }
+            guard case .success(let part) = part else { throw MalformedBytes() }
             var reader = ByteReader(part.items)
             while reader.remaining > 0, remaining > 0 {
                 write(try ListedItem(&reader), to: &buffer)
@@ -82,6 +86,14 @@ struct KeyListing {
         guard cursor.isAtEnd || remaining <= 0 else { return false }
         writeEnd(to: &buffer)
         return true
+    }
+
+    private var notAllowed: ErrorReply {
+        switch form {
+        case .metadump: .metadumpNotAllowed
+        case .keys: .keyDumpNotAllowed
+        case .cachedump: .cacheDumpNotAllowed
+        }
     }
 
     private func writeEnd(to buffer: inout ByteBuffer) {

@@ -334,14 +334,15 @@ struct Responder: ~Copyable, RouterDelegate {
         return OwedFlushReply(session: session, place: session.reserve(for: format), format: format)
     }
 
-    mutating func finishFlush(_ owed: OwedFlushReply, isComplete: Bool, hasRoom: Bool) {
+    mutating func finishFlush(_ owed: OwedFlushReply, _ failure: SweepFailure?, hasRoom: Bool) {
         owed.session.storage.pointee.order.endedFlush()
         if owed.place != nil, !owed.session.isGone { scheduler.equip(owed.session) }
         owed.session.fill(owed.place) { buffer in
-            if isComplete {
-                owed.format.writeDone(to: &buffer)
-            } else {
-                owed.format.write(.flushFailed, to: &buffer)
+            switch failure {
+            case nil: owed.format.writeDone(to: &buffer)
+            case .timedOut: owed.format.write(.flushFailed, to: &buffer)
+            case .denied(.key): owed.format.write(.gatewayDenied, to: &buffer)
+            case .denied(.setting): owed.format.write(.flushNotAllowed, to: &buffer)
             }
         }
         budget.settle(owed.session)
@@ -349,7 +350,7 @@ struct Responder: ~Copyable, RouterDelegate {
         if hasRoom { scheduler.resumeStarved() }
     }
 
-    mutating func finishListing(_ owed: OwedListingPart, _ part: ListingPart?, hasRoom: Bool) {
+    mutating func finishListing(_ owed: OwedListingPart, _ part: Result<ListingPart, SweepFailure>, hasRoom: Bool) {
         let session = owed.session
         if !session.isGone { scheduler.equip(session) }
         var listing = session.storage.pointee.state.listing.take()
