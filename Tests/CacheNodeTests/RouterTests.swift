@@ -41,11 +41,13 @@ import Testing
             results.append("\(request.pointee.tag) " + (ending == .answered ? "\(reply.status) \(text)" : "\(ending)"))
         }
 
-        mutating func finishFlush(_ tag: String, isComplete: Bool, hasRoom: Bool) {
-            results.append("\(tag) \(isComplete)")
+        mutating func finishFlush(_ tag: String, _ failure: SweepFailure?, hasRoom: Bool) {
+            results.append("\(tag) \(failure == nil)")
         }
 
-        mutating func finishListing(_ tag: String, _ part: ListingPart?, hasRoom: Bool) { results.append(tag) }
+        mutating func finishListing(_ tag: String, _ part: Result<ListingPart, SweepFailure>, hasRoom: Bool) {
+            results.append(tag)
+        }
 
         func abandonment(of request: UnsafeMutablePointer<PendingRequest<Int>>, _ now: Instant) -> Abandonment? { nil }
 

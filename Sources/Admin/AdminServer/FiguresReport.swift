@@ -37,6 +37,20 @@ package struct FiguresReport: Codable, Hashable, Sendable {
         }
     }
 
+    /// Requests of gateways' clients. They are in no other count of the report.
+    package struct Gateways: Codable, Hashable, Sendable {
+        /// Those that this node executed.
+        package var hits: UInt64 = 0
+        package var misses: UInt64 = 0
+        package var writes: UInt64 = 0
+        /// As reported by the gateways that follow this node, whichever node executed them: failures, and all requests in
+        /// the buckets of `bounds`.
+        package var errors: UInt64 = 0
+        package var counts: [UInt64] = []
+
+        package init() {}
+    }
+
     package var node: String
     /// By the node's clock.
     package var unixMilliseconds: UInt64
@@ -55,6 +69,8 @@ package struct FiguresReport: Codable, Hashable, Sendable {
     /// In microseconds.
     @Reported package var bounds: [UInt64] = []
     @Reported package var latencies: [Latency] = []
+    /// Nil from older nodes.
+    package var gateways: Gateways?
     /// By name.
     @Reported package var peers: [Peer] = []
     /// Of the last seconds; nil in a node's first one.
@@ -91,7 +107,7 @@ package struct Transfer: Codable, Hashable, Sendable {
     }
 }
 
-/// What happened in a second, in the mean of a while; of a node, or of several together.
+/// What happened in a second, in the mean of a while; of a node, or of several together. It includes gateways' clients.
 package struct Rates: Codable, Hashable, Sendable {
     package var reads = 0.0
     package var writes = 0.0
@@ -121,10 +137,19 @@ package struct Rates: Codable, Hashable, Sendable {
         }
         evictions = rate(old.evictions, new.evictions)
         processor = rate(old.processorMicroseconds, new.processorMicroseconds) / 1e6
-        let (hits, misses) = (rate(old.hits, new.hits), rate(old.misses, new.misses))
+        var (hits, misses) = (rate(old.hits, new.hits), rate(old.misses, new.misses))
+        if let before = old.gateways, let after = new.gateways {
+            let (found, missed) = (rate(before.hits, after.hits), rate(before.misses, after.misses))
+            (hits, misses, reads) = (hits + found, misses + missed, reads + found + missed)
+            writes += rate(before.writes, after.writes)
+            errors += rate(before.errors, after.errors)
+            for (bucket, count) in zip(buckets.indices, zip(before.counts, after.counts).map(rate)) {
+                buckets[bucket] += count
+            }
+        }
         if hits + misses > 0 { hitRatio = hits / (hits + misses) }
         if evictions > 0 { evictedAgeSeconds = rate(old.evictedSeconds, new.evictedSeconds) / evictions }
-        var left = (reads + writes) * 0.99
+        var left = buckets.reduce(0, +) * 0.99
         for (bound, count) in zip(new.bounds, buckets) where left > 0 {
             p99 = bound
             left -= count

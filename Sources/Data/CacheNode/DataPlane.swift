@@ -264,7 +264,7 @@ package struct DataPlane: ~Copyable {
         try router.serve(body, from: peer, link: link, &sessions.responder, &turn)
     }
 
-    /// The same from a gateway, which gets `denied` for what its key does not allow.
+    /// The same from a gateway, which gets `denied` for what its key or this node's settings do not allow.
     mutating func receive(
         request body: UnsafeRawBufferPointer,
         ofGateway access: GatewayAccess,
@@ -272,7 +272,8 @@ package struct DataPlane: ~Copyable {
         link: UInt32,
         _ turn: inout Turn
     ) throws(MalformedBytes) {
-        try router.serve(body, ofGateway: access, from: peer, link: link, &sessions.responder, &turn)
+        let sampler = sessions.responder.metrics.sampler
+        try router.serve(body, ofGateway: access, sampler: sampler, from: peer, link: link, &sessions.responder, &turn)
     }
 
     /// A response from another node.

@@ -70,7 +70,7 @@ final class FiguresRecorder: Sendable {
             traffic.add(node.shared.takeSamples())
             return traffic.sum(now: SystemClock.monotonic())
         }
-        let tenants = node.shared.users?.tenants ?? [:]
+        let tenants = (node.shared.users?.tenants ?? [:]).merging(node.shared.gateways.tenants) { own, _ in own }
         func tenant(_ number: UInt32) -> String { tenants[number] ?? "\(number)" }
         func row(_ name: String, _ owner: UInt32, _ tally: Traffic.Tally) -> TrafficReport.Row {
             TrafficReport.Row(
@@ -137,6 +137,14 @@ final class FiguresRecorder: Sendable {
                 errors: facts.latencies.errors(of: kind)
             )
         }
+        let reported = node.shared.gateways.figures.latencies
+        var gateways = FiguresReport.Gateways()
+        gateways.hits = facts.commands.gatewayHits
+        gateways.misses = facts.commands.gatewayMisses
+        gateways.writes = facts.commands.gatewayWrites
+        gateways.errors = reported.reads.errors + reported.writes.errors
+        gateways.counts = zip(reported.reads.histogram.buckets, reported.writes.histogram.buckets).map(+)
+        report.gateways = gateways
         report.peers = zip(peers, node.shared.figures(of: peers.map(\.number))).map { peer, figures in
             FiguresReport.Peer(name: peer.record.name, waits: figures.waits.buckets, sentBytes: figures.sentBytes)
         }

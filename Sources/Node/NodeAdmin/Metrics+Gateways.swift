@@ -24,7 +24,13 @@ extension Metrics {
         for (name, state) in states {
             page.sample("henge_gateway_state", [("state", name)], state == condition ? 1 : 0)
         }
-        traffic(shared.facts(), &page)
+        let facts = shared.facts()
+        page.counter(
+            "henge_gateway_refusals_total",
+            "Connections of this gateway's workers that a node closed during the handshake.",
+            facts.refusalsByNodes
+        )
+        traffic(facts, &page)
         process(allowedBytes: HostFacts.current(environment: [:]).memoryBytes, &page)
         return page.text
     }
@@ -45,8 +51,19 @@ extension Metrics {
         )
         page.counter(
             "henge_gateway_requests_denied_total",
-            "Requests from gateways whose key lacks the tenant or the right.",
+            "Requests from gateways whose key lacks the tenant or the right, or that this node's settings forbid.",
             commands.denied
         )
+        let (requests, duration) = ("henge_gateway_requests_total", "henge_gateway_request_duration_seconds")
+        let errors = "henge_gateway_request_errors_total"
+        page.family(requests, "counter", "Requests that this node executed for gateways, one per key, without retries.")
+        page.sample(requests, [("operation", "read"), ("status", "hit")], commands.gatewayHits)
+        page.sample(requests, [("operation", "read"), ("status", "miss")], commands.gatewayMisses)
+        page.sample(requests, [("operation", "write"), ("status", "done")], commands.gatewayWrites)
+        let reported = [("read", figures.latencies.reads), ("write", figures.latencies.writes)]
+        page.family(duration, "histogram", "Seconds that clients waited at the gateways that report to this node.")
+        for (operation, part) in reported { page.histogram(duration, [("operation", operation)], part.histogram) }
+        page.family(errors, "counter", "Client requests that failed at the gateways that report to this node.")
+        for (operation, part) in reported { page.sample(errors, [("operation", operation)], part.errors) }
     }
 }

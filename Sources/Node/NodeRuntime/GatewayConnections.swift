@@ -1,5 +1,6 @@
 import Accounts
 import CacheNode
+import ClusterControl
 import ClusterCore
 import PeerProtocol
 import Reactor
@@ -68,6 +69,10 @@ private final class GatewayConnection: EventHandler {
 
 /// The connections from gateways that one of a node's workers serves.
 final class GatewayConnections {
+    /// How often the control plane and the log hear of gateways' timeouts, at most.
+    private static let timeoutNoteMilliseconds: UInt64 = 1000
+    private static let timeoutLogMilliseconds: UInt64 = 60_000
+
     /// Has the table, and so outlives it.
     private unowned(unsafe) let worker: Worker
     private var connections: [UInt32: GatewayConnection] = [:]
@@ -77,6 +82,8 @@ final class GatewayConnections {
     private var feed = TopologyFeed()
     private var backlogBytes = 0
     private var lastNumber: UInt32 = 0
+    private var timeoutNoteAt = Instant(nanoseconds: 0)
+    private var timeoutLogAt = Instant(nanoseconds: 0)
 
     init(worker: Worker) { self.worker = worker }
 
@@ -147,6 +154,7 @@ final class GatewayConnections {
             worker.shared.gateways.refusedCount.add(1, ordering: .relaxed)
             return close(connection)
         }
+        if let report = connection.link.takeReport() { note(report, of: connection) }
         if consumed == bytes.count {
             connection.input.removeAll(shrinkingTo: 2 * GatewayConnection.readBytesMax)
         } else {
@@ -156,6 +164,17 @@ final class GatewayConnections {
         noteBacklog(connection.unsentBytes, of: connection)
         connection.isThrottled = roomBytes(of: connection) <= 0 || connection.unsentBytes >= room
         if connection.isThrottled { touch(connection) }
+    }
+
+    private func note(_ report: GatewayReport, of connection: GatewayConnection) {
+        let (shared, now) = (worker.shared, worker.loop.now.instant)
+        shared.gateways.add(report)
+        guard report.hasTimeouts, timeoutNoteAt <= now else { return }
+        timeoutNoteAt = now.advanced(byMilliseconds: Self.timeoutNoteMilliseconds)
+        shared.control.post(.ask { plane, now in plane.noteGatewayTimeouts(now: now.instant) })
+        guard timeoutLogAt <= now, let endpoint = try? Socket.peerEndpoint(of: connection.descriptor) else { return }
+        timeoutLogAt = now.advanced(byMilliseconds: Self.timeoutLogMilliseconds)
+        shared.control.post(.log(.gatewayTimeouts(address: "\(endpoint.address)")))
     }
 
     private func noteBacklog(_ bytes: Int, of connection: GatewayConnection) {

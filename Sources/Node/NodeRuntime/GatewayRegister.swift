@@ -1,4 +1,7 @@
 import Accounts
+package import CacheNode
+import ClusterCore
+import PeerProtocol
 import Sealing
 import Synchronization
 
@@ -12,6 +15,7 @@ package final class GatewayRegister: Sendable {
         package var links: Int
         package var linksMax: Int
         package var refusedLinks: UInt64
+        package var latencies: GatewayLatencies
     }
 
     /// Each gateway's first worker has a link to every node that has slices.
@@ -21,6 +25,7 @@ package final class GatewayRegister: Sendable {
     /// Links that were closed because of the limit, or because of a frame that a gateway may not send.
     let refusedCount = Atomic<UInt64>(0)
     private let keys = Mutex<[ClusterKey: GatewayKey]>([:])
+    private let latencies = Mutex(GatewayLatencies())
 
     func adopt(_ file: GatewayKeys?) {
         var all: [ClusterKey: GatewayKey] = [:]
@@ -38,6 +43,14 @@ package final class GatewayRegister: Sendable {
         key.map { ClusterKey(material: $0.material).flatMap(self.key(with:)) == $0 } ?? true
     }
 
+    /// The names of the tenants that the keys list, by number. A gateway's users file may have more than the node's.
+    package var tenants: [UInt32: String] {
+        let names = keys.withLock { $0.values.flatMap { $0.tenants ?? [] } }.compactMap { $0 }
+        return Dictionary(names.map { (StoredKey.number(ofTenant: $0), $0) }) { first, _ in first }
+    }
+
+    func add(_ report: GatewayReport) { latencies.withLock { $0.add(report) } }
+
     /// Counts a new link; false if there are too many.
     func reserveLink() -> Bool {
         if linkCount.add(1, ordering: .relaxed).newValue <= linksMax.load(ordering: .relaxed) { return true }
@@ -51,7 +64,8 @@ package final class GatewayRegister: Sendable {
             gateways: gatewayCount.load(ordering: .relaxed),
             links: linkCount.load(ordering: .relaxed),
             linksMax: linksMax.load(ordering: .relaxed),
-            refusedLinks: refusedCount.load(ordering: .relaxed)
+            refusedLinks: refusedCount.load(ordering: .relaxed),
+            latencies: latencies.withLock { $0 }
         )
     }
 }

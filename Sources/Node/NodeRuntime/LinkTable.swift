@@ -54,6 +54,8 @@ final class Link: EventHandler {
     /// The unsent bytes that the owner knows of.
     private var backlogBytes = 0
     private var isConnecting: Bool
+    /// Of an outgoing link, until the other side has sent its hello.
+    private var isAwaitingHello: Bool
     private let endpoint: Endpoint
     /// Nil where the cluster has no key.
     fileprivate let seal: SealedConnection?
@@ -73,7 +75,7 @@ final class Link: EventHandler {
         self.descriptor = descriptor
         self.endpoint = endpoint
         self.table = table
-        isConnecting = isOutgoing
+        (isConnecting, isAwaitingHello) = (isOutgoing, isOutgoing)
         output = .allocate(capacity: 1)
         output.initialize(to: TransmitQueue())
         partial = .allocate(capacity: 1)
@@ -126,7 +128,9 @@ final class Link: EventHandler {
             table.owner.noteProgress(of: peer)
             take(shared.pointee.plain.bytes)
         case .wouldBlock: break
-        case .closed, .failed: table.close(self)
+        case .closed, .failed:
+            if isAwaitingHello { table.noteRefusal(by: peer) }
+            table.close(self)
         }
     }
 
@@ -179,6 +183,7 @@ final class Link: EventHandler {
             if consumed == expected { expected += table.owner.expect(rest) }
             consumed += count
             if kind == .hello {
+                isAwaitingHello = false
                 table.greet(self, try Hello(body))
             } else {
                 try table.owner.receive(kind, body, from: peer, link: number)
@@ -232,6 +237,7 @@ final class LinkTable {
     private static let recentCount = 64
     private var counter: UInt32 = 0
     private var topology: Topology?
+    private var refusals = NodeRefusals()
     /// What all links read into, so that a link needs memory only for an incomplete frame.
     fileprivate let input: UnsafeMutablePointer<Input>
 
@@ -286,6 +292,14 @@ final class LinkTable {
         } else {
             close(link)
         }
+    }
+
+    /// A member has closed a connection before its hello. Nodes learn more of each other by gossip; a gateway does not.
+    fileprivate func noteRefusal(by number: PeerNumber) {
+        guard owner.hello.lane == .gateway, let peer = topology?.peer(number) else { return }
+        owner.shared.counters.refusalsByNodes.add(1, ordering: .relaxed)
+        guard refusals.noteRefusal(by: peer.cluster, now: owner.loop.now.instant) else { return }
+        owner.shared.control.post(.log(.refusedByNode(name: peer.name, address: "\(peer.cluster)")))
     }
 
     /// Takes a connection that a member opened; `bytes` came behind its `hello`.

@@ -28,6 +28,8 @@ package struct NodeFigures: Sendable {
     package var linkCorkLimits: UInt64
     /// Bytes of frames sent to members in other zones.
     package var crossZoneBytes: UInt64
+    /// A gateway's connections that nodes closed during the handshake.
+    package var refusalsByNodes: UInt64
     /// The longest that an answer has waited for copies.
     package var longestPauseNanoseconds: UInt64
     /// The resync data that the node may have requested at a time, and how often slow clients have reduced that.
@@ -74,6 +76,7 @@ extension SharedState {
             staleTurns: counters.staleTurns.load(ordering: .relaxed),
             linkCorkLimits: counters.linkCorkLimits.load(ordering: .relaxed),
             crossZoneBytes: counters.crossZoneBytes.load(ordering: .relaxed),
+            refusalsByNodes: counters.refusalsByNodes.load(ordering: .relaxed),
             longestPauseNanoseconds: longestPauseNanoseconds,
             resyncWindowBytes: replication.windowBytes.load(ordering: .relaxed),
             resyncBackoffs: replication.backoffCount.load(ordering: .relaxed)

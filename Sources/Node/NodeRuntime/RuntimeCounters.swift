@@ -13,6 +13,8 @@ struct RuntimeCounters: ~Copyable, Sendable {
     let staleTurns = Atomic<UInt64>(0)
     let linkCorkLimits = Atomic<UInt64>(0)
     let crossZoneBytes = Atomic<UInt64>(0)
+    /// A gateway's connections that nodes closed before their hello.
+    let refusalsByNodes = Atomic<UInt64>(0)
     /// Handshakes of clients that were done, and connections to the TLS port that ended before.
     let handshakes = Atomic<UInt64>(0)
     let handshakesFailed = Atomic<UInt64>(0)

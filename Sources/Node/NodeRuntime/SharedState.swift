@@ -37,6 +37,8 @@ package final class SharedState: Sendable {
     /// Nil where there is no users file.
     let logins: Logins?
     private let access: Mutex<Access>
+    /// A gateway's `latencies` at its last report.
+    private let reportedLatencies = Mutex(Latencies())
 
     /// What clients are let in by.
     private struct Access {
@@ -103,6 +105,12 @@ package final class SharedState: Sendable {
 
     /// How long the requests of all workers' clients have taken.
     var latencies: Latencies { workers.reduce(into: Latencies()) { $0.add($1.counters.loadLatencies()) } }
+
+    /// What a gateway has to tell a node since the last call, which is on the same thread.
+    func takeGatewayReport() -> GatewayReport? {
+        let present = latencies
+        return GatewayReport(from: reportedLatencies.withLock { exchange(&$0, with: present) }, to: present)
+    }
 
     /// Whether every loop has turned lately. The control and replication loops have timers; a worker that has
     /// nothing to do sleeps, so it is woken and asked again.
@@ -187,6 +195,9 @@ package final class SharedState: Sendable {
     }
 
     // MARK: - Keys
+
+    /// The key that this node encrypts with; nil if the cluster has none.
+    package var activeKey: ClusterKey? { sealing.withLock { $0.ring?.primaryKey } }
 
     /// One side of a new sealed connection; nil where the node has no key.
     func sealer(_ role: LinkSealer.Role) -> LinkSealer? {

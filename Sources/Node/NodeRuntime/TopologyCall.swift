@@ -19,6 +19,7 @@ final class TopologyCall: EventHandler {
     private let descriptor: Int32
     private let endpoint: Endpoint
     private let loop: EventLoop
+    private let shared: SharedState
     private let report: (Event) -> Void
     private let seal: SealedConnection?
     private var registration: Registration?
@@ -34,7 +35,7 @@ final class TopologyCall: EventHandler {
         shared: SharedState,
         report: @escaping (Event) -> Void
     ) throws(SystemError) {
-        (self.endpoint, self.loop, self.report) = (endpoint, loop, report)
+        (self.endpoint, self.loop, self.shared, self.report) = (endpoint, loop, shared, report)
         descriptor = try MemberSocket.connect(to: endpoint)
         seal = shared.sealer(.caller).map { SealedConnection($0) }
         super.init()
@@ -55,6 +56,9 @@ final class TopologyCall: EventHandler {
     }
 
     func send(_ request: TopologyRequest) {
+        var request = request
+        // The first request may go to a node of another cluster.
+        if request.knownVersion != 0 { request.report = shared.takeGatewayReport() }
         request.append(to: &output.buffer)
         flush()
     }

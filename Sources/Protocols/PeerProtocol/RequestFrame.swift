@@ -269,7 +269,7 @@ public enum ReplyStatus: UInt8, Sendable {
     case overtaken = 19
     /// A replica cannot answer a read yet. The value is a `ReplicaCheck`, then the node to ask next unless it is the same.
     case unverified = 20
-    /// The gateway's key lacks the tenant or a right. Nothing took effect.
+    /// A gateway may not ask for this; `number` is a `Denial`. Nothing took effect.
     case denied = 21
     /// The key may have changed within the request's `abandonedAgeMilliseconds`. Nothing took effect.
     case superseded = 22

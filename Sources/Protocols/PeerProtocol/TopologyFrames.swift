@@ -4,12 +4,15 @@ package import ClusterCore
 package struct TopologyRequest: Hashable, Sendable {
     /// The version of the last update on this connection; 0 if there was none.
     package var knownVersion: UInt64
+    /// Nil if the gateway has had no requests since the last one. Peer protocol 15 neither sends nor reads it.
+    package var report: GatewayReport?
 
     package init(knownVersion: UInt64) { self.knownVersion = knownVersion }
 
     package func append(to buffer: inout ByteBuffer) {
         let start = Frame.begin(.topologyRequest, in: &buffer)
         buffer.appendInteger(knownVersion)
+        report?.appendFields(to: &buffer)
         Frame.endFields(start, in: &buffer)
         Frame.end(start, in: &buffer)
     }
@@ -18,6 +21,7 @@ package struct TopologyRequest: Hashable, Sendable {
         var reader = ByteReader(body)
         var fields = try reader.fields()
         knownVersion = try fields.integer()
+        if fields.remaining >= GatewayReport.encodedBytes { report = try GatewayReport(&fields) }
         guard reader.remaining == 0 else { throw MalformedBytes() }
     }
 }

@@ -24,6 +24,8 @@ package struct GatewayLink: Sendable {
     private let frameBytesMax: Int
     /// The rest of a frame that is too long.
     private var skippedBytes = 0
+    /// A gateway sends its next report only after the response to the previous one.
+    private var report: GatewayReport?
 
     package init(number: UInt32, _ hello: Hello, access: GatewayAccess, itemBytesMax: Int) {
         self.number = number
@@ -34,6 +36,9 @@ package struct GatewayLink: Sendable {
     }
 
     package var peer: PeerNumber { PeerNumber(number | Self.peerBit) }
+
+    /// The report that `receive` has found, once.
+    package mutating func takeReport() -> GatewayReport? { report.take() }
 
     /// How many more bytes of responses a link may get. A gateway that does not read is not read from.
     ///
@@ -86,7 +91,9 @@ package struct GatewayLink: Sendable {
             if kind == .request {
                 try plane.receive(request: body, ofGateway: access, from: peer, link: number, &turn)
             } else {
-                feed.serve(try TopologyRequest(body), link: number, plane.topology, &turn)
+                let request = try TopologyRequest(body)
+                report = request.report ?? report
+                feed.serve(request, link: number, plane.topology, &turn)
             }
         }
         return consumed

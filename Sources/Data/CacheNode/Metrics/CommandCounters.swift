@@ -38,8 +38,12 @@ package struct CommandCounters: Counts, Hashable {
     package var abandonedWrites: UInt64 = 0
     /// Reads that were answered by a second attempt, because the first node was silent or did not serve the slice.
     package var failoverReads: UInt64 = 0
-    /// Gateways' requests that their keys did not allow.
+    /// Gateways' requests that their keys or this node's settings did not allow.
     package var denied: UInt64 = 0
+    /// Gateways' requests that this node executed, without repetitions.
+    package var gatewayHits: UInt64 = 0
+    package var gatewayMisses: UInt64 = 0
+    package var gatewayWrites: UInt64 = 0
     package var logins: UInt64 = 0
     package var refusedLogins: UInt64 = 0
 
@@ -55,6 +59,9 @@ package struct CommandCounters: Counts, Hashable {
         overtaken += routing.overtaken
         failoverReads += routing.failoverReads
         denied += routing.denied
+        gatewayHits += routing.gatewayHits
+        gatewayMisses += routing.gatewayMisses
+        gatewayWrites += routing.gatewayWrites
     }
 }
 
@@ -69,4 +76,7 @@ struct RoutingCounters {
     var overtaken: UInt64 = 0
     var failoverReads: UInt64 = 0
     var denied: UInt64 = 0
+    var gatewayHits: UInt64 = 0
+    var gatewayMisses: UInt64 = 0
+    var gatewayWrites: UInt64 = 0
 }

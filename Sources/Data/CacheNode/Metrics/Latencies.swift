@@ -26,6 +26,12 @@ package struct LatencyHistogram: Sendable {
         nanoseconds += other.nanoseconds
     }
 
+    /// - Parameter counts: one for each bucket.
+    mutating func add(counts: [UInt64], nanoseconds: UInt64) {
+        for place in self.counts.indices { self.counts[place] &+= counts[place] }
+        self.nanoseconds &+= nanoseconds
+    }
+
     package var count: UInt64 { counts.indices.reduce(0) { $0 + counts[$1] } }
 
     /// `counts` as an array.
@@ -96,6 +102,7 @@ package struct Latencies: Sendable {
             histograms[place].add(other.histograms[place])
             errors[place] += other.errors[place]
         }
+        if let last = other.gaveUpAt { gaveUpAt = max(gaveUpAt ?? last, last) }
     }
 }
 

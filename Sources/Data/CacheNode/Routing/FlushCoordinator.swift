@@ -129,9 +129,9 @@ private struct Flush<Tag> {
 }
 
 /// The flushes that a worker has under way. Calls that can end a client's flush report it through `finish`, with the flush's
-/// tag and whether every slice was flushed.
+/// tag and, unless every slice was flushed, its failure.
 struct FlushCoordinator<Tag>: ~Copyable {
-    typealias Finish = (Tag, _ isComplete: Bool) -> Void
+    typealias Finish = (Tag, SweepFailure?) -> Void
 
     /// How many flushes a worker has under way, at most; others wait. Each takes 16 KiB.
     static var flushesMax: Int { 64 }
@@ -310,7 +310,10 @@ struct FlushCoordinator<Tag>: ~Copyable {
                 flushes[index].change(slice, to: .flushed)
             }
         }
-        if response.head.status == .denied { flushes[index].deadline = turn.now.instant }
+        if let denial = Denial(response.head), case .client(let tag) = flushes[index].asker {
+            flushes.remove(at: index)
+            return finish(tag, .denied(denial))
+        }
         flushes[index].end(inquiry)
         settle(index, &turn, finish)
     }
@@ -352,7 +355,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
 
     private static func answer(_ flush: Flush<Tag>, _ turn: inout Turn, _ finish: Finish) {
         switch flush.asker {
-        case .client(let tag): finish(tag, flush.isSettled)
+        case .client(let tag): finish(tag, flush.isSettled ? nil : .timedOut)
         case .node(let link, let id):
             var list = ByteBuffer(capacity: Slice.count * 2)
             for slice in 0..<Slice.count where flush.slices[slice] == .flushed {

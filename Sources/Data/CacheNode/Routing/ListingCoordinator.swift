@@ -23,9 +23,9 @@ struct ListingPart {
     var cursor: ListingCursor
 }
 
-/// The parts that a worker waits for. Each is reported once through `finish`: nil if its primary did not answer in time.
+/// The parts that a worker waits for. Each is reported once through `finish`.
 struct ListingCoordinator<Tag>: ~Copyable {
-    typealias Finish = (Tag, ListingPart?) -> Void
+    typealias Finish = (Tag, Result<ListingPart, SweepFailure>) -> Void
 
     /// How many parts a worker waits for, at most; other listings wait.
     static var fetchesMax: Int { 64 }
@@ -81,7 +81,7 @@ struct ListingCoordinator<Tag>: ~Copyable {
         let now = turn.now.instant
         for index in fetches.indices.reversed() where fetches[index].retryAt <= now {
             if fetches[index].deadline <= now || routes.isCutOff {
-                finish(fetches.remove(at: index).tag, nil)
+                finish(fetches.remove(at: index).tag, .failure(.timedOut))
             } else {
                 attempt(index, routes, &turn, finish)
             }
@@ -142,14 +142,14 @@ struct ListingCoordinator<Tag>: ~Copyable {
         _ now: Instant,
         _ finish: Finish
     ) {
-        if head.status == .denied { return finish(fetches.remove(at: index).tag, nil) }
+        if let denial = Denial(head) { return finish(fetches.remove(at: index).tag, .failure(.denied(denial))) }
         guard head.status == .done else {
             fetches[index].retryAt = now.advanced(byMilliseconds: Self.retryMilliseconds)
             return
         }
         var fetch = fetches.remove(at: index)
         fetch.query.cursor.advance(over: fetch.slices, count: Int(head.flags), position: head.number)
-        finish(fetch.tag, ListingPart(items: items, cursor: fetch.query.cursor))
+        finish(fetch.tag, .success(ListingPart(items: items, cursor: fetch.query.cursor)))
     }
 
     /// Lists this node's items, up to the first slice that it does not serve; a local listing skips such slices.

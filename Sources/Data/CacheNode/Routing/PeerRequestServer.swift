@@ -15,6 +15,8 @@ struct PeerRequestServer {
     }
 
     /// Serves a request about one key. `link` is where the response goes.
+    ///
+    /// - Returns: nil if the request was not executed, so that its sender will repeat it or give up.
     @inline(__always)
     func serve(
         _ frame: RequestFrame,
@@ -24,16 +26,16 @@ struct PeerRequestServer {
         _ routes: borrowing RouteTable,
         _ counters: inout RoutingCounters,
         _ turn: inout Turn
-    ) {
+    ) -> ServedRequest? {
         let slice = Slice.index(of: hash)
         guard let shards else {
             redirect(frame.id, slice: slice, hint: .none, link, routes, &turn)
-            return
+            return nil
         }
         let index = shards.index(of: slice)
         let shard = shards.lock(index)
         defer { shards.unlock(index) }
-        if turn.unsentBytes >= backlogBytesMax, deferValue(frame, hash: hash, shard, peer, link, &turn) { return }
+        if turn.unsentBytes >= backlogBytesMax, deferValue(frame, hash: hash, shard, peer, link, &turn) { return nil }
         if frame.verb == .get, shard.pointee.mayRead(slice, turn.context) {
             // Most of what nodes ask each other.
             turn.usedLease = true
@@ -50,7 +52,7 @@ struct PeerRequestServer {
                     Self.appendResponse(frame.id, head, item.value, to: &buffer)
                 }
             }
-            return
+            return ServedRequest(frame, foundBytes: found?.value.count)
         }
         if !frame.value.isEmpty, frame.isPlainRead, !shard.pointee.serves(slice) {
             return readInFailover(frame, hash: hash, shard, link, routes, &turn)
@@ -60,15 +62,17 @@ struct PeerRequestServer {
         if later > 0 {
             counters.outdated += 1
             refuse(frame.id, link, named: routes.own, epoch: later, routes, &turn)
-            return
+            return nil
         }
         switch shard.pointee.refusal(of: frame, hash: hash, turn.context) {
         case nil: break
         case .overtaken:
             counters.overtaken += 1
-            return sendTime(as: frame.id, link, &turn)
+            sendTime(as: frame.id, link, &turn)
+            return nil
         case .superseded:
-            return turn.send(to: .link(link)) { ResponseFrame(id: frame.id, ReplyHead(.superseded)).append(to: &$0) }
+            turn.send(to: .link(link)) { ResponseFrame(id: frame.id, ReplyHead(.superseded)).append(to: &$0) }
+            return nil
         }
         let execution = shard.pointee.execute(
             frame,
@@ -78,15 +82,28 @@ struct PeerRequestServer {
             &turn
         )
         switch execution {
-        case .done(let outcome):
-            turn.send(to: .link(link)) {
-                Self.appendResponse(frame.id, outcome.head, outcome.value(for: frame), to: &$0)
-            }
+        case .done(let outcome): return respond(to: frame, with: outcome, link, &turn)
         case .busy:
             turn.send(to: .link(link)) { ResponseFrame(id: frame.id, ReplyHead(.busy)).append(to: &$0) }
-        case .pending: break
+        case .pending:
+            let item =
+                frame.isCarriedOutOnce ? nil : shard.pointee.store.peek(hash: hash, key: frame.key, now: turn.now)
+            return ServedRequest(frame, foundBytes: item?.isTombstone == false ? item?.value.count : nil)
         case .elsewhere(let hint): redirect(frame.id, slice: slice, hint: hint, link, routes, &turn)
         }
+        return nil
+    }
+
+    @inline(__always)
+    private func respond(
+        to frame: RequestFrame,
+        with outcome: Outcome,
+        _ link: UInt32,
+        _ turn: inout Turn
+    ) -> ServedRequest {
+        let (head, value) = (outcome.head, outcome.value(for: frame))
+        turn.send(to: .link(link)) { Self.appendResponse(frame.id, head, value, to: &$0) }
+        return ServedRequest(frame, foundBytes: head.status == .hit ? value.count : nil)
     }
 
     /// Sends this node's steady time. With the id of a write, that also returns the write.
@@ -105,7 +122,7 @@ struct PeerRequestServer {
         _ link: UInt32,
         _ routes: borrowing RouteTable,
         _ turn: inout Turn
-    ) {
+    ) -> ServedRequest? {
         var reader = ByteReader(frame.value)
         var answer = FailoverAnswer.unavailable
         if let check = try? ReplicaCheck(&reader) {
@@ -114,10 +131,7 @@ struct PeerRequestServer {
         var head = ReplyHead(.notHolder)
         var value = ByteBuffer()
         switch answer {
-        case .done(let outcome):
-            return turn.send(to: .link(link)) {
-                Self.appendResponse(frame.id, outcome.head, outcome.value(for: frame), to: &$0)
-            }
+        case .done(let outcome): return respond(to: frame, with: outcome, link, &turn)
         case .ask(let next, let check):
             let life = next.flatMap { routes.topology.peer($0)?.life }
             guard next == nil || life != nil else { break }
@@ -127,6 +141,7 @@ struct PeerRequestServer {
         case .unavailable: break
         }
         turn.send(to: .link(link)) { ResponseFrame(id: frame.id, head, value: value.bytes).append(to: &$0) }
+        return nil
     }
 
     /// Copies a value that may be stored in several parts directly into the frame.

@@ -859,7 +859,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ body: (inout Flushes, borrowing RouteTable, Flushes.Finish) -> Void
     ) {
         let hasRoom = hasRoom
-        body(&flushes, routes) { delegate.finishFlush($0, isComplete: $1, hasRoom: hasRoom) }
+        body(&flushes, routes) { delegate.finishFlush($0, $1, hasRoom: hasRoom) }
     }
 
     // MARK: - Key listings
@@ -966,10 +966,11 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         }
     }
 
-    /// The same for a gateway's request.
+    /// The same for a gateway's request. It is counted and sampled here, because the gateway is no member.
     mutating func serve(
         _ body: UnsafeRawBufferPointer,
         ofGateway access: GatewayAccess,
+        sampler: UnsafeMutablePointer<RequestSampler>,
         from peer: PeerNumber,
         link: UInt32,
         _ delegate: inout Delegate,
@@ -977,13 +978,30 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     ) throws(MalformedBytes) {
         let entry = expected.take(body)
         var frame = if let entry { entry.pointee.frame } else { try RequestFrame(body) }
-        guard access.admit(&frame) else {
-            counters.denied += 1
-            return turn.send(to: .link(link)) { ResponseFrame(id: frame.id, ReplyHead(.denied)).append(to: &$0) }
+        guard access.admit(&frame) else { return deny(frame.id, .key, link, &turn) }
+        if frame.verb == .flush ? !configuration.allowsFlush : frame.verb == .list && configuration.listings == .none {
+            return deny(frame.id, .setting, link, &turn)
         }
-        serve(frame, hash: entry?.pointee.hash ?? KeyHash.hash(frame.key), from: peer, link: link, &delegate, &turn)
+        let hash = entry?.pointee.hash ?? KeyHash.hash(frame.key)
+        // A repetition may have been counted already, here or at the previous primary.
+        guard let served = serve(frame, hash: hash, from: peer, link: link, &delegate, &turn),
+            frame.ageMilliseconds == 0
+        else { return }
+        switch served.outcome {
+        case .hit: counters.gatewayHits &+= 1
+        case .miss: counters.gatewayMisses &+= 1
+        case .write: counters.gatewayWrites &+= 1
+        }
+        if sampler.pointee.isDue() { sampler.pointee.note(frame.key, served.outcome, valueBytes: served.valueBytes) }
     }
 
+    @inline(never)
+    private mutating func deny(_ id: UInt64, _ denial: Denial, _ link: UInt32, _ turn: inout Turn) {
+        counters.denied += 1
+        turn.send(to: .link(link)) { ResponseFrame(id: id, denial.head).append(to: &$0) }
+    }
+
+    @discardableResult
     private mutating func serve(
         _ frame: RequestFrame,
         hash: UInt64,
@@ -991,15 +1009,16 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         link: UInt32,
         _ delegate: inout Delegate,
         _ turn: inout Turn
-    ) {
+    ) -> ServedRequest? {
         counters.served += 1
         if frame.verb == .flush {
             withFlushes(&delegate) { $0.serve(frame, link: link, $1, &turn, finish: $2) }
         } else if frame.verb == .list {
             withListings(&delegate) { listings, _, _ in listings.serve(frame, link: link, &turn) }
         } else {
-            server.serve(frame, hash: hash, from: peer, link: link, routes, &counters, &turn)
+            return server.serve(frame, hash: hash, from: peer, link: link, routes, &counters, &turn)
         }
+        return nil
     }
 
     // MARK: - The local store

@@ -51,10 +51,9 @@ protocol RouterDelegate: ~Copyable {
     func admits(valueBytes: Int, for tag: Tag) -> Bool
     /// A read waits until the delegate's owner passes `id` to `Router.fetch` or `Router.cancel`.
     mutating func deferValue(of request: UnsafeMutablePointer<PendingRequest<Tag>>, id: UInt64, valueBytes: Int)
-    /// - Parameter isComplete: false if some slices were not flushed in time.
-    mutating func finishFlush(_ tag: FlushTag, isComplete: Bool, hasRoom: Bool)
-    /// - Parameter part: nil if its slices had no primary in time.
-    mutating func finishListing(_ tag: ListingTag, _ part: ListingPart?, hasRoom: Bool)
+    /// - Parameter failure: nil if every slice was flushed.
+    mutating func finishFlush(_ tag: FlushTag, _ failure: SweepFailure?, hasRoom: Bool)
+    mutating func finishListing(_ tag: ListingTag, _ part: Result<ListingPart, SweepFailure>, hasRoom: Bool)
 
     /// `finish` is about to be called with this tag.
     static func prefetch(_ tag: Tag)
@@ -82,4 +81,11 @@ enum RequestEnding {
     case timedOut
     /// It timed out while no node served its slice, and no write has taken effect.
     case unserved
+}
+
+/// Why a flush or a key listing did not cover all slices.
+enum SweepFailure: Error, Hashable {
+    /// Some slices had no primary in time.
+    case timedOut
+    case denied(Denial)
 }
