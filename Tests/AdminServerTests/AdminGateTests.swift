@@ -40,7 +40,7 @@ private let loopback = AdminOrigin.address(.v4(127 << 24 | 1))
 private let elsewhere = AdminOrigin.address(.v4(10 << 24 | 9))
 private let changes = [
     "drain", "undrain", "brake/release", "upgrade/hold", "upgrade/resume", "restart", "forget", "form",
-    "upgrade/finalize", "keyring/install", "keyring/use",
+    "upgrade/finalize", "keyring/install", "keyring/use", "keyring/export",
 ]
 private let operating = changes.prefix(6)
 

@@ -79,6 +79,8 @@ struct FakeNode: NodeAdministration {
         return KeyRingReport(node: "n1", keys: ["00000001"], members: [.init(name: "n1", living: true, keys: nil)])
     }
 
+    func exportKey() async throws(AdministrationError) -> ExportedKey { ExportedKey(id: "00000001", key: "c2VjcmV0") }
+
     func change(_ request: KeyRingRequest) async throws(AdministrationError) -> KeyRingReport {
         if let refusal { throw refusal }
         var report = try await keyRing()

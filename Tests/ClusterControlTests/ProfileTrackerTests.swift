@@ -28,7 +28,7 @@ import Testing
 
     @Test func `adopting the same settings is no change`() {
         var tracker = tracker()
-        let changes = [1, 2, 2].map { tracker.adopt(settings($0)) }
+        let changes = [1, 2, 2].map { tracker.adopt(settings($0), now: Instant(nanoseconds: 0)) }
         #expect(changes == [false, true, false])
     }
 

@@ -230,6 +230,8 @@ actor ScriptedNode: NodeAdministration {
         return keys
     }
 
+    func exportKey() async throws(AdministrationError) -> ExportedKey { ExportedKey(id: keys.keys[0], key: "c2VjcmV0") }
+
     func change(_ request: KeyRingRequest) async throws(AdministrationError) -> KeyRingReport {
         if let objection { throw objection }
         switch request {

@@ -142,6 +142,7 @@ class ApiTest(ClusterTest):
         new = self.until("another key", lambda: self.ask("keyring")["keys"][1:])[0]
         for step, key in (("use", new), ("remove", old)):
             self.until(step, lambda: "keys" in self.ask(f"keyring/{step}", {"id": key}, status=None))
+        self.assertEqual(self.ask("keyring/export")["id"], new)
 
     def drains(self) -> None:
         preview = {line["label"]: line["text"] for line in self.ask("preview", act="drain", target="n4")["lines"]}

@@ -344,6 +344,7 @@ package struct AdminRouter: Sendable {
         case .upgradeHold: return Self.json(try await node.upgrade(.hold))
         case .upgradeResume: return Self.json(try await node.upgrade(.resume))
         case .keyringInstall: return Self.json(try await node.change(.install(material: try call.body().key)))
+        case .keyringExport: return Self.json(try await node.exportKey())
         case .keyringUse: return Self.json(try await node.change(.use(id: try call.named(\.id), force: call.isForced)))
         case .keyringRemove:
             return Self.json(try await node.change(.remove(id: try call.named(\.id), force: call.isForced)))

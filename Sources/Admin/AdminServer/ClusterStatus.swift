@@ -34,6 +34,8 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
     package var gateways: Int?
     /// Problems that do not affect the health, a sentence each; nil if there are none.
     package var warnings: [String]?
+    /// The members whose own cluster-wide settings are not those that the cluster has adopted; nil if there are none.
+    package var membersWithOtherSettings: [String]?
 
     package init(
         cluster: String,

@@ -45,3 +45,15 @@ package enum KeyRingRequest: Hashable, Sendable {
     case use(id: String, force: Bool)
     case remove(id: String, force: Bool)
 }
+
+/// The active cluster key: the answer to `POST /v1/keyring/export`. It is a secret.
+package struct ExportedKey: Codable, Hashable, Sendable {
+    package var id: String
+    /// In base64, as in a key file.
+    package var key: String
+
+    package init(id: String, key: String) {
+        self.id = id
+        self.key = key
+    }
+}

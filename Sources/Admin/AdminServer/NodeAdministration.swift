@@ -62,6 +62,9 @@ package protocol NodeAdministration: ProcessAdministration {
     /// The cluster's keys and who has them.
     func keyRing() async throws(AdministrationError) -> KeyRingReport
 
+    /// The key that this node encrypts with.
+    func exportKey() async throws(AdministrationError) -> ExportedKey
+
     /// Changes the cluster's keys here; the others hear of it from this node.
     func change(_ request: KeyRingRequest) async throws(AdministrationError) -> KeyRingReport
 

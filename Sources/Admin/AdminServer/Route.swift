@@ -41,6 +41,7 @@ enum Route: String, CaseIterable {
     case keyringInstall = "/v1/keyring/install"
     case keyringUse = "/v1/keyring/use"
     case keyringRemove = "/v1/keyring/remove"
+    case keyringExport = "/v1/keyring/export"
 
     /// Its method; the role that is needed, if any; and a sentence for the manual.
     var terms: (method: String, role: Role?, about: String) {
@@ -98,6 +99,7 @@ enum Route: String, CaseIterable {
         case .upgradeHold: ("POST", .operate, "Suspends the automatic finalization of an upgrade.")
         case .upgradeResume: ("POST", .operate, "Resumes the automatic finalization of an upgrade.")
         case .keyringInstall: ("POST", .admin, #"Installs a cluster key: {"key":"BASE64"}, or {} to generate one."#)
+        case .keyringExport: ("POST", .admin, "Returns the active cluster key, which is a secret.")
         case .keyringUse: ("POST", .admin, #"Makes all nodes encrypt with a key: {"id":"ID","force":false}."#)
         case .keyringRemove: ("POST", .admin, #"Removes a cluster key from all nodes: {"id":"ID","force":false}."#)
         }

@@ -166,6 +166,10 @@ struct AdminClient: Sendable {
         try await ask("POST", "/v1/keyring/" + change, Change(force: force, id: id, key: key))
     }
 
+    func exportKey() async throws(CommandError) -> ExportedKey {
+        try await ask("POST", "/v1/keyring/export", Change())
+    }
+
     /// An answer that has nothing more to say.
     struct Done: Codable {}
 

@@ -8,14 +8,14 @@ struct Doctor: ContextCommand {
         abstract: "Check connectivity, clocks and settings between members, and suggest fixes.",
         discussion: """
             The contacted node runs these checks against every other member, within one second: UDP in both \
-            directions, TCP in both directions, wall-clock skew, and the settings that must match. It also checks its \
+            directions, TCP in both directions, wall-clock skew, and the settings and files that must match. It also checks its \
             seeds, even if it has not joined a cluster yet. The command changes nothing. It covers only the network \
             paths to and from that node, so run it on each node if you suspect a network problem.
 
             If clients are not served, it reports the cause and the remedy, as 'henge status' does.
 
-            Exits with 0 if all checks pass, and with 3 if it finds a problem. A slow disk is only a warning, and a \
-            pending upgrade is not a problem.
+            Exits with 0 if all checks pass, and with 3 if it finds a problem. A slow disk, a missing zone and \
+            timeouts at a gateway are only warnings, and a pending upgrade is not a problem.
             """
     )
 

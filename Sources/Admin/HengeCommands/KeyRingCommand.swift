@@ -14,7 +14,7 @@ struct KeyRingCommand: ParsableCommand {
             keyring and encrypts with the active key. A change made on one node propagates to all nodes. Nodes that \
             are down receive it when they return.
             """,
-        subcommands: [List.self, Generate.self, Rotate.self, Install.self, Use.self, Remove.self]
+        subcommands: [List.self, Generate.self, Export.self, Rotate.self, Install.self, Use.self, Remove.self]
     )
 
     struct List: ContextCommand {
@@ -47,11 +47,31 @@ struct KeyRingCommand: ParsableCommand {
         }
     }
 
+    struct Export: ContextCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "export",
+            abstract: "Print the active key, for the --cluster-key-file of a new node.",
+            discussion: """
+                Needs the admin socket or a token with the admin role. Anyone who has the key can join the cluster, so \
+                write it to a file that only the node's user can read. 'henge events' records the request, but not the \
+                key.
+                """
+        )
+
+        @OptionGroup var client: ClientOptions
+
+        func run(in context: CommandContext) async throws -> ExitStatus {
+            let exported = try await client.admin(in: context).exportKey()
+            context.output(PlainText.safe(exported.key) + "\n")
+            return .done
+        }
+    }
+
     struct Install: ContextCommand {
         static let configuration = CommandConfiguration(
             commandName: "install",
             abstract: "Add a key to the keyring, so that all nodes can decrypt with it.",
-            discussion: "If no file is given, the node generates a new key, which is never displayed."
+            discussion: "If no file is given, the node generates a key; 'henge keyring export' prints it once active."
         )
 
         @Argument(help: "a file that contains the key in base64", completion: .file()) var file: String?
@@ -83,6 +103,7 @@ struct KeyRingCommand: ParsableCommand {
         func run(in context: CommandContext) async throws -> ExitStatus {
             let asked = try client.admin(in: context)
             try KeyRingCommand.show(try await asked.changeKeys("use", id: id, force: force), output, context)
+            KeyRingCommand.warnOfNewNodes(needing: id, context)
             return .done
         }
     }
@@ -120,6 +141,9 @@ struct KeyRingCommand: ParsableCommand {
                 until every live node encrypts with it, and removes the old key. If a node is down, the old key is \
                 kept so that the node can rejoin; remove it once all nodes have the new key. The command is safe to \
                 interrupt: you can run the remaining steps individually.
+
+                Key files are not changed. A new node, or one that has lost its data directory, needs the new key, which \
+                'henge keyring export' prints.
                 """
         )
 
@@ -141,6 +165,7 @@ struct KeyRingCommand: ParsableCommand {
             _ = try await wait(asked, context) { $0.lacking(new, livingOnly: true) }
             _ = try await asked.changeKeys("use", id: new)
             say("encrypting with key \(new)")
+            KeyRingCommand.warnOfNewNodes(needing: new, context)
             report = try await wait(asked, context) { $0.sealingOtherwise(than: new, livingOnly: true) }
             let away = report.sealingOtherwise(than: new, livingOnly: false)
             if away.isEmpty {
@@ -180,6 +205,15 @@ struct KeyRingCommand: ParsableCommand {
                 try await Task.sleep(nanoseconds: UInt64(pause) * 1_000_000)
             }
         }
+    }
+
+    private static func warnOfNewNodes(needing id: String, _ context: CommandContext) {
+        context.complain(
+            """
+            henge: warning: new nodes, and nodes that lose their data directory, need key \(PlainText.safe(id)) to \
+            join: replace the cluster key file on all machines with the output of 'henge keyring export'\n
+            """
+        )
     }
 
     private static func show(_ report: KeyRingReport, _ output: OutputForm, _ context: CommandContext) throws {

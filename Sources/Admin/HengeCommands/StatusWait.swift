@@ -19,6 +19,9 @@ struct StatusWait {
         var detail: String
     }
 
+    /// Members report a reload within this time. Until then, a change that all have looks like one that only some have.
+    static let reportMilliseconds = 1000
+
     var goal: Goal
     /// So many members must be up at least.
     var nodes = 0
@@ -49,11 +52,19 @@ struct StatusWait {
         var wanted = Want(what: "a response", detail: "no node responded")
         var told: Want?
         var nextReport = ContinuousClock.now
+        var differing: (members: [String]?, since: ContinuousClock.Instant) = (nil, .now)
         while true {
             do throws(CommandError) {
                 let status = try await asked.status()
-                guard let want = want(status) else { return status }
-                wanted = want
+                let members = goal == .all ? status.membersWithOtherSettings : nil
+                if members != differing.members { differing = (members, .now) }
+                if let want = want(status) {
+                    wanted = want
+                } else if let members, .now < differing.since + .milliseconds(Self.reportMilliseconds) {
+                    wanted = Want(what: "settings", detail: "only \(members.joined(separator: ", ")) reported new ones")
+                } else {
+                    return status
+                }
             } catch {
                 // A node that starts does not listen yet. The last request, cut short, tells nothing new.
                 guard error.status == .unreachable || error.status == .timedOut else { throw error }

@@ -14,6 +14,14 @@ package struct SavedSliceWait: Sendable {
 
     func awaits(_ node: NodeID) -> Bool { until != nil && !seenAlive.contains(node) }
 
+    /// 0 if nobody is waited for.
+    package func remainingMilliseconds(now: Instant) -> UInt64 {
+        until.map { max($0, now).milliseconds(since: now) } ?? 0
+    }
+
+    /// Whether the node has been alive during the wait.
+    package func hasSeen(_ node: NodeID) -> Bool { seenAlive.contains(node) }
+
     /// A node that has come back is not waited for a second time.
     mutating func note(_ members: [LogMember]) {
         if until != nil { seenAlive.formUnion(members.filter { !$0.isDown }.map(\.life.node)) }

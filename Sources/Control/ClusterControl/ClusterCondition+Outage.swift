@@ -7,10 +7,8 @@ extension ClusterCondition {
     /// A disk is reported as slow if a sync of the cluster log takes at least this long.
     static let slowSyncMilliseconds = 100
 
-    /// Problems that do not affect the health, a sentence each.
-    package var warnings: [String] {
+    var diskWarnings: [String] {
         slowDisks.map { Self.slowness(of: $0) + "; elections and failovers are delayed: use a faster disk" }
-            + settingsWarnings
     }
 
     /// Nil if all clients are served.
@@ -34,6 +32,9 @@ extension ClusterCondition {
                 reason: seeking,
                 advice: isYoung ? nil : advice
             )
+        }
+        if let awaitedSlices, hasLease ? unheld > 0 : quorumTrouble.map(Self.isSilence) ?? true {
+            return awaiting(awaitedSlices)
         }
         if isYoung, !hasLease || unheld > 0 { return Verdict(level: .changing, sentence: "the cluster is starting") }
         if !hasLease { return withoutLease }
@@ -146,6 +147,27 @@ extension ClusterCondition {
                 ?? (absent.isEmpty
                     ? "run 'henge status --wait'; restart this node if it has no quorum after 15 s"
                     : "start \(Self.list(absent)) or, if running, open the cluster port in both directions")
+        )
+    }
+
+    private static func isSilence(_ trouble: QuorumTrouble) -> Bool {
+        if case .missing = trouble { true } else { false }
+    }
+
+    private func awaiting(_ awaited: AwaitedSlices) -> Verdict {
+        let who = Self.list(names: awaited.names)
+        let (sentence, outcome) =
+            hasLease
+            ? ("\(Readable.count(unheld)) slices have no primary", "the slices start empty")
+            : ("no quorum", "this node continues alone, with an empty cache")
+        return Verdict(
+            level: isYoung ? .changing : hasLease ? .degraded : .down,
+            sentence: "\(sentence): waiting for the saved store of \(who)",
+            reason: """
+                \(who) \(awaited.names.count == 1 ? "has" : "have") not returned since the cluster was stopped: \
+                requests for \(max(1, Readable.percent(unserved, of: Slice.count))) % of the keys are waiting
+                """,
+            advice: "start \(who); otherwise, in \(awaited.seconds) s, \(outcome)"
         )
     }
 

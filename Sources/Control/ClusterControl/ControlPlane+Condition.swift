@@ -37,6 +37,8 @@ extension ControlPlane {
             member.drain = drains.running(of: record.name)?.progress
             member.syncMilliseconds = Int(peer.report.syncMilliseconds)
             member.isConnected = index == PeerTable.ownIndex || peer.isControlConnected
+            member.differingGroups = differingGroups(index, record)
+            member.hasGatewayTimeouts = peer.report.diagnostics?.hasGatewayTimeouts ?? false
             member.isStuckJoining =
                 record.lifecycle == .joining && !member.isStopping && peer.report.copies == 0
                 && now.instant.milliseconds(since: peers.changedAt) >= Self.joinMilliseconds
@@ -74,6 +76,8 @@ extension ControlPlane {
             same values on all nodes, then run 'henge reload' on each changed node
             """
         }
+        condition.settingsBeingAdopted = settingsBeingAdopted(now: now.instant)?.text
+        if condition.unserved > 0 { condition.awaitedSlices = awaitedSlices(now: now.instant) }
         condition.quorumTrouble = quorumTrouble(now: now.instant)
         condition.mayGoOnAlone = !isSafe
         if case .seeking(let seeking) = membership.phase { condition.seeking = Self.text(of: seeking) }

@@ -42,6 +42,7 @@ extension ControlPlane {
             report.hold = recovery.memory.hold
             report.itemBytesMax = UInt32(configuration.itemBytesMax)
             report.syncMilliseconds = UInt16(clamping: log.syncMilliseconds)
+            report.diagnostics = diagnostics(now: clock.wall.instant)
         }
         report.readsCopies = configuration.replication.reads == .nearest
         if let drain = drains.own {

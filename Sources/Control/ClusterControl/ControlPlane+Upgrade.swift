@@ -42,6 +42,25 @@ extension ControlPlane {
         }.sorted { $0.name < $1.name }
     }
 
+    /// For so long after the cluster has adopted settings, members may still report their slices by the previous ring.
+    private static let staleReportMilliseconds: UInt64 = 10_000
+
+    /// The settings that all members have, from then until all follow them and have begun to move slices; otherwise nil.
+    func settingsBeingAdopted(now: Instant) -> ClusterSettings? {
+        let (own, members) = (ownSettings, presentMembers)
+        guard log.table.profile != nil, members.allSatisfy({ $0.record.isLiving && reportedSettings($0.index) == own })
+        else { return nil }
+        if own != profiles.settings { return own }
+        guard let adoptedAt = profiles.adoptedAt, now.milliseconds(since: adoptedAt) < Self.staleReportMilliseconds
+        else {
+            return nil
+        }
+        let (reports, digest) = (members.map { peers[$0.index].report }, CommonSettings.digest(of: own.text))
+        let isFollowed = reports.allSatisfy { $0.diagnostics.map { $0.followedDigest == digest } ?? true }
+        let stored = reports.reduce(0) { $0 + Int($1.copies) }
+        return isFollowed && stored == Slice.count * min(replicas + 1, ring.members.count) ? nil : own
+    }
+
     private func reportedSettings(_ index: Int) -> ClusterSettings? {
         index == PeerTable.ownIndex ? ownSettings : peers[index].report.settings
     }
@@ -54,7 +73,7 @@ extension ControlPlane {
             setVersion(profile.version, &call)
             if recovery.memory.members != nil { call.effects.append(.log(.finalized(profile.version))) }
         }
-        guard profiles.adopt(profile.settings) else { return }
+        guard profiles.adopt(profile.settings, now: call.now.instant) else { return }
         call.effects.append(.log(.settingsChanged(profile.settings)))
         localLog.log.mayBranch = !isSafe
         publisher.invalidate()

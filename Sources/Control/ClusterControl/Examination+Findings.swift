@@ -65,19 +65,24 @@ extension Examination {
 
     /// Whether the member's settings that should be equal are; nil where it has not told them.
     package func hasEqualSettings(_ member: ExaminedMember) -> Bool? {
-        guard let reply = member.reply else { return nil }
-        return comparable(reply.settings, with: settings) == comparable(settings, with: reply.settings)
+        guard member.reply != nil else { return nil }
+        return differences(from: member).isEmpty
             && (isUpgrading || member.record.protocolVersion == own.protocolVersion)
     }
 
-    /// The `key=value` words of `text`. During an upgrade, the program's version and the settings that only one of the
-    /// two releases has are left out.
-    private func comparable(_ text: String, with other: String) -> [Substring] {
-        func key(_ word: Substring) -> Substring { word.prefix { $0 != "=" } }
-        let words = text.split(separator: " ")
-        guard isUpgrading else { return words }
-        let shared = other.split(separator: " ").map(key).filter { $0 != "version" }
-        return words.filter { shared.contains(key($0)) || key($0).hasSuffix("-file") }
+    /// The groups in which a member differs, with the words of both nodes.
+    private func differences(
+        from member: ExaminedMember
+    ) -> [(group: CommonSettings.Group, here: [String], there: [String])] {
+        guard let reply = member.reply else { return [] }
+        let ours = CommonSettings(compared: settings, all: allSettings)
+        let theirs = CommonSettings(compared: reply.settings, all: reply.allSettings ?? "")
+        let hasWitness = member.record.isWitness || own.isWitness
+        return CommonSettings.Group.allCases.compactMap { group in
+            let here = ours.words(of: group, comparedWith: theirs, isUpgrading: isUpgrading)
+            let there = theirs.words(of: group, comparedWith: ours, isUpgrading: isUpgrading)
+            return here == there || (hasWitness && !group.concernsWitnesses) ? nil : (group, here, there)
+        }
     }
 
     /// Everything that is not as it should be: this node's own first, then by member.
@@ -123,7 +128,7 @@ extension Examination {
             case .missing, .electing, nil:
                 condition.seeking != nil ? [.seed] : condition.hasLease ? [.tcp, .liveness] : [.tcp]
             }
-        if found.contains(where: { causes.contains($0.check) }) { return nil }
+        if condition.awaitedSlices == nil, found.contains(where: { causes.contains($0.check) }) { return nil }
         let text = verdict.sentence + (verdict.reason.map { " (\($0))" } ?? "")
         return ExaminationFinding(check: .service, member: nil, text: text + (verdict.advice.map { ": " + $0 } ?? ""))
     }
@@ -283,29 +288,20 @@ extension Examination {
                 """
             )
         }
-        guard let reply = member.reply, reply.settings != settings else { return }
-        /// `users-file=…` is what a file says in short: nobody can do anything with that but compare it.
-        func parts(_ text: String, _ other: String) -> (files: [Substring], others: [Substring]) {
-            let all = comparable(text, with: other)
-            return (all.filter { $0.contains("-file=") }, all.filter { !$0.contains("-file=") })
+        let differences = differences(from: member)
+        for kind in differences.compactMap(\.group.file) {
+            note(
+                """
+                \(name)'s \(kind) file differs from \(own.name)'s, or one of them has none: copy the same file to all \
+                nodes, then run 'henge reload' on the changed nodes, or restart those that had none
+                """
+            )
         }
-        let (there, here) = (parts(reply.settings, settings), parts(settings, reply.settings))
-        // A witness has no clients, so no users.
-        for kind in member.record.isWitness || own.isWitness ? ["tokens"] : ["users", "tokens"] {
-            func isOf(_ part: Substring) -> Bool { part.hasPrefix(kind + "-file=") }
-            if there.files.first(where: isOf) != here.files.first(where: isOf) {
-                note(
-                    """
-                    \(name)'s \(kind) file differs from \(own.name)'s, or one of them has none: copy the same file \
-                    to all nodes, then run 'henge reload' on the changed nodes
-                    """
-                )
-            }
-        }
-        if there.others == here.others { return }
+        let others = differences.filter { $0.group.file == nil }
+        if others.isEmpty { return }
         let difference = MembershipConfiguration.difference(
-            own: here.others.joined(separator: " "),
-            other: there.others.joined(separator: " ")
+            own: others.flatMap(\.here).joined(separator: " "),
+            other: others.flatMap(\.there).joined(separator: " ")
         )
         note(
             """

@@ -44,6 +44,8 @@ struct PeerTable: RandomAccessCollection, Sendable {
     private var sentReport: NodeReport?
     /// When the members or their ring last changed.
     private(set) var changedAt: Instant
+    /// When a gateway last reported timeouts to this node.
+    private(set) var gatewayTimeoutsAt: Instant?
 
     init(own: MemberRecord, workers: Int, now: Instant) {
         let life = Life(node: own.id, generation: own.generation)
@@ -166,6 +168,8 @@ struct PeerTable: RandomAccessCollection, Sendable {
     // MARK: - Reports
 
     mutating func note(_ report: NodeReport, of index: Int) { peers[index].report = report }
+
+    mutating func noteGatewayTimeouts(now: Instant) { gatewayTimeoutsAt = now }
 
     mutating func noteStopping(_ index: Int) { peers[index].isStopping = true }
 

@@ -6,6 +6,8 @@ struct ProfileTracker: Sendable {
     private(set) var version: ClusterVersion
     /// The cluster's settings: the log's, or at cluster version 1 those of this node's start.
     private(set) var settings: ClusterSettings
+    /// When `settings` last changed.
+    private(set) var adoptedAt: Instant?
     var upgrades = UpgradeWatch()
     /// The differing own settings that were last warned about.
     private var warnedSettings: ClusterSettings?
@@ -21,9 +23,10 @@ struct ProfileTracker: Sendable {
     mutating func setVersion(_ version: ClusterVersion) { self.version = version }
 
     /// Returns whether the settings have changed.
-    mutating func adopt(_ settings: ClusterSettings) -> Bool {
-        defer { self.settings = settings }
-        return settings != self.settings
+    mutating func adopt(_ settings: ClusterSettings, now: Instant) -> Bool {
+        guard settings != self.settings else { return false }
+        (self.settings, adoptedAt) = (settings, now)
+        return true
     }
 
     /// A warning that this node's settings are not the cluster's, once for each set of values.

@@ -17,6 +17,8 @@ struct RecoveryState: Sendable {
     static let forcedPatienceMilliseconds: UInt64 = 1500
 
     private(set) var memory: ClusterMemory
+    /// `memory` drops an absent member that is no voter. This keeps its name.
+    let membersAtStart: [RememberedMember]
     private var basis: Basis?
     /// Whether this node formed the cluster, with others or alone.
     private(set) var hasFormed = false
@@ -27,6 +29,7 @@ struct RecoveryState: Sendable {
 
     init(memory: ClusterMemory) {
         self.memory = memory
+        membersAtStart = memory.members ?? []
     }
 
     mutating func noteFormed() { hasFormed = true }

@@ -63,6 +63,16 @@ package struct ClusterCondition: Hashable, Sendable {
         package var isStuckJoining = false
         /// This node has a control connection to it.
         package var isConnected = true
+        /// A gateway has recently reported timeouts to it.
+        package var hasGatewayTimeouts = false
+        /// In which files and settings it differs from this node.
+        var differingGroups: [CommonSettings.Group] = []
+    }
+
+    /// After a stop of all nodes: the absent ones whose saved stores are waited for, and for how much longer.
+    struct AwaitedSlices: Hashable, Sendable {
+        var names: [String]
+        var seconds: Int
     }
 
     package var members: [Member]
@@ -93,6 +103,11 @@ package struct ClusterCondition: Hashable, Sendable {
     package var awaitsReplicas = false
     /// A sentence for each member whose own `replicas` or `partition` differs from the cluster's.
     package var settingsWarnings: [String] = []
+    /// New cluster-wide settings that all members have, and that have not taken effect everywhere yet.
+    var settingsBeingAdopted: String?
+    var awaitedSlices: AwaitedSlices?
+    /// This node's deployment has asked for a zone, whether or not it got one.
+    package var isZoneExpected = false
 
     package init(members: [Member], votes: Int) {
         self.members = members
@@ -180,6 +195,7 @@ package struct ClusterCondition: Hashable, Sendable {
         if let member = there.first(where: { $0.lifecycle == .joining }) {
             return "\(member.name) is joining and resyncing its slices"
         }
+        if let settingsBeingAdopted { return "the cluster is adopting \(settingsBeingAdopted)" }
         return isYoung ? "the cluster is starting" : nil
     }
 

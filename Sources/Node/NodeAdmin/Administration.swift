@@ -2,6 +2,7 @@ package import AdminServer
 import CacheNode
 import ClusterControl
 import ClusterCore
+import Glibc
 import Membership
 package import NodeRuntime
 import PeerProtocol
@@ -25,6 +26,8 @@ package final class Administration: NodeAdministration {
     private let writer: LogWriter
     private let arena: SharedArena?
     private let allowedBytes = NodeSettings(host: .current(environment: [:])).memoryBytesUnthrottled
+    /// The chart sets the variable from a label, which Kubernetes replaces with nothing if the pod lacks it.
+    private let isZoneExpected: Bool
     private let running: RunningSettings
     private let restarts: RestartTasks
     private let recorder: FiguresRecorder
@@ -51,6 +54,7 @@ package final class Administration: NodeAdministration {
         self.running = running
         self.arena = arena
         self.writer = writer
+        isZoneExpected = settings.zone.isEmpty && getenv("HENGE_ZONE") != nil
         others = MemberReports(node: node)
         recorder = FiguresRecorder(node: node, name: settings.name, separator: settings.prefixSeparator)
     }
@@ -111,10 +115,19 @@ package final class Administration: NodeAdministration {
         }
         let gateways = node.shared.gateways.figures.gateways
         if gateways > 0 { status.gateways = gateways }
-        var warnings = condition?.warnings ?? []
+        if let differences = snapshot?.settingsDifferences, !differences.isEmpty {
+            status.membersWithOtherSettings = differences.map(\.name)
+        }
+        var warnings = condition.map { $0.differenceWarnings + self.warnings(of: $0) } ?? []
         if condition?.seeking != nil, let text = refusals() { warnings.append(text) }
         if !warnings.isEmpty { status.warnings = warnings }
         return status
+    }
+
+    private func warnings(of condition: ClusterCondition) -> [String] {
+        var condition = condition
+        condition.isZoneExpected = isZoneExpected
+        return condition.warnings
     }
 
     /// This node's part, and behind it those of the other members where the cluster is asked about.
@@ -229,6 +242,13 @@ package final class Administration: NodeAdministration {
         )
     }
 
+    package func exportKey() async throws(AdministrationError) -> ExportedKey {
+        guard let key = node.shared.activeKey else {
+            throw .refused(check: "key", detail: AdminRefusal.noClusterKey.description)
+        }
+        return ExportedKey(id: key.id.description, key: ClusterKeyText.text(of: key))
+    }
+
     package func change(_ request: KeyRingRequest) async throws(AdministrationError) -> KeyRingReport {
         func id(_ text: String) throws(AdministrationError) -> ClusterKeyID {
             guard let id = ClusterKeyID(text) else {
@@ -290,7 +310,8 @@ package final class Administration: NodeAdministration {
             },
             findings: findings
         )
-        if !condition.warnings.isEmpty { report.warnings = condition.warnings }
+        let warnings = warnings(of: condition)
+        if !warnings.isEmpty { report.warnings = warnings }
         return report
     }
 

@@ -43,6 +43,11 @@ enum Metrics {
                 "Failure tolerance: the number of members, whichever they are, that can fail at the same time.",
                 UInt64(condition.survivableLosses)
             )
+            page.gauge(
+                "henge_members_differing",
+                "Live members that differ from this node in a file or setting that must be equal on all nodes.",
+                UInt64(condition.differingMembers.count)
+            )
         }
         let facts = shared.facts()
         memcached(facts, &page)
@@ -115,7 +120,7 @@ enum Metrics {
         evictions(facts.store, &page)
         page.counter(
             "henge_served_requests_total",
-            "Client requests that other nodes forwarded to this node.",
+            "Client requests that other nodes and gateways forwarded to this node.",
             commands.served
         )
         page.counter(

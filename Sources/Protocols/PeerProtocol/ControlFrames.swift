@@ -184,7 +184,7 @@ package struct NodeReport: Hashable, Sendable {
     package var blocked = ""
     /// Its last drain; nil where it has had none, and from earlier programs.
     package var drain: DrainStamp?
-    /// The node's own settings, which may differ from the cluster's. Nil before protocol version 15; the four fields
+    /// The node's own settings, which may differ from the cluster's. Nil before protocol version 15; the five fields
     /// below travel only with it.
     package var settings: ClusterSettings?
     /// That of the sender's cluster version.
@@ -194,6 +194,8 @@ package struct NodeReport: Hashable, Sendable {
     package var hold = UpgradeHold()
     /// The largest item that it can store; 0 from a witness.
     package var itemBytesMax: UInt32 = 0
+    /// Nil before protocol version 16.
+    package var diagnostics: NodeDiagnostics?
 
     /// Bytes of `blocked` that travel; what is longer is cut.
     package static let blockedBytesMax = 200
@@ -213,6 +215,7 @@ package struct NodeReport: Hashable, Sendable {
         buffer.appendInteger(hold.serial)
         buffer.appendInteger(hold.version)
         buffer.appendInteger(itemBytesMax)
+        diagnostics?.appendFields(to: &buffer)
     }
 
     func appendText(to buffer: inout ByteBuffer) {
@@ -242,6 +245,7 @@ package struct NodeReport: Hashable, Sendable {
             hold.serial = try fields.integer()
             hold.version = try fields.integer()
             if fields.remaining > 0 { itemBytesMax = try fields.integer() }
+            if fields.remaining >= NodeDiagnostics.encodedBytes { diagnostics = try NodeDiagnostics(&fields) }
         }
         blocked = try text.shortText()
     }

@@ -22,7 +22,7 @@ const isOld = () =>
 const withCommands = text =>
   printable(text).split(/'(henge [^']*)'/).map((part, index) => index % 2 ? html('code', part) : part);
 
-function verdict({level, sentence, reason, reserve, advice}) {
+function verdict({level, sentence, reason, reserve, advice}, warnings = []) {
   const [tone, sign] = (!isOld() && LOOKS[level]) || ['soft', '?'];
   return html('section.card.banner', {class: tone},
     html('strong.level', html('span', {'aria-hidden': 'true'}, sign, ' '), isOld() ? `was ${level}` : level),
@@ -30,7 +30,8 @@ function verdict({level, sentence, reason, reserve, advice}) {
       html('p.sentence', withCommands(sentence)),
       reason && html('p', {'data-id': 'reason'}, withCommands(reason)),
       reserve && note('Failure tolerance: ', withCommands(reserve)),
-      advice && html('p', {'data-id': 'advice'}, html('strong', 'Action: '), withCommands(advice))));
+      advice && html('p', {'data-id': 'advice'}, html('strong', 'Action: '), withCommands(advice)),
+      warnings.map(warning => note('Warning: ', withCommands(warning)))));
 }
 
 const notice = (tone, sentence, detail) =>
@@ -63,6 +64,6 @@ export function showVerdict() {
   show(byId('spoken'), level);
   show(byId('about'), html('h1', printable(status?.cluster ?? 'Henge', 40)), status && note(about(status)));
   show(byId('connection'), connection());
-  show(byId('verdict'), status && verdict(health()));
+  show(byId('verdict'), status && verdict(health(), status.warnings));
   byId('figures').classList.toggle('old', isOld());
 }

@@ -9,6 +9,8 @@ struct TopView: LiveView {
     private static let listLinesMin = 8
     /// Nodes get so many rows for each that another list gets.
     private static let nodeShare = 3
+    /// `henge status` shows all of them, in full.
+    private static let warningsMax = 2
 
     private var page: TopList.Kind?
     private var order = TopList.Order.usual
@@ -93,7 +95,8 @@ struct TopView: LiveView {
             "cluster \(status.cluster)", StatusText.nodesUp(status), "memory \(isKnown ? memory : "-")",
             "errors \(Figure.rate(overview.total?.errors))/s", "via \(status.node)",
         ]
-        return StatusText.verdict(status, columns: columns) + Line.facts(facts, columns: columns)
+        let warnings = (status.warnings ?? []).prefix(Self.warningsMax).map { Line("warning: " + $0).cut(to: columns) }
+        return StatusText.verdict(status, columns: columns) + warnings + Line.facts(facts, columns: columns)
     }
 
     private func charts(_ report: TopReport, columns: Int) -> [Line] {

@@ -1,0 +1,59 @@
+// Problems that do not affect the health, a sentence each.
+
+extension ClusterCondition {
+    /// Those that `status` and `doctor` both show.
+    package var warnings: [String] {
+        diskWarnings + (settingsBeingAdopted == nil ? settingsWarnings : []) + zoneWarnings + gatewayWarnings
+    }
+
+    /// The live members whose files or settings differ from this node's. `doctor` has findings for them instead.
+    package var differingMembers: [Member] { members.filter { $0.isLiving && !$0.differingGroups.isEmpty } }
+
+    package var differenceWarnings: [String] {
+        func names(where isOfKind: (CommonSettings.Group) -> Bool) -> String? {
+            let differing = differingMembers.filter { $0.differingGroups.contains(where: isOfKind) }
+            return differing.isEmpty ? nil : Self.list(differing)
+        }
+        var warnings: [String] = []
+        for group in CommonSettings.Group.allCases {
+            guard let kind = group.file, let names = names(where: { $0 == group }) else { continue }
+            warnings.append(
+                """
+                the \(kind) file on \(names) differs from this node's, or one of them has none: use the same file on \
+                all nodes
+                """
+            )
+        }
+        if let names = names(where: { $0.file == nil }) {
+            warnings.append("settings that must be equal differ between this node and \(names): run 'henge doctor'")
+        }
+        return warnings
+    }
+
+    private var zoneWarnings: [String] {
+        let storing = members.filter { $0.isLiving && !$0.isWitness }
+        let lacking = storing.filter(\.zone.isEmpty)
+        guard !lacking.isEmpty, isZoneExpected || lacking.count < storing.count else { return [] }
+        let remedy =
+            isZoneExpected
+            ? "HENGE_ZONE is set but empty; the chart's 'zones: zone' needs Kubernetes 1.35 or newer"
+            : "set 'zone' on all nodes"
+        return [
+            """
+            \(Self.list(lacking)) \(lacking.count == 1 ? "has" : "have") no zone, so an item and its replicas can be \
+            in the same one: \(remedy)
+            """
+        ]
+    }
+
+    private var gatewayWarnings: [String] {
+        let informed = members.filter { $0.isLiving && $0.hasGatewayTimeouts }
+        if informed.isEmpty { return [] }
+        return [
+            """
+            requests through a gateway timed out in the last few seconds: the log of \(Self.list(informed)) has its \
+            address; check that every node admits it, and that it reaches their cluster ports
+            """
+        ]
+    }
+}

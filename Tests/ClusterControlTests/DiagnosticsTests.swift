@@ -1,0 +1,70 @@
+import ClusterCore
+import PeerProtocol
+import Testing
+
+@testable import ClusterControl
+
+/// What `status` learns from the nodes' diagnostics.
+@Suite struct DiagnosticsTests {
+    private func condition(_ change: (inout ClusterCondition) -> Void) -> ClusterCondition {
+        var condition = ClusterCondition(members: (1...3).map { .init(name: "n\($0)") }, votes: 3)
+        condition.placements = [[0, 1], [1, 2], [0, 2]]
+        change(&condition)
+        return condition
+    }
+
+    @Test func `each file and setting changes the digest of its group, and adopted settings change none`() {
+        let base = CommonSettings(compared: "version=1 replicas=1 gossip=udp", all: "name = a").digests
+        func changed(_ compared: String, _ all: String = "name = b") -> [CommonSettings.Group] {
+            let digests = CommonSettings(compared: compared, all: all).digests
+            return CommonSettings.Group.allCases.filter { digests[$0.rawValue] != base[$0.rawValue] }
+        }
+        #expect(base.count == NodeDiagnostics.digestCount)
+        #expect(changed("version=2 replicas=2 gossip=udp cas-bits=32") == [])
+        #expect(changed("gossip=udp gateways-file=1 users-file=2") == [.usersFile, .gatewaysFile])
+        #expect(changed("gossip=tcp tokens-file=1") == [.tokensFile, .cluster])
+        #expect(changed("gossip=udp", "client.disable-flush-all = true") == [.client])
+        #expect(changed("gossip=udp", "store.save-on-stop = true") == [.cluster])
+    }
+
+    @Test func `the longest report fits its frame`() throws {
+        var report = NodeReport()
+        report.drain = DrainStamp(
+            number: 1,
+            unixMilliseconds: 1,
+            by: String(repeating: "x", count: DrainStamp.byBytesMax)
+        )
+        report.settings = ClusterSettings(replicas: 1, partitionCode: 0, fenceDelayMilliseconds: 600)
+        report.settingsLayout = .tagged
+        report.diagnostics = NodeDiagnostics()
+        report.diagnostics?.savedSliceWaitSeconds = 86_400
+        var buffer = ByteBuffer()
+        ControlMessage.report(report).append(to: &buffer)
+        let (kind, body, _) = try #require(try Frame.next(in: buffer.bytes))
+        #expect(try ControlMessage(kind, body) == .report(report))
+        withExtendedLifetime(buffer) {}
+    }
+
+    @Test func `settings that are being adopted are a planned change, and no warning`() {
+        let adopting = condition { ($0.settingsBeingAdopted, $0.settingsWarnings) = ("replicas=2", ["differs"]) }
+        #expect(adopting.verdict.level == .changing && adopting.warnings == [])
+    }
+
+    @Test(arguments: [true, false])
+    func `the advice names the node whose saved store is awaited, and the time left`(hasLease: Bool) {
+        let waiting = condition {
+            ($0.unheld, $0.hasLease, $0.awaitedSlices) = (5, hasLease, .init(names: ["n4"], seconds: 12))
+        }
+        #expect(waiting.verdict.level == (hasLease ? .degraded : .down))
+        #expect(waiting.verdict.advice?.hasPrefix("start n4; otherwise, in 12 s") == true)
+    }
+
+    @Test func `a missing zone is a warning if one was expected or others have one`() {
+        #expect(condition { _ in }.warnings == [])
+        #expect(condition { $0.isZoneExpected = true }.warnings.first?.hasPrefix("n1, n2 and n3 have no zone") == true)
+        var mixed = condition { ($0.members[0].zone, $0.members[1].zone) = ("a", "b") }
+        #expect(mixed.warnings.first?.hasPrefix("n3 has no zone") == true)
+        mixed.members[2].isWitness = true
+        #expect(mixed.warnings == [])
+    }
+}

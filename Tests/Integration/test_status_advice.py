@@ -1,0 +1,80 @@
+"""What `status` waits for and warns of, and how an operator gets the key after a rotation."""
+
+from __future__ import annotations
+
+import json
+import os
+import pathlib
+import re
+import tempfile
+from unittest import mock
+
+import support
+from harness.nodes import Cluster, Node, generate_key
+from support import ClusterTest
+from test_gateway import soon
+
+
+class FileCluster(Cluster):
+    """Its nodes take `replicas` from their settings file."""
+
+    def command(self, node: Node) -> list[str]:
+        words = super().command(node)
+        place = words.index("--replicas")
+        return words[:place] + words[place + 2 :]
+
+
+class StatusAdviceTest(ClusterTest):
+    def make(self, count: int, **options) -> Cluster:
+        return FileCluster(support.henge, count, **options)
+
+    def setUp(self) -> None:
+        self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="henge-status-")))
+
+    def test_status_waits_for_new_settings_and_names_the_node_whose_saved_store_is_awaited(self) -> None:
+        settings = self.directory / "henge.toml"
+        settings.write_text("[cluster]\nreplicas = 1\n")
+        cluster = self.cluster(arguments=("--config", str(settings), "--save-on-stop"))
+        for replicas in (2, 1):
+            settings.write_text(f"[cluster]\nreplicas = {replicas}\n")
+            for name in ("n1", "n2", "n3"):
+                self.assertEqual(cluster.run("reload", via=name).returncode, 0)
+                # A change of one node at a time must not block.
+                if name == "n2":
+                    self.assertEqual(cluster.run("status", "--wait", via="n1").returncode, 0)
+            status = json.loads(cluster.run("status", "--wait", "-o", "json", via="n1").stdout)
+            stored = sum(member["copies"] for member in status["members"])
+            self.assertEqual((status["replicas"], stored), (replicas, status["ring"]["slices"]["total"] * (replicas + 1)))
+
+        self.filled(cluster, 100)
+        for name in ("n1", "n2", "n3"):
+            cluster.stop(name)
+        cluster.start("n1")
+        cluster.start("n2")
+        for command, via in (("status", "n1"), ("status", "n2"), ("doctor", "n1")):
+
+            def advises(command: str = command, via: str = via) -> object:
+                return re.search(r"start n3; otherwise, in \d+ s", " ".join(cluster.run(command, via=via).stdout.split()))
+
+            soon(f"the advice of {command} at {via}", advises)
+
+    def test_a_new_node_joins_with_the_exported_key_and_a_missing_zone_is_a_warning(self) -> None:
+        key = generate_key(support.henge, self.directory / "cluster.key")
+        # As the chart leaves it where pods have no zone label.
+        with mock.patch.dict(os.environ, HENGE_ZONE=""):
+            cluster = self.cluster(1, arguments=("--cluster-key-file", str(key)))
+        for command in ("status", "doctor"):
+            done = cluster.run(command, via="n1")
+            self.assertEqual((done.returncode, "warning: n1 has no zone" in done.stdout), (0, True), done.stdout)
+
+        self.assertIn("henge keyring export", cluster.run("keyring", "rotate", via="n1").stderr)
+        exported = cluster.run("keyring", "export", via="n1").stdout
+        self.assertNotEqual(exported, key.read_text())
+        key.write_text(exported)
+        events = cluster.run("events", via="n1").stdout
+        self.assertIn("keyring/export", events)
+        self.assertNotIn(exported.strip(), events + cluster.node("n1").log.read_text())
+        newcomer = self.cluster(1, start=False, arguments=("--cluster-key-file", str(key)))
+        newcomer.nodes[0].name, newcomer.nodes[0].seeds = "n2", cluster.nodes[0].cluster_address
+        newcomer.start("n2")
+        soon("two members", lambda: len(cluster.status("n1")["members"]) == 2)
