@@ -9,6 +9,7 @@ import os
 import pathlib
 import re
 import socket
+import tempfile
 import time
 import unittest
 from typing import Iterator
@@ -16,7 +17,8 @@ from typing import Iterator
 import prometheus
 import runbook
 import support
-from harness.nodes import Cluster
+from harness.gateways import Gateway, add_key
+from harness.nodes import Cluster, generate_key
 from runbook import Runbook
 from support import NetworkTest, reports
 from test_disks import SmallDisks
@@ -34,6 +36,7 @@ ESSENTIALS = {
     "HengeShortOfCopies": (r"under-replicated [1-9]", r"fill-delay.*3600s", r"^n3 .* down"),
     "HengeTaskStalled": (r"cannot\s+reach\s+n3", r"^n1 .*draining", r"^n3 .* down"),
     "HengeSlow": (r"^n1 .* ([5-9]\d|\d{3}) ?ms", r'"read",place="forwarded"} [1-9]', r'peer="n2"} [\d.]*[1-9]'),
+    "HengeGatewayErrors": (r"1 gateway", r"denied_total [1-9]", r"links_limit [1-9]"),
     "HengeHitRatioFell": (r" 0\.0 ?%.* cart$", r"no item", r"evicted_total 0"),
     "HengeEvictsYoungItems": (r"\dM +report$", r'le="300"} [1-9]', r"memory.*16MiB"),
     "HengeMemoryNearLimit": (r"allowed_bytes \d{8,9}$", r"memory.*16MiB", r"^n1 .* up"),
@@ -99,6 +102,19 @@ class FaultTest(WatchedTest):
         names = ", ".join(sorted(self.followed))
         prometheus.wait(f"the end of {names}", lambda: not self.followed & self.prometheus.active())
         reports.append(f"fired, followed, ended: {names}")
+
+
+class GatewayFaultTest(FaultTest):
+    @support.long
+    def test_runbook_of_a_gateway_whose_key_may_not_write(self) -> None:
+        files = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="henge-gateways-")))
+        key = add_key(support.henge, files / "gateways", "web", "--rights", "read")
+        cluster_key = generate_key(support.henge, files / "cluster.key")
+        arguments = ("--cluster-key-file", str(cluster_key), "--gateways-file", str(files / "gateways"))
+        cluster = self.watch(3, arguments=arguments)
+        with Gateway(cluster, arguments=("--gateway-key-file", str(key))) as gateway, shoppers(gateway):
+            self.follow("HengeGatewayErrors")
+        self.assert_alerts_end()
 
 
 class NetworkFaultTest(FaultTest, NetworkTest):

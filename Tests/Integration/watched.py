@@ -9,6 +9,7 @@ import threading
 from typing import Callable, ContextManager, Iterator
 
 from harness.clients import NodeError, Pymemcache
+from harness.gateways import Gateway
 from harness.nodes import Cluster, Node
 from prometheus import Prometheus
 from support import ClusterTest
@@ -80,7 +81,7 @@ def repeating(step: Callable[[int], object], pause_seconds: float) -> Iterator[N
 
 
 @contextlib.contextmanager
-def traffic(node: Node, requests: Callable[[Pymemcache, int], object]) -> Iterator[None]:
+def traffic(node: Node | Gateway, requests: Callable[[Pymemcache, int], object]) -> Iterator[None]:
     """A client that makes its requests up to a hundred times a second, and outlasts faults."""
 
     def step(turn: int) -> None:
@@ -91,7 +92,7 @@ def traffic(node: Node, requests: Callable[[Pymemcache, int], object]) -> Iterat
         yield
 
 
-def shoppers(node: Node) -> ContextManager[None]:
+def shoppers(node: Node | Gateway) -> ContextManager[None]:
     """Writes, and reads that all hit."""
 
     def requests(client: Pymemcache, turn: int) -> None:

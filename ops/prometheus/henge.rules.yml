@@ -2,6 +2,7 @@
 #
 # A cluster-level alert fires once, however many nodes report the condition. Cluster and node names come from a join
 # with henge_node_info, which also excludes memcached_* and process_* series from other programs.
+# Traffic through gateways comes from the nodes' henge_gateway_* series, so it counts once even if gateways are scraped.
 # All rules are in one group, so that alerts use values recorded in the same evaluation.
 groups:
   - name: henge
@@ -20,18 +21,25 @@ groups:
       # last_over_time covers the node's downtime, which would otherwise count against the five-minute window.
       - record: henge:restarting
         expr: group by (job, cluster) (resets(last_over_time(henge:uptime_seconds[30m])[5m:]) == 1)
+      # Nodes and scraped gateways. A gateway's name is its label "node".
+      - record: henge:process_info
+        expr: henge_node_info or label_replace(henge_gateway_info, "node", "$1", "gateway", "(.*)")
+      # These two cover a node's own clients and those of the gateways that report to it.
       - record: henge:requests:rate5m
         expr: |
-          sum by (job, instance) (rate(henge_request_duration_seconds_count[5m]))
+          sum by (job, instance) (
+            rate(henge_request_duration_seconds_count[5m]) or rate(henge_gateway_request_duration_seconds_count[5m]))
           * on (job, instance) group_left (cluster, node) henge_node_info
       - record: henge:request_duration_seconds:p99
         expr: |
-          histogram_quantile(0.99, sum by (job, instance, le) (rate(henge_request_duration_seconds_bucket[5m])))
+          histogram_quantile(0.99, sum by (job, instance, le) (
+            rate(henge_request_duration_seconds_bucket[5m]) or rate(henge_gateway_request_duration_seconds_bucket[5m])))
           * on (job, instance) group_left (cluster, node) henge_node_info
       - record: henge:gets:rate30m
         expr: |
           sum by (job, cluster, status) (
-            rate(memcached_commands_total{command="get"}[30m])
+            (rate(memcached_commands_total{command="get"}[30m])
+              or rate(henge_gateway_requests_total{operation="read"}[30m]))
             * on (job, instance) group_left (cluster) henge_node_info)
       # Below one get per second, the ratio is mostly noise.
       - record: henge:hit_ratio:rate30m
@@ -124,6 +132,22 @@ groups:
           summary: "p99 latency on {{ $labels.node }} in {{ $labels.cluster }} is {{ $value | humanizeDuration }}"
           runbook_url: file:///usr/share/henge/runbooks/HengeSlow.md
 
+      # A gateway that reaches no node cannot report to one, so only its own metrics show that.
+      - alert: HengeGatewayErrors
+        expr: |
+          group by (job, cluster) (
+            sum by (job, cluster) (
+              rate(henge_gateway_request_errors_total[5m]) * on (job, instance) group_left (cluster) henge_node_info)
+            / sum by (job, cluster) (
+              rate(henge_gateway_request_duration_seconds_count[5m])
+              * on (job, instance) group_left (cluster) henge_node_info) > 0.01
+            or henge_gateway_state{state="cut_off"} * on (job, instance) group_left (cluster) henge_gateway_info == 1)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "requests through gateways of {{ $labels.cluster }} are failing"
+          runbook_url: file:///usr/share/henge/runbooks/HengeGatewayErrors.md
+
       - alert: HengeHitRatioFell
         expr: henge:hit_ratio:rate30m < henge:hit_ratio:rate30m offset 1w - 0.1
         for: 30m
@@ -152,7 +176,7 @@ groups:
       - alert: HengeMemoryNearLimit
         expr: |
           process_resident_memory_bytes / henge_memory_allowed_bytes
-          * on (job, instance) group_left (cluster, node) henge_node_info > 0.9
+          * on (job, instance) group_left (cluster, node) henge:process_info > 0.9
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -189,8 +213,10 @@ groups:
       # Fires if members differ, or if a node was rejected because of its settings and therefore cannot be scraped.
       - alert: HengeSettingsDiffer
         expr: |
-          (count by (job, cluster) (group by (job, cluster, hash) (
+          ((count by (job, cluster) (group by (job, cluster, hash) (
               henge_settings_info * on (job, instance) group_left (cluster) henge_node_info)) > 1
+            or max by (job, cluster) (
+              henge_members_differing * on (job, instance) group_left (cluster) henge_node_info) > 0)
             unless on (job, cluster) henge:restarting)
           or sum by (job, cluster) (
             increase(henge_membership_events_total{type="configuration-differs"}[30m])
@@ -220,7 +246,7 @@ groups:
       - alert: HengeCertificateExpires
         expr: |
           (henge_tls_certificate_expiry_seconds - time())
-          * on (job, instance) group_left (cluster, node) henge_node_info < 14 * 86400
+          * on (job, instance) group_left (cluster, node) henge:process_info < 14 * 86400
         for: 1m
         labels: {severity: warning}
         annotations:

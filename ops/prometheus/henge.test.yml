@@ -406,6 +406,55 @@ tests:
               runbook_url: file:///usr/share/henge/runbooks/HengeCertificateExpires.md
       - {alertname: HengeCertificateExpires, eval_time: 40m}
 
+  - name: HengeGatewayErrors fires for reported failures, and for a scraped gateway that is cut off
+    interval: 1m
+    input_series:
+      - *n1
+      - &g1 {series: 'henge_gateway_info{job="henge", instance="g", cluster="shop", gateway="web1"}', values: 1x200}
+      - series: 'henge_gateway_request_duration_seconds_count{job="henge", instance="a", operation="write"}'
+        values: 0+6000x100
+      - series: 'henge_gateway_request_errors_total{job="henge", instance="a", operation="write"}'
+        values: 0+6x19 120+2000x19 38120x60
+      - {series: 'henge_gateway_state{job="henge", instance="g", state="cut_off"}', values: 0x59 1x19 0x20}
+    alert_rule_test:
+      - {alertname: HengeGatewayErrors, eval_time: 19m}
+      - alertname: HengeGatewayErrors
+        eval_time: 35m
+        exp_alerts: &gateway-errors
+          - exp_labels: {severity: warning, job: henge, cluster: shop}
+            exp_annotations:
+              summary: "requests through gateways of shop are failing"
+              runbook_url: file:///usr/share/henge/runbooks/HengeGatewayErrors.md
+      - {alertname: HengeGatewayErrors, eval_time: 55m}
+      - {alertname: HengeGatewayErrors, eval_time: 75m, exp_alerts: *gateway-errors}
+      - {alertname: HengeGatewayErrors, eval_time: 85m}
+
+  - name: traffic through a gateway counts once although the gateway is scraped too
+    interval: 1m
+    input_series:
+      - *n1
+      - *g1
+      - {series: 'memcached_commands_total{job="henge", instance="a", command="get", status="hit"}', values: 0+60x40}
+      - {series: 'memcached_commands_total{job="henge", instance="g", command="get", status="miss"}', values: 0+180x40}
+      - series: 'henge_gateway_requests_total{job="henge", instance="a", operation="read", status="miss"}'
+        values: 0+180x40
+      - series: 'henge_request_duration_seconds_count{job="henge", instance="a", operation="read", place="local"}'
+        values: 0+60x40
+      - series: 'henge_request_duration_seconds_count{job="henge", instance="g", operation="read", place="forwarded"}'
+        values: 0+180x40
+      - series: 'henge_gateway_request_duration_seconds_count{job="henge", instance="a", operation="read"}'
+        values: 0+180x40
+      - {series: 'henge_tls_certificate_expiry_seconds{job="henge", instance="g"}', values: 100000x40}
+      - {series: 'henge_members_differing{job="henge", instance="a"}', values: 1x40}
+    promql_expr_test:
+      - {expr: 'sum(henge:hit_ratio:rate30m)', eval_time: 40m, exp_samples: [{labels: '{}', value: 0.25}]}
+      - {expr: 'sum(henge:requests:rate5m)', eval_time: 40m, exp_samples: [{labels: '{}', value: 4}]}
+      - expr: 'count by (alertname, node) (ALERTS{alertstate="firing"})'
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="HengeCertificateExpires", node="web1"}', value: 1}
+          - {labels: '{alertname="HengeSettingsDiffer"}', value: 1}
+
   # Worst case: reboots outlast the re-replication delay, a setting changes, and a node is down at every scrape.
   - name: a rolling restart of 24 minutes fires nothing
     interval: 1m
