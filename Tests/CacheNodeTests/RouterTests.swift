@@ -45,7 +45,7 @@ import Testing
             results.append("\(tag) \(failure == nil)")
         }
 
-        mutating func finishListing(_ tag: String, _ part: Result<ListingPart, SweepFailure>, hasRoom: Bool) {
+        mutating func finishListing(_ tag: String, _ part: Swift.Result<ListingPart, SweepFailure>, hasRoom: Bool) {
             results.append(tag)
         }
 

@@ -87,7 +87,7 @@ class GatewayOperationsTest(Gateways):
         cluster.start_all()
         cluster.wait_ready()
         cluster.wait_settled()
-        gateway = self.gateway(cluster, "--gateway-key-file", key, "--write-timeout", "1s")
+        gateway = self.gateway(cluster, "--gateway-key-file", key)
         talk = self.talk(gateway.client)
         soon("a warning", lambda: warns(cluster, "n1", "gateways file on n2"))
         self.assertTrue(warns(cluster, "n1", "differ between this node and n2"))

@@ -112,7 +112,8 @@ class GatewayFaultTest(FaultTest):
         cluster_key = generate_key(support.henge, files / "cluster.key")
         arguments = ("--cluster-key-file", str(cluster_key), "--gateways-file", str(files / "gateways"))
         cluster = self.watch(3, arguments=arguments)
-        with Gateway(cluster, arguments=("--gateway-key-file", str(key))) as gateway, shoppers(gateway):
+        gateway = Gateway(cluster, arguments=("--gateway-key-file", str(key), "--cluster-name", "shop"))
+        with gateway, shoppers(gateway):
             self.follow("HengeGatewayErrors")
         self.assert_alerts_end()
 

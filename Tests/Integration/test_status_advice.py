@@ -44,7 +44,8 @@ class StatusAdviceTest(ClusterTest):
                     self.assertEqual(cluster.run("status", "--wait", via="n1").returncode, 0)
             status = json.loads(cluster.run("status", "--wait", "-o", "json", via="n1").stdout)
             stored = sum(member["copies"] for member in status["members"])
-            self.assertEqual((status["replicas"], stored), (replicas, status["ring"]["slices"]["total"] * (replicas + 1)))
+            wanted = status["ring"]["slices"]["total"] * (replicas + 1)
+            self.assertEqual((status["replicas"], stored), (replicas, wanted))
 
         self.filled(cluster, 100)
         for name in ("n1", "n2", "n3"):
@@ -54,7 +55,8 @@ class StatusAdviceTest(ClusterTest):
         for command, via in (("status", "n1"), ("status", "n2"), ("doctor", "n1")):
 
             def advises(command: str = command, via: str = via) -> object:
-                return re.search(r"start n3; otherwise, in \d+ s", " ".join(cluster.run(command, via=via).stdout.split()))
+                words = cluster.run(command, via=via).stdout.split()
+                return re.search(r"start n3; otherwise, in \d+ s", " ".join(words))
 
             soon(f"the advice of {command} at {via}", advises)
 

@@ -65,6 +65,11 @@ struct CommonSettings: Hashable, Sendable {
         }
     }
 
+    /// Nil without settings to compare, as in simulations.
+    static func digests(of settings: ChangeableSettings) -> [UInt16]? {
+        settings.compared.isEmpty ? nil : CommonSettings(compared: settings.compared, all: settings.all).digests
+    }
+
     static func digest(of text: String) -> UInt16 { UInt16(truncatingIfNeeded: KeyHash.hash(Array(text.utf8))) }
 
     /// The words of a group that can be compared with another node's.

@@ -13,11 +13,9 @@ package struct ChangeableSettings: Hashable, Sendable {
     package var savesOnStop = false
     /// Settings that should be equal on all nodes, as `name=value` with spaces between, for examinations to compare; at
     /// most 255 bytes.
-    package var compared = "" { didSet { refreshDigests() } }
+    package var compared = ""
     /// All settings, as lines `key = value`, for other nodes to show.
-    package var all = "" { didSet { refreshDigests() } }
-    /// The `CommonSettings.digests` of those two; nil if there are none, as in simulations.
-    private(set) var digests: [UInt16]?
+    package var all = ""
     /// For how long all members must support a new cluster version before the leader raises it.
     package var finalizeDelayMilliseconds: UInt64 = 24 * 3600 * 1000
     /// This node's own values, if they were reloaded. The cluster adopts them when all members agree.
@@ -27,8 +25,6 @@ package struct ChangeableSettings: Hashable, Sendable {
     package var hasShortUniques = false
 
     package init() {}
-
-    private mutating func refreshDigests() { digests = CommonSettings(compared: compared, all: all).digests }
 }
 
 /// Settings of the control plane.

@@ -15,7 +15,7 @@ extension ControlPlane {
     package mutating func noteGatewayTimeouts(now: Instant) { peers.noteGatewayTimeouts(now: now) }
 
     func diagnostics(now: Instant) -> NodeDiagnostics? {
-        guard let digests = configuration.changeable.digests else { return nil }
+        guard let digests = commonDigests else { return nil }
         var diagnostics = NodeDiagnostics()
         diagnostics.digests = digests
         diagnostics.followedDigest = CommonSettings.digest(of: profiles.settings.text)
@@ -27,7 +27,7 @@ extension ControlPlane {
 
     /// The groups in which a member's files and settings differ from this node's; none if it has not reported them.
     func differingGroups(_ index: Int, _ record: MemberRecord) -> [CommonSettings.Group] {
-        guard index != PeerTable.ownIndex, let ours = configuration.changeable.digests,
+        guard index != PeerTable.ownIndex, let ours = commonDigests,
             let theirs = peers[index].report.diagnostics?.digests
         else { return [] }
         let hasWitness = record.isWitness || membership.ownRecord.isWitness

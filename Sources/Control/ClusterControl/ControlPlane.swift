@@ -46,6 +46,8 @@ package struct ControlPlane: ~Copyable {
     private(set) var replication = ReplicationLink()
     private(set) var outcome = Outcomes()
     private(set) var journal: MembershipJournal
+    /// Of `configuration.changeable`.
+    private(set) var commonDigests: [UInt16]?
     private var random: Xoshiro256
     private var ticking: Routine
     private var reporting: Routine
@@ -92,6 +94,7 @@ package struct ControlPlane: ~Copyable {
         configuration.log.leases.fenceDelayMilliseconds = configuration.replication.fenceDelayMilliseconds
         if !configuration.rules.allowsForSlewing { configuration.log.leases.driftPermille = 2 }
         self.configuration = configuration
+        commonDigests = CommonSettings.digests(of: configuration.changeable)
         journal = MembershipJournal(entriesMax: configuration.membershipEventsMax)
         ring = WantedRing(brakeMilliseconds: configuration.brakeMilliseconds, now: now)
         lifecycle = NodeLifecycle(configuration)
@@ -167,6 +170,7 @@ package struct ControlPlane: ~Copyable {
     /// From now on these hold; also for who is away already.
     package mutating func adopt(_ settings: ChangeableSettings) {
         configuration.changeable = settings
+        commonDigests = CommonSettings.digests(of: settings)
         membership.waitForAbsent(milliseconds: settings.fillDelayMilliseconds)
     }
 
