@@ -26,7 +26,8 @@ struct CommonSettings: Hashable, Sendable {
 
     /// The settings that `ChangeableSettings.compared` lacks, because earlier releases compare that text as a whole.
     private static let further: [(key: String, group: Group)] = [
-        ("client.disable-flush-all", .client), ("client.listings", .client), ("admin.prefix-separator", .client),
+        ("client.disable-flush-all", .client), ("client.disable-watch", .client), ("client.listings", .client),
+        ("admin.prefix-separator", .client),
         ("cluster.finalize-delay", .cluster), ("store.save-on-stop", .cluster), ("admin.hide-keys", .cluster),
     ]
     /// What digests leave out: the release, and the settings that the cluster adopts, which have a warning of their own.
