@@ -57,7 +57,7 @@ func with<Result>(_ text: String, _ body: (UnsafeRawBufferPointer) -> Result) ->
     @Test func `error lines are those of memcached, each another`() {
         let lines = ErrorReply.allCases.map { error in written { ResponseWriter.error(error, to: &$0) } }
         #expect(Set(lines).count == lines.count)
-        let heads = ["ERROR", "CLIENT_ERROR ", "SERVER_ERROR", "MEMLIMIT_", "BUSY ", "BADCLASS "]
+        let heads = ["ERROR", "CLIENT_ERROR ", "SERVER_ERROR", "MEMLIMIT_", "BUSY ", "BADCLASS ", "WATCHER_TOO_MANY "]
         for line in lines {
             #expect(heads.contains { line.hasPrefix($0) }, "\(line)")
             #expect(line.hasSuffix("\r\n"), "\(line)")
