@@ -23,6 +23,7 @@ NOT_DRAWN = """
 - A conditional append with N, or one to an encoded key, md x with b or C, me with an encoded key: no row of `rewritings`
   does them.
 - Values from 2^63 on: 1.6.18 looks for a minus sign behind such a number, in whatever its memory holds there.
+- Values of white space only: 1.6.18 reads a number from the memory behind them.
 - ma with T: where the number grows, memcached gives the time to live to the item that it has just replaced.
 - t beside both T and N: between the two it tells a time to live that the item has for no moment.
 - Nearly 20 words in a meta command, which 1.6.18 refuses.
@@ -142,7 +143,8 @@ class Drawing:
             return b"v" * (self.source.choice([2048, 4096, 8192, 16384]) + self.source.randint(-40, 3))
         if kind < 0.82:
             # NUL and 2 stand for each other in keys, see `rewritings`.
-            return bytes(self.source.randrange(3, 256) for _ in range(self.source.randint(1, 40)))
+            drawn = bytes(self.source.randrange(3, 256) for _ in range(self.source.randint(1, 40)))
+            return b"x" if drawn.isspace() else drawn
         return self.source.choice([b"x", b"hello", b"ab" * 50, b"z" * 700])
 
     def flags(self) -> bytes:
