@@ -30,7 +30,7 @@ import Testing
         }
     }
 
-    @Test func `a shard without copies elsewhere notes no reads`() throws {
+    @Test func `a shard without replicas elsewhere notes no reads`() throws {
         let cluster = TestCluster(2)
         cluster.start([0])
         cluster.request(0, .set, keys[0], "a")
@@ -43,7 +43,7 @@ import Testing
         cluster.request(0, .set, keys[1], "b")
         cluster.request(0, .get, keys[1])
         #expect(cluster.look(0) { $0.store.recordedAccessCount } == 1)
-        // The copy is gone, and with it everybody who could be told.
+        // The replica is gone, and with it everybody who could be told.
         cluster.setPeer(cluster.nodes[0], cluster.nodes[1], isReachable: false)
         cluster.change(0) { $0.interrupt(cluster.nodes[1].number, &$1) }
         #expect(cluster.look(0) { !$0.store.recordsAccesses && $0.store.recordedAccessCount == 0 })
@@ -65,7 +65,7 @@ import Testing
         #expect(frequency(cluster, 1, keys[1]) == (isOff ? 0 : 1))
     }
 
-    @Test func `every copy hears of a read, and counts it once`() throws {
+    @Test func `every replica hears of a read, and counts it once`() throws {
         let cluster = try TestCluster.inSync(3)
         cluster.request(0, .set, keys[0], "a")
         cluster.request(0, .set, keys[1], "b")
@@ -151,7 +151,7 @@ import Testing
         #expect(counters(cluster, 0).accessesDropped == 2)
     }
 
-    @Test func `a hint for a slice that this node does not copy from its sender is ignored`() throws {
+    @Test func `a hint for a slice that this node does not replicate from its sender is ignored`() throws {
         let cluster = try TestCluster.inSync(3)
         cluster.request(0, .set, keys[0], "a")
         try cluster.run()
@@ -160,7 +160,7 @@ import Testing
             AccessesFrame.append([KeyHash.hash(keys[0])], to: &buffer)
             try cluster.deliver(TestCluster.Message(from: sender, to: index, bytes: buffer.array()))
         }
-        // The holder itself, a copy that hears it from another copy, and a slice that nobody has.
+        // The primary itself, a replica that hears it from another replica, and a slice that nobody has.
         try hear(0, from: 1)
         try hear(1, from: 2)
         #expect(counters(cluster, 0).accessesIgnored == 1)
@@ -172,7 +172,7 @@ import Testing
         AccessesFrame.append([0, .max, 1 << 63], to: &buffer)
         try stranger.deliver(TestCluster.Message(from: 0, to: 1, bytes: buffer.array()))
         #expect(counters(stranger, 1).accessesIgnored == 3)
-        // From its holder, the copy takes it.
+        // From its primary, the replica takes it.
         try hear(1, from: 0)
         #expect(counters(cluster, 1).accessesReceived == 1)
         #expect(frequency(cluster, 1, keys[0]) == 1)
@@ -195,7 +195,7 @@ import Testing
 
     // MARK: - What it is for
 
-    /// Drives a stream through the holder of all its slices until much was evicted, promotes the copy, and has the rest
+    /// Drives a stream through the primary of all its slices until much was evicted, promotes the replica, and has the rest
     /// of the stream read from both as they are. Returns the share of the old primary's hits that the new one serves.
     private func shareAfterTakeover(withHints: Bool, exponent: Double, onceShare: Double) throws -> Double {
         let stream = ReadStream(keys: 32_000)
@@ -231,7 +231,8 @@ import Testing
     }
 
     @Test(.timeLimit(.minutes(5)), arguments: [(1.0, 0.06), (0.8, 0.3)])
-    func `a promoted copy serves what its primary would have served`(_ exponent: Double, _ onceShare: Double) throws {
+    func `a promoted replica serves what its primary would have served`(_ exponent: Double, _ onceShare: Double) throws
+    {
         let share = try shareAfterTakeover(withHints: true, exponent: exponent, onceShare: onceShare)
         #expect(share >= 0.95, "with hints")
         let without = try shareAfterTakeover(withHints: false, exponent: exponent, onceShare: onceShare)
@@ -255,12 +256,12 @@ private struct ReadStream {
         keys = found
     }
 
-    /// The first node holds the slices, the second is an in-sync copy of each.
+    /// The first node is the primary of the slices, the second is an in-sync replica of each.
     func cluster(memoryBytes: Int) throws -> TestCluster {
         let cluster = TestCluster(2, memoryBytes: memoryBytes)
         cluster.start([0, 1], slices)
         try cluster.run()
-        for slice in slices { try #require(cluster.look(0) { $0.copies(of: slice) }?.count == 1, "slice \(slice)") }
+        for slice in slices { try #require(cluster.look(0) { $0.replicas(of: slice) }?.count == 1, "slice \(slice)") }
         return cluster
     }
 

@@ -21,22 +21,26 @@ import Testing
         return peers
     }
 
-    private func placement(ring: [UInt32], copies: Int) -> DesiredPlacement {
+    private func placement(ring: [UInt32], ownerCount: Int) -> DesiredPlacement {
         var placement = DesiredPlacement(ReplicationConfiguration())
-        placement.follow(own: PeerNumber(1), copies: copies, owners: ring.map { PeerNumber($0) })
+        placement.follow(own: PeerNumber(1), ownerCount: ownerCount, owners: ring.map { PeerNumber($0) })
         return placement
     }
 
     @Test func `a slice stays where it is until the ring and all of its nodes are known`() {
-        for placement in [DesiredPlacement(ReplicationConfiguration()), placement(ring: [9, 1], copies: 2)] {
+        for placement in [DesiredPlacement(ReplicationConfiguration()), placement(ring: [9, 1], ownerCount: 2)] {
             #expect(placement.isOwner(0))
-            #expect(Array(placement.owners(of: 0, 1, copies: CopySet([1, 2]), peers())) == [1, 2])
+            #expect(Array(placement.owners(of: 0, 1, inSync: SlotSet([1, 2]), peers())) == [1, 2])
         }
     }
 
     @Test func `rings are equivalent if they differ only in members that the table does not name`() {
         func isEquivalent(_ old: [UInt32], _ new: [UInt32]) -> Bool {
-            placement(ring: new, copies: 2).isEquivalent(to: placement(ring: old, copies: 2), in: 0..<1, peers())
+            placement(ring: new, ownerCount: 2).isEquivalent(
+                to: placement(ring: old, ownerCount: 2),
+                in: 0..<1,
+                peers()
+            )
         }
         #expect(isEquivalent([1, 2], [1, 2]) && isEquivalent([8, 1], [9, 1]))
         #expect(!isEquivalent([8, 1], [2, 1]) && !isEquivalent([2, 1], [9, 1]))
@@ -44,17 +48,17 @@ import Testing
     }
 
     @Test func `a stopping node prefers an existing replica to the ring's choice`() {
-        var placement = placement(ring: [1, 3], copies: 2)
-        #expect(Array(placement.owners(of: 0, 1, copies: CopySet([1, 2]), peers())) == [1, 3])
+        var placement = placement(ring: [1, 3], ownerCount: 2)
+        #expect(Array(placement.owners(of: 0, 1, inSync: SlotSet([1, 2]), peers())) == [1, 3])
         placement.stop()
-        #expect(Array(placement.owners(of: 0, 1, copies: CopySet([1, 2]), peers())) == [2])
+        #expect(Array(placement.owners(of: 0, 1, inSync: SlotSet([1, 2]), peers())) == [2])
     }
 
     @Test func `a stopping node finds a substitute if the ring's choice is stopping too`() {
-        var placement = placement(ring: [2, 3], copies: 1)
+        var placement = placement(ring: [2, 3], ownerCount: 1)
         #expect(!placement.isOwner(0))
         placement.stop()
-        #expect(Array(placement.owners(of: 0, 1, copies: CopySet([1]), peers())) == [2])
-        #expect(Array(placement.owners(of: 0, 1, copies: CopySet([1]), peers(stopping: 2))) == [3])
+        #expect(Array(placement.owners(of: 0, 1, inSync: SlotSet([1]), peers())) == [2])
+        #expect(Array(placement.owners(of: 0, 1, inSync: SlotSet([1]), peers(stopping: 2))) == [3])
     }
 }

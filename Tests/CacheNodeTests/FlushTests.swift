@@ -14,7 +14,7 @@ import Testing
 
     private static let own = 0..<(Slice.count / 2)
 
-    /// A node that holds half of the slices; two others hold the rest, one more than the other.
+    /// A node that is the primary of half of the slices; two others serve the rest, one more than the other.
     private func worker() -> TestWorker {
         var others: [Int: PeerNumber] = [:]
         for slice in Self.own.upperBound..<Slice.count { others[slice] = PeerNumber(slice % 3 == 0 ? 2 : 3) }
@@ -45,7 +45,7 @@ import Testing
         )
     }
 
-    @Test func `every other holder is asked once for all that it has`() throws {
+    @Test func `every other primary is asked once for all that it has`() throws {
         let worker = worker()
         let client = TestClient(worker)
         client.send("flush_all\r\nset near 0 0 1\r\nx\r\n")
@@ -61,7 +61,7 @@ import Testing
         #expect(client.take() == "OK\r\nSTORED\r\n")
     }
 
-    @Test func `what was not flushed is asked for again, of whoever holds it then`() throws {
+    @Test func `what was not flushed is asked for again, of whoever serves it then`() throws {
         let worker = worker()
         let client = TestClient(worker)
         client.send("flush_all\r\n")
@@ -126,7 +126,7 @@ import Testing
         #expect(client.take() == "MN\r\n")
     }
 
-    @Test func `a node flushes what it holds in the epoch that it was asked in, and says so`() throws {
+    @Test func `a node flushes what it serves in the epoch that it was asked in, and says so`() throws {
         let worker = worker()
         let client = TestClient(worker)
         _ = client.ask("set near 0 0 1\r\nx\r\n")

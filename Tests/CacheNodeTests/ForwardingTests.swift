@@ -11,8 +11,8 @@ import Testing
     private let slice = Slice.index(of: KeyHash.hash(Array("far".utf8)))
 
     /// A node that serves everything but the slice of `far`, which another node holds.
-    private func worker(_ holder: PeerNumber? = PeerNumber(2), firstUse: UInt32 = 1) -> TestWorker {
-        let worker = TestWorker(others: [slice: holder ?? .none], firstUse: firstUse)
+    private func worker(_ primary: PeerNumber? = PeerNumber(2), firstUse: UInt32 = 1) -> TestWorker {
+        let worker = TestWorker(others: [slice: primary ?? .none], firstUse: firstUse)
         worker.connect(2)
         worker.connect(3)
         return worker
@@ -179,7 +179,7 @@ import Testing
 
     // MARK: - Nobody, or somebody else
 
-    @Test func `a key whose slice nobody holds is a miss in time, and no error`() {
+    @Test func `a key whose slice has no primary is a miss in time, and no error`() {
         let worker = worker(nil)
         let client = TestClient(worker)
         client.send("set near 0 0 1\r\nn\r\nget near far near\r\n")
@@ -192,7 +192,7 @@ import Testing
         #expect(worker.plane.nextDeadline >= worker.now.instant)
     }
 
-    @Test func `a write whose slice nobody holds is an error in time`() {
+    @Test func `a write whose slice has no primary is an error in time`() {
         let worker = worker(nil)
         let client = TestClient(worker)
         client.send("set far 0 0 1\r\nx\r\nversion\r\n")
@@ -202,7 +202,7 @@ import Testing
         #expect(client.take() == answer + "VERSION 1.6.45\r\n")
     }
 
-    @Test func `a parked request goes on when somebody holds the slice`() throws {
+    @Test func `a parked request goes on when the slice has a primary`() throws {
         let worker = worker(nil)
         let client = TestClient(worker)
         client.send("set far 0 0 1\r\nx\r\n")
@@ -225,17 +225,17 @@ import Testing
         #expect(client.ask("get far\r\n") == "VALUE far 0 1\r\nx\r\nEND\r\n")
     }
 
-    @Test func `who does not hold the slice names the holder, and is believed once`() throws {
+    @Test func `who is not the primary names it, and is believed once`() throws {
         let worker = worker()
         let client = TestClient(worker)
         client.send("get far\r\n")
         let first = try worker.takeForwarded()
-        worker.respondNotHolder(first[0], named: third)
+        worker.respondNotPrimary(first[0], named: third)
         let second = try worker.takeForwarded()
         #expect(second.map(\.peer) == [third])
         #expect(second[0].id != first[0].id)
         // Each says that the other has it: parked, and tried again a little later.
-        worker.respondNotHolder(second[0], named: away)
+        worker.respondNotPrimary(second[0], named: away)
         #expect(try worker.takeForwarded().isEmpty)
         worker.pass(2)
         let again = try worker.takeForwarded()
@@ -251,7 +251,7 @@ import Testing
         let first = try worker.takeForwarded()
         worker.respond(first[0], .hit, Array("?".utf8), from: third)
         #expect(client.take() == "")
-        worker.respondNotHolder(first[0], named: third)
+        worker.respondNotPrimary(first[0], named: third)
         let second = try worker.takeForwarded()
         worker.respond(first[0], .hit, Array("?".utf8))
         #expect(client.take() == "")
@@ -267,7 +267,7 @@ import Testing
         "append far 0 0 1\r\nx\r\n", "prepend far 0 0 1\r\nx\r\n", "cas far 0 0 1 5\r\nx\r\n",
         "set far 0 0 1\r\nx\r\n", "delete far\r\n", "touch far 5\r\n",
     ])
-    func `a write is asked for again after a lost link so that the holder knows it`(_ command: String) throws {
+    func `a write is asked for again after a lost link so that the primary knows it`(_ command: String) throws {
         let worker = worker()
         let client = TestClient(worker)
         client.send(command)
@@ -288,7 +288,7 @@ import Testing
     }
 
     @Test(arguments: ["mg far v N60\r\n", "mg far v R30\r\n", "mg far v\r\n"])
-    func `who may have won asks again so that the holder knows it`(_ command: String) throws {
+    func `who may have won asks again so that the primary knows it`(_ command: String) throws {
         let worker = worker()
         let client = TestClient(worker)
         client.send(command)
@@ -329,7 +329,7 @@ import Testing
         #expect(worker.plane.counters.ambiguous == 0)
     }
 
-    @Test func `where a holder lost the slice before it answered the next one is asked`() throws {
+    @Test func `where a primary lost the slice before it answered the next one is asked`() throws {
         let worker = worker()
         let client = TestClient(worker)
         client.send("incr far 1\r\n")
@@ -348,7 +348,7 @@ import Testing
         let asked = try worker.takeForwarded()
         worker.publish(slice, third, without: away.value)
         #expect(client.take() == "", "it may still answer")
-        worker.respondNotHolder(asked[0], named: third)
+        worker.respondNotPrimary(asked[0], named: third)
         let again = try worker.takeForwarded()
         #expect(again.map(\.peer) == [third])
         worker.respond(again[0], .number, Array("8".utf8), number: 8)
@@ -442,15 +442,15 @@ import Testing
         #expect(worker.plane.counters.served == 2)
     }
 
-    @Test func `who does not hold the slice says who does`() throws {
+    @Test func `who is not the primary says who is`() throws {
         let worker = worker(third)
         let reply = try serve(worker, .get, "far")
-        #expect(reply.status == .notHolder)
+        #expect(reply.status == .notPrimary)
         var name = ByteBuffer()
         name.append(TestWorker.life(third))
         #expect(reply.value == name.array())
         let nobody = try serve(self.worker(nil), .get, "far")
-        #expect(nobody.status == .notHolder)
+        #expect(nobody.status == .notPrimary)
         #expect(nobody.value.isEmpty)
     }
 
@@ -460,7 +460,7 @@ import Testing
         own.append(TestWorker.life(TestWorker.own))
         for verb in [.set, .delete, .touch, .getAndTouch] as [RequestFrame.Verb] {
             let late = try serve(worker, verb, "near", "l", epoch: 0)
-            #expect(late.status == .notHolder, "\(verb)")
+            #expect(late.status == .notPrimary, "\(verb)")
             #expect(late.value == own.array())
         }
         #expect(worker.plane.counters.outdated == 4)
@@ -476,12 +476,12 @@ import Testing
         let asked = try #require(try worker.takeForwarded().first)
         var name = ByteBuffer()
         name.append(TestWorker.life(asked.peer))
-        worker.respond(asked, .notHolder, name.array(), number: 12)
+        worker.respond(asked, .notPrimary, name.array(), number: 12)
         let again = try #require(try worker.takeForwarded(epoch: 12).first)
         #expect(again.peer == asked.peer)
         #expect(again.id != asked.id)
         // Once more, and in the same epoch it would be no news.
-        worker.respond(again, .notHolder, name.array(), number: 12)
+        worker.respond(again, .notPrimary, name.array(), number: 12)
         #expect(try worker.takeForwarded().isEmpty)
         worker.pass(2)
         let last = try #require(try worker.takeForwarded(epoch: 12).first)
@@ -489,7 +489,7 @@ import Testing
         #expect(client.take() == "STORED\r\n")
     }
 
-    @Test func `a write that waits for copies is answered when they have it`() throws {
+    @Test func `a write that waits for replicas is answered when they have it`() throws {
         let worker = worker()
         worker.plane.complete(
             Turn.Completion(origin: Origin(worker: 0, link: 8, id: 5), reply: Reply(ReplyHead(.number, number: 7))),

@@ -5,11 +5,11 @@ import Testing
 
 @testable import CacheNode
 
-/// Changes of holder, by the entries of the log.
+/// Changes of primary, by the entries of the log.
 @Suite struct HandOverTests {
     private let keys = Keys.all
 
-    @Test func `the wanted holder gets the slice, with all that is in it`() throws {
+    @Test func `the wanted primary gets the slice, with all that is in it`() throws {
         let cluster = try TestCluster.inSync(3)
         for (number, key) in keys.enumerated() { cluster.request(0, .set, key, "\(number)") }
         try cluster.run()
@@ -72,7 +72,7 @@ import Testing
         #expect(cluster.serves(1))
     }
 
-    @Test func `a copy takes over once the last lease is over, and makes the others equal first`() throws {
+    @Test func `a replica takes over once the last lease is over, and makes the others equal first`() throws {
         let cluster = try TestCluster.inSync(3)
         cluster.request(0, .set, keys[0], "a")
         // The second has the write, the third has not, and nobody was told of it.
@@ -92,7 +92,7 @@ import Testing
         #expect(cluster.request(1, .get, keys[0]) == .done(.hit, Array("a".utf8)))
     }
 
-    @Test func `what an ended holder wrote alone never passes for what its successor wrote`() throws {
+    @Test func `what an ended primary wrote alone never passes for what its successor wrote`() throws {
         let cluster = try TestCluster.inSync(2)
         cluster.request(0, .set, keys[0], "never acknowledged")
         _ = cluster.take(to: 1)
@@ -105,7 +105,7 @@ import Testing
         #expect(cluster.content(0) == cluster.content(1))
     }
 
-    @Test func `writes that nobody was told of make a copy another than all`() throws {
+    @Test func `writes that nobody was told of make a replica another than all`() throws {
         let cluster = try TestCluster.inSync(2)
         cluster.record(.end(cluster.nodes[1].life, isOver: true, heirs: []))
         #expect(cluster.request(0, .set, keys[0], "alone") == .done(.stored, []))
@@ -115,7 +115,7 @@ import Testing
         #expect(cluster.content(1) == cluster.content(0))
     }
 
-    @Test func `a slice that begins with nothing shows nothing of the past, at the holder or at a copy`() throws {
+    @Test func `a slice that begins with nothing shows nothing of the past, at the primary or at a replica`() throws {
         let cluster = try TestCluster.inSync(2)
         cluster.request(0, .set, keys[0], "of the past")
         try cluster.run()
@@ -128,7 +128,7 @@ import Testing
         #expect(cluster.request(0, .get, keys[0]) == .done(.miss, []))
     }
 
-    @Test func `what is written alone after the slice was emptied reaches the next copy`() throws {
+    @Test func `what is written alone after the slice was emptied reaches the next replica`() throws {
         let cluster = TestCluster(2)
         cluster.start([0])
         cluster.record(.begin(cluster.nodes[1].life))
@@ -140,7 +140,7 @@ import Testing
         #expect(cluster.content(1) == cluster.content(0))
     }
 
-    @Test func `a slice that is written to without pause gets its copy`() throws {
+    @Test func `a slice that is written to without pause gets its replica`() throws {
         let cluster = TestCluster(2)
         cluster.start([0])
         try cluster.run()
@@ -148,7 +148,7 @@ import Testing
         /// Writes whose answers had to wait, in their order.
         var waited: [Int] = []
         var underWay: [TestCluster.Message] = []
-        for number in 1...30 where cluster.table[cluster.slice].copies.slots.count == 1 {
+        for number in 1...30 where cluster.table[cluster.slice].inSync.slots.count == 1 {
             if cluster.request(0, .set, keys[0], "\(number)") == .pending { waited.append(number) }
             // The newest write is always under way.
             let newest = cluster.take(to: 1)
@@ -158,13 +158,13 @@ import Testing
             cluster.advance(0)
             cluster.recordProposals()
         }
-        #expect(cluster.table[cluster.slice].copies.slots.count == 2)
+        #expect(cluster.table[cluster.slice].inSync.slots.count == 2)
         let copied = try #require(cluster.content(1).values.first?.split(separator: "@").first.flatMap { Int($0) })
         let firstWaiting = try #require(waited.first, "answers wait for the new copy")
         #expect(copied >= firstWaiting - 1)
     }
 
-    @Test func `who lacks what clients have seen is not added while another copy's stream begins anew`() throws {
+    @Test func `who lacks what clients have seen is not added while another replica's stream begins anew`() throws {
         let cluster = TestCluster(3)
         cluster.start([0, 1])
         try cluster.run()
@@ -192,13 +192,13 @@ import Testing
     }
 
     @Test(arguments: [(90, false), (110, true)])
-    func `a copy is in doubt where its holder outlived the connection long enough to go on without`(
+    func `a replica is in doubt where its primary outlived the connection long enough to go on without`(
         _ milliseconds: UInt64,
         _ isDoubtful: Bool
     ) throws {
         let cluster = try TestCluster.inSync(2)
-        let holder = cluster.nodes[0].number
-        cluster.change(1) { $0.interrupt(holder, &$1) }
+        let primary = cluster.nodes[0].number
+        cluster.change(1) { $0.interrupt(primary, &$1) }
         cluster.pass(milliseconds)
         cluster.setPeer(cluster.nodes[1], cluster.nodes[0], isReachable: false)
         var doubtful: [Int] = []
@@ -206,7 +206,8 @@ import Testing
         #expect(doubtful == (isDoubtful ? [cluster.slice] : []))
     }
 
-    @Test func `a copy that the ring does not want goes once the wanted one is there, and drops its content`() throws {
+    @Test func `a replica that the ring does not want goes once the wanted one is there, and drops its content`() throws
+    {
         let cluster = try TestCluster.inSync(2)
         let third = TestCluster(3)
         third.start([0, 1])
@@ -239,8 +240,8 @@ import Testing
         #expect(cluster.request(1, .get, keys[0]) == .done(.hit, Array("a".utf8)))
     }
 
-    /// To go on without it takes as long as to find out that a copy is late, and writes would wait.
-    @Test func `who stops is a copy of what it gave away until it has ended`() throws {
+    /// To go on without it takes as long as to find out that a replica is late, and writes would wait.
+    @Test func `who stops is a replica of what it gave away until it has ended`() throws {
         let cluster = try TestCluster.inSync(2)
         cluster.want([0, 1])
         cluster.stop(0)
@@ -259,7 +260,7 @@ import Testing
         #expect(!cluster.recordProposals(), "it neither drops the copy nor gives the slice back")
     }
 
-    @Test func `who stops gets no copies`() throws {
+    @Test func `who stops gets no replicas`() throws {
         let cluster = TestCluster(3)
         cluster.start([1, 2])
         try cluster.run()

@@ -28,7 +28,7 @@ import Testing
         #expect(latencies[.forwardedWrite].count == 0)
     }
 
-    @Test func `a write's wait counts for the copy that came last`() throws {
+    @Test func `a write's wait counts for the replica that came last`() throws {
         let cluster = try TestCluster.inSync(3)
         cluster.request(0, .set, Keys.all[0], "a")
         let late = cluster.take(to: 2)

@@ -28,7 +28,7 @@ import Testing
         return counts
     }
 
-    @Test func `a learner takes the differences and drops what the holder does not have`() throws {
+    @Test func `a learner takes the differences and drops what the primary does not have`() throws {
         let cluster = TestCluster(2)
         cluster.start([0])
         for index in 0..<6 { cluster.request(0, .set, keys[index], "new\(index)") }
@@ -38,7 +38,7 @@ import Testing
             let version = try #require(UInt64(text.split(separator: "@")[1]))
             cluster.plant(1, keys[index], "new\(index)", version: version)
         }
-        // Above what the holder began with: no flush takes them.
+        // Above what the primary began with: no flush takes them.
         let later = cluster.now.unixMilliseconds << 16 + 1
         cluster.plant(1, keys[3], "old", version: later)
         cluster.plant(1, keys[8], "deleted", version: later)
@@ -92,7 +92,7 @@ import Testing
         #expect(cluster.content(1) == cluster.content(0))
     }
 
-    @Test func `writes while a copy learns do not wait for it, and reach it`() throws {
+    @Test func `writes while a replica learns do not wait for it, and reach it`() throws {
         for seed in 1...30 as ClosedRange<UInt64> {
             var random = Xoshiro256(seed: seed)
             var configuration = ReplicationConfiguration()
@@ -119,7 +119,7 @@ import Testing
                     case 2: cluster.request(0, .flush, [])
                     default: Result.busy
                     }
-                let isRequired = cluster.look(0) { $0.copies(of: cluster.slice) } == [PeerNumber(2)]
+                let isRequired = cluster.look(0) { $0.replicas(of: cluster.slice) } == [PeerNumber(2)]
                 #expect((result == .pending) == (result != .busy && isRequired), "seed \(seed)")
                 if !cluster.network.isEmpty { try cluster.deliver(cluster.network.removeFirst()) }
             }

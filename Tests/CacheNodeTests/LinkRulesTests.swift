@@ -32,9 +32,9 @@ import Testing
                     cluster: Endpoint(.v4($0), port: 1)
                 )
             } + more,
-            holders: [],
+            primaries: [],
             epochs: [],
-            copies: 1,
+            ownerCount: 1,
             wanted: [],
             clusterVersion: version
         )

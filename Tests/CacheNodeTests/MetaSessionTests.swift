@@ -86,8 +86,8 @@ import Testing
 
     private let slice = Slice.index(of: KeyHash.hash(Array("far".utf8)))
 
-    private func worker(_ holder: PeerNumber? = PeerNumber(2)) -> TestWorker {
-        let worker = TestWorker(others: [slice: holder ?? .none])
+    private func worker(_ primary: PeerNumber? = PeerNumber(2)) -> TestWorker {
+        let worker = TestWorker(others: [slice: primary ?? .none])
         worker.connect(2)
         return worker
     }
@@ -116,7 +116,7 @@ import Testing
         #expect(client.take() == "MN\r\n")
     }
 
-    @Test func `without a holder a read misses, and a write is one error`() {
+    @Test func `without a primary a read misses, and a write is one error`() {
         let worker = worker(nil)
         let client = TestClient(worker)
         client.send("mg far v k\r\nmg far v q\r\nmg far v N30\r\nms far 1 q\r\nx\r\nmn\r\n")
@@ -133,7 +133,7 @@ import Testing
         let worker = worker()
         let client = TestClient(worker)
         _ = client.ask("ms near 4 F7\r\nwxyz\r\n")
-        // The holder's side of a request that another node forwarded.
+        // The primary's side of a request that another node forwarded.
         var terms = OperationTerms()
         terms.options = .omitsValue
         Array("near".utf8).withUnsafeBytes {

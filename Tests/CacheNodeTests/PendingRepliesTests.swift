@@ -25,14 +25,14 @@ import Testing
         func write(version: UInt64, isAnsweredByReplica: Bool = false) {
             state.keeper.write(version)
             let (origin, now) = (Origin(worker: 0, link: 0, id: version), turn.now.instant)
-            let answerer = isAnsweredByReplica ? state.streams.all[0].copy : nil
+            let answerer = isAnsweredByReplica ? state.streams.all[0].replica : nil
             replies.suspend(0, &state, version, Reply(ReplyHead(.done)), origin, now, answerer: answerer)
         }
 
         func acknowledge(position: UInt64) {
             let (stream, view) = (state.streams.all[0], state.view)
-            state.keeper.acknowledge(stream.copy, stream: stream.id, position: position, view)
-            replies.complete(0, &state, by: stream.copy, &peers, &turn)
+            state.keeper.acknowledge(stream.replica, stream: stream.id, position: position, view)
+            replies.complete(0, &state, by: stream.replica, &peers, &turn)
         }
     }
 
@@ -66,7 +66,7 @@ import Testing
 
     @Test func `a reply that the replica has sent is not repeated`() {
         slice.write(version: 10, isAnsweredByReplica: true)
-        #expect(slice.state.answers.takeDelayingReplica() == slice.state.streams.all[0].copy)
+        #expect(slice.state.answers.takeDelayingReplica() == slice.state.streams.all[0].replica)
         #expect(slice.state.answers.takeDelayingReplica() == nil)
         slice.acknowledge(position: 1)
         #expect(slice.sent.isEmpty)

@@ -23,7 +23,7 @@ import Testing
         #expect(value(cluster, 0) == .done(.miss, []))
     }
 
-    @Test func `a count goes up once, at its holder and at the next one`() throws {
+    @Test func `a count goes up once, at its primary and at the next one`() throws {
         let cluster = try TestCluster.inSync(2)
         cluster.pass(10)
         cluster.request(0, .set, key, "5")
@@ -84,7 +84,7 @@ import Testing
         #expect(cluster.request(1, .metaGet, key, ticket: 7, ageMilliseconds: 3) == .done(.hit, Array("made".utf8)))
     }
 
-    @Test func `what is older than all that a holder knows is not carried out`() throws {
+    @Test func `what is older than all that a primary knows is not carried out`() throws {
         var configuration = ReplicationConfiguration()
         configuration.requestsKnownMax = 2
         let cluster = TestCluster(1, configuration: configuration)

@@ -45,7 +45,7 @@ import Testing
         let newest = AppliedLog.Position(index: cluster.table.appliedIndex, logNumber: 1)
         var counts: [Int] = []
         locks.betweenSteps = {
-            let withView = changed.filter { slice in shards.withShard(0) { $0.states[slice].view.isHolder } }
+            let withView = changed.filter { slice in shards.withShard(0) { $0.states[slice].view.isPrimary } }
             let withIndex = changed.filter { slice in shards.withShard(0) { $0.applied[slice] == newest } }
             #expect(withView == withIndex)
             counts.append(withView.count)

@@ -22,7 +22,7 @@ import Testing
         var routes = RouteTable(topology, reads: nil)
         for peer in 2...4 as ClosedRange<UInt32> { routes.connect(PeerNumber(peer)) }
         let before = routes.mayReplicasRespond
-        routes.adopt(TestWorker.topology(2, topology.holders, needsPrimaryResponses: true))
+        routes.adopt(TestWorker.topology(2, topology.primaries, needsPrimaryResponses: true))
         let after = routes.mayReplicasRespond
         #expect(before && !after)
     }
@@ -36,7 +36,7 @@ import Testing
         }
         routes.disconnect(PeerNumber(4))
         seen.append(routes.areAllConnected)
-        routes.adopt(TestWorker.topology(2, topology.holders, without: 4))
+        routes.adopt(TestWorker.topology(2, topology.primaries, without: 4))
         seen.append(routes.areAllConnected)
         #expect(seen == [false, false, true, false, true])
     }

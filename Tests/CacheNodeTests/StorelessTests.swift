@@ -59,7 +59,7 @@ import Testing
         primary.append(TestWorker.life(PeerNumber(2)))
         let name = primary.array()
         let redirect = try response(.get, "a", [])
-        #expect(redirect.0 == .notHolder)
+        #expect(redirect.0 == .notPrimary)
         #expect(redirect.1 == name)
         var list = ByteBuffer()
         FlushList.append(SliceEpoch(slice: 0, epoch: 1), to: &list)

@@ -8,7 +8,7 @@ import Testing
 @Suite struct StreamTests {
     private let keys = Keys.all
 
-    @Test func `a holder without copies answers at once`() throws {
+    @Test func `a primary without replicas answers at once`() throws {
         let cluster = TestCluster(1)
         cluster.start([0])
         #expect(cluster.request(0, .set, keys[0], "a") == .done(.stored, []))
@@ -16,7 +16,7 @@ import Testing
         #expect(cluster.network.isEmpty)
     }
 
-    @Test func `a write is answered when the copy has it, and not before`() throws {
+    @Test func `a write is answered when the replica has it, and not before`() throws {
         let cluster = try TestCluster.inSync(2)
         #expect(cluster.request(0, .set, keys[0], "a") == .pending)
         #expect(cluster.answers(0).isEmpty)
@@ -29,7 +29,7 @@ import Testing
         #expect(cluster.nodes[0].completions.first?.origin.id == 1)
     }
 
-    @Test func `a write waits for every copy`() throws {
+    @Test func `a write waits for every replica`() throws {
         let cluster = try TestCluster.inSync(3)
         #expect(cluster.request(0, .set, keys[0], "a") == .pending)
         let slow = cluster.take(to: 2)
@@ -72,7 +72,7 @@ import Testing
         cluster.request(0, .set, keys[1], "old")
         try cluster.run()
         cluster.nodes[0].completions = []
-        // Were the holder lost now, neither would ever have been.
+        // Were the primary lost now, neither would ever have been.
         cluster.request(0, .set, keys[0], "new")
         cluster.request(0, .delete, keys[1])
         let verbs: [(RequestFrame.Verb, [UInt8], ReplyStatus)] = [
@@ -130,7 +130,7 @@ import Testing
 
     @Test func `the delete of an absent key is replicated`() throws {
         let cluster = try TestCluster.inSync(2)
-        // The holder has evicted it, the copy has not.
+        // The primary has evicted it, the replica has not.
         cluster.plant(1, keys[0], "old", version: 5)
         #expect(cluster.request(0, .delete, keys[0]) == .pending)
         try cluster.run()
@@ -182,7 +182,7 @@ import Testing
         #expect(cluster.content(1) == cluster.content(0))
     }
 
-    @Test func `a change that leaves the value sends copies none`() throws {
+    @Test func `a change that leaves the value sends replicas none`() throws {
         let cluster = try TestCluster.inSync(2)
         cluster.request(0, .set, keys[0], String(repeating: "v", count: 5000))
         try cluster.run()
@@ -240,7 +240,7 @@ import Testing
         #expect(cluster.content(1).isEmpty)
     }
 
-    @Test func `what a delayed flush took stays gone where the next holder has a slower clock`() throws {
+    @Test func `what a delayed flush took stays gone where the next primary has a slower clock`() throws {
         let cluster = try TestCluster.inSync(2)
         cluster.request(0, .set, keys[0], "a")
         cluster.request(0, .flush, [], exptime: 10)
@@ -340,7 +340,7 @@ import Testing
         #expect(cluster.content(1) == cluster.content(0))
     }
 
-    @Test func `a copy that holds back too much learns again, and answers wait for it`() throws {
+    @Test func `a replica that holds back too much learns again, and answers wait for it`() throws {
         var configuration = ReplicationConfiguration()
         configuration.earlyEntriesMax = 3
         let cluster = try TestCluster.inSync(2, configuration: configuration)
@@ -370,7 +370,7 @@ import Testing
     }
 
     /// It may come from a branch of the log that was left, in which another node has the slice in an epoch of that number.
-    @Test func `an offer of the slice's epoch counts from its holder alone`() throws {
+    @Test func `an offer of the slice's epoch counts from its primary alone`() throws {
         let cluster = TestCluster(3)
         cluster.start([0, 1, 2])
         let offers = cluster.take(to: 1)
@@ -394,7 +394,7 @@ import Testing
 
     // MARK: - Who is waited for no longer
 
-    @Test func `a copy that is late is dropped by the log, and only then writes go on without it`() throws {
+    @Test func `a replica that is late is dropped by the log, and only then writes go on without it`() throws {
         let cluster = try TestCluster.inSync(3)
         cluster.want([0, 1, 2])
         cluster.request(0, .set, keys[0], "a")
@@ -408,8 +408,8 @@ import Testing
         #expect(cluster.answers(0).isEmpty)
         #expect(cluster.recordProposals())
         #expect(cluster.answers(0) == [.stored])
-        #expect(cluster.look(0) { $0.copies(of: cluster.slice) } == [PeerNumber(2)])
-        // Its stream goes on: it is a copy again as soon as it has caught up, and learns nothing.
+        #expect(cluster.look(0) { $0.replicas(of: cluster.slice) } == [PeerNumber(2)])
+        // Its stream goes on: it is a replica again as soon as it has caught up, and learns nothing.
         for message in lost { try cluster.deliver(message) }
         try cluster.run()
         cluster.pass(300)
@@ -418,7 +418,7 @@ import Testing
         #expect(cluster.look(2) { $0.counters.learned } == 0)
     }
 
-    @Test func `who was late is waited for a moment only, and stays a copy of what nobody writes`() throws {
+    @Test func `who was late is waited for a moment only, and stays a replica of what nobody writes`() throws {
         let cluster = try TestCluster.inSync(3)
         cluster.want([0, 1, 2])
         cluster.change(0) { shard, _ in shard.noteLate(PeerNumber(3), now: cluster.now.instant) }
@@ -435,7 +435,7 @@ import Testing
         #expect(cluster.answers(0).isEmpty)
         #expect(cluster.recordProposals())
         #expect(cluster.answers(0) == [.stored])
-        #expect(cluster.look(0) { $0.copies(of: cluster.slice) } == [PeerNumber(2)])
+        #expect(cluster.look(0) { $0.replicas(of: cluster.slice) } == [PeerNumber(2)])
     }
 
     @Test func `who is cut off itself drops nobody`() throws {
@@ -453,7 +453,7 @@ import Testing
         #expect(cluster.answers(0) == [.stored])
     }
 
-    @Test func `a broken connection costs a copy nothing where nothing was lost with it`() throws {
+    @Test func `a broken connection costs a replica nothing where nothing was lost with it`() throws {
         let cluster = try TestCluster.inSync(2)
         cluster.request(0, .set, keys[0], "a")
         try cluster.run()

@@ -103,7 +103,7 @@ final class TestCluster {
         }
     }
 
-    /// `count` nodes; the first serves the slice, the others have copies that follow.
+    /// `count` nodes; the first serves the slice, the others have replicas that follow.
     static func inSync(
         _ count: Int,
         configuration: ReplicationConfiguration = ReplicationConfiguration()
@@ -153,12 +153,12 @@ final class TestCluster {
         var found = false
         for node in nodes {
             guard let proposal = node.shards.withShard(0, { $0.proposal(of: slice) }) else { continue }
-            let copy = table.life(in: proposal.copy)
+            let replica = table.life(in: proposal.replica)
             let action: SliceChange.Action =
                 switch proposal.kind {
-                case .drop: .drop(copy)
-                case .add: .add(copy)
-                case .transfer: .transfer(to: copy)
+                case .drop: .drop(replica)
+                case .add: .add(replica)
+                case .transfer: .transfer(to: replica)
                 case .settle: .settle
                 }
             let slices = [slice..<(slice + 1)]
@@ -187,7 +187,7 @@ final class TestCluster {
                 slot: slot,
                 isReachable: isThere,
                 isStopping: other.isStopping,
-                readsCopies: other.shards.reads == .nearest,
+                readsReplicas: other.shards.reads == .nearest,
                 now: now.instant
             )
         }
@@ -282,9 +282,9 @@ final class TestCluster {
                     cluster: Endpoint(.v4(1), port: 1)
                 )
             },
-            holders: Array(repeating: .none, count: Slice.count),
+            primaries: Array(repeating: .none, count: Slice.count),
             epochs: Array(repeating: 0, count: Slice.count),
-            copies: wanted.count,
+            ownerCount: wanted.count,
             wanted: (0..<Slice.count).flatMap { _ in wanted.map { nodes[$0].number } }
         )
     }
@@ -297,7 +297,7 @@ final class TestCluster {
         }
     }
 
-    /// The ring wants the slice at those nodes, and its holder has heard of it.
+    /// The ring wants the slice at those nodes, and its primary has heard of it.
     func offer(_ owners: [Int]) {
         want(owners)
         advance(0)
@@ -441,9 +441,9 @@ final class TestCluster {
         }
     }
 
-    /// Whether the log names the node's copy, and it has what the holder has.
+    /// Whether the log names the node's replica, and it has what the primary has.
     func isInSync(_ index: Int) -> Bool {
-        guard let slot = table.slot(of: nodes[index].life), table[slice].copies.contains(slot) else { return false }
+        guard let slot = table.slot(of: nodes[index].life), table[slice].inSync.contains(slot) else { return false }
         return look(index) { $0.isEqual(slice) }
     }
 

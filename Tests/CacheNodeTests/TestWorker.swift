@@ -19,10 +19,10 @@ final class TestWorker {
     )
     var now: Now { turn.context.now }
     private var version: UInt64 = 1
-    private var holders: [PeerNumber]
+    private var primaries: [PeerNumber]
     private let clusterVersion: ClusterVersion
 
-    /// A node that serves every slice, `others` excepted, which other nodes hold.
+    /// A node that serves every slice, `others` excepted, which other nodes serve.
     init(
         others: [Int: PeerNumber] = [:],
         configuration: DataPlaneConfiguration = DataPlaneConfiguration(),
@@ -41,16 +41,16 @@ final class TestWorker {
             configuration: replication,
             locks: locks
         )
-        holders = (0..<Slice.count).map { others[$0] ?? Self.own }
+        primaries = (0..<Slice.count).map { others[$0] ?? Self.own }
         self.shards = shards
         plane = DataPlane(
             worker: 0,
             shards: hasStore ? shards : nil,
             configuration: configuration,
-            topology: Self.topology(1, holders, clusterVersion: clusterVersion),
+            topology: Self.topology(1, primaries, clusterVersion: clusterVersion),
             firstUse: firstUse
         )
-        serve((0..<Slice.count).filter { holders[$0] == Self.own })
+        serve((0..<Slice.count).filter { primaries[$0] == Self.own })
     }
 
     static func life(_ peer: PeerNumber) -> Life {
@@ -59,7 +59,7 @@ final class TestWorker {
 
     static func topology(
         _ version: UInt64,
-        _ holders: [PeerNumber],
+        _ primaries: [PeerNumber],
         without gone: UInt32? = nil,
         needsPrimaryResponses: Bool = false,
         clusterVersion: ClusterVersion = .first
@@ -76,9 +76,9 @@ final class TestWorker {
                     cluster: Endpoint(.v4($0), port: 1)
                 )
             },
-            holders: holders,
+            primaries: primaries,
             epochs: Array(repeating: 1, count: Slice.count),
-            copies: 1,
+            ownerCount: 1,
             wanted: Array(repeating: own, count: Slice.count),
             clusterVersion: clusterVersion,
             needsPrimaryResponses: needsPrimaryResponses
@@ -98,11 +98,11 @@ final class TestWorker {
         shards.serveAlone(slices: slices, &turn)
     }
 
-    /// The topology says who holds a slice now; `gone` is no member any more.
-    func publish(_ slice: Int, _ holder: PeerNumber, without gone: UInt32? = nil) {
-        holders[slice] = holder
+    /// The topology says who is the primary of a slice now; `gone` is no member any more.
+    func publish(_ slice: Int, _ primary: PeerNumber, without gone: UInt32? = nil) {
+        primaries[slice] = primary
         version += 1
-        plane.adopt(Self.topology(version, holders, without: gone, clusterVersion: clusterVersion), &turn)
+        plane.adopt(Self.topology(version, primaries, without: gone, clusterVersion: clusterVersion), &turn)
     }
 
     func connect(_ peer: UInt32) {
@@ -200,11 +200,11 @@ final class TestWorker {
         }
     }
 
-    /// Says that the asked node does not hold the slice, and who does.
-    func respondNotHolder(_ request: Forwarded, named peer: PeerNumber?) {
+    /// Says that the asked node is not the primary, and who is.
+    func respondNotPrimary(_ request: Forwarded, named peer: PeerNumber?) {
         var name = ByteBuffer()
         if let peer { name.append(Self.life(peer)) }
-        respond(request, .notHolder, name.array(), number: 1)
+        respond(request, .notPrimary, name.array(), number: 1)
     }
 }
 

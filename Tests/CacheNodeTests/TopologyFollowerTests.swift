@@ -49,7 +49,7 @@ import Testing
         }
     }
 
-    private func primary(of slice: Int) -> String? { follower.topology.peer(follower.topology.holders[slice])?.name }
+    private func primary(of slice: Int) -> String? { follower.topology.peer(follower.topology.primaries[slice])?.name }
 
     @Test func `after the first update only changed slices are sent`() throws {
         try run(milliseconds: 1000)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import CacheNode
 
-/// Node 1 has no copy of any slice. Node 2 is the primary of all, and node 3 their replica.
+/// Node 1 has no replica of any slice. Node 2 is the primary of all, and node 3 their replica.
 @Suite struct ZoneReadTests {
     private let primary = PeerNumber(2)
     private let replica = PeerNumber(3)
@@ -31,9 +31,9 @@ import Testing
             own: TestWorker.own,
             ringHash: 1,
             peers: peers,
-            holders: Array(repeating: primary, count: Slice.count),
+            primaries: Array(repeating: primary, count: Slice.count),
             epochs: Array(repeating: 1, count: Slice.count),
-            copies: 2,
+            ownerCount: 2,
             wanted: (0..<Slice.count).flatMap { _ in [primary, replica] }
         )
         worker.plane.adopt(topology, &worker.turn)
@@ -66,7 +66,7 @@ import Testing
 
     @Test func `a read that the replica cannot answer goes to the primary at once`() throws {
         let worker = worker()
-        worker.respondNotHolder(try asked(worker)[0], named: primary)
+        worker.respondNotPrimary(try asked(worker)[0], named: primary)
         #expect(try worker.takeForwarded().map(\.peer) == [primary])
     }
 

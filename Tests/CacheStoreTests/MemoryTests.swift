@@ -228,28 +228,28 @@ import Testing
         #expect(bench.answer(request) == .tooLarge)
     }
 
-    @Test func `a copy that hears of the holder's reads keeps what is hot`() {
+    @Test func `a replica that hears of the primary's reads keeps what is hot`() {
         let configuration = StoreConfiguration(memoryBytes: 1 << 20)
-        var holder = Bench(configuration: configuration)
-        var copy = Bench(configuration: configuration)
-        holder.shard.recordsAccesses = true
+        var primary = Bench(configuration: configuration)
+        var replica = Bench(configuration: configuration)
+        primary.shard.recordsAccesses = true
         let value = String(repeating: "v", count: 100)
         for index in 0..<30_000 {
             let request = Request(.set, "k\(index)", value)
-            _ = holder.run(request)
-            _ = copy.run(request)
+            _ = primary.run(request)
+            _ = replica.run(request)
             // A few are read all the time.
-            for hot in 0..<3 { _ = holder.value("k\((index &* 7 &+ hot) % 200)") }
+            for hot in 0..<3 { _ = primary.value("k\((index &* 7 &+ hot) % 200)") }
             guard index % 50 == 0 else { continue }
             var hashes: [UInt64] = []
-            holder.shard.takeAccesses { hashes = Array($0) }
-            for hash in hashes { copy.shard.noteAccess(hash: hash) }
+            primary.shard.takeAccesses { hashes = Array($0) }
+            for hash in hashes { replica.shard.noteAccess(hash: hash) }
         }
-        let held = (0..<200).filter { holder.peeked("k\($0)") != nil }
-        let both = held.filter { copy.peeked("k\($0)") != nil }
+        let held = (0..<200).filter { primary.peeked("k\($0)") != nil }
+        let both = held.filter { replica.peeked("k\($0)") != nil }
         #expect(held.count > 150)
         #expect(both.count * 100 >= held.count * 95)
-        #expect(holder.shard.statistics.accessesDropped == 0)
+        #expect(primary.shard.statistics.accessesDropped == 0)
     }
 
     @Test func `a flush in the middle of a sweep leaves nothing behind`() {

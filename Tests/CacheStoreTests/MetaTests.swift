@@ -12,7 +12,7 @@ import Testing
         return (Entry(key: [], version: 0), ItemFacts())
     }
 
-    /// Stores an item that is marked, as a copy would.
+    /// Stores an item that is marked, as a replica would.
     private func put(_ key: String, _ marks: ItemMarks, expiry: UInt32 = 0, in bench: inout Bench) -> Entry {
         bench.version += 1
         let entry = Entry(
@@ -430,15 +430,15 @@ import Testing
         #expect(bench.shard.faults().isEmpty)
     }
 
-    // MARK: The copy's side
+    // MARK: The replica's side
 
-    /// What a copy has of a key when it hears that the holder's item of version 100 has another state.
+    /// What a replica has of a key when it hears that the primary's item of version 100 has another state.
     enum Held: CaseIterable {
         case same, older, newer, tombstone, nothing, flushed, expired
     }
 
     @Test(arguments: Held.allCases, [5, 700_000])
-    func `a copy takes another state for the very version that it has, and else forgets the item`(
+    func `a replica takes another state for the very version that it has, and else forgets the item`(
         held: Held,
         valueBytes: Int
     ) {

@@ -267,43 +267,43 @@ import Testing
     }
 
     @Test(arguments: [21, 22] as [UInt64])
-    func `a copy that is told every change equals the holder`(seed: UInt64) {
+    func `a replica that is told every change equals the primary`(seed: UInt64) {
         var stream = Stream(seed: seed, keyCount: 200, valueBytesMax: 500)
         let hasher = stream.hasher
         let configuration = StoreConfiguration(memoryBytes: 32 << 20, itemBytesMax: 400)
-        var holder = makeShard(hasher, configuration)
-        var copy = makeShard(hasher, configuration)
+        var primary = makeShard(hasher, configuration)
+        var replica = makeShard(hasher, configuration)
         var time: UInt64 = 5_000_000
         var alterations = 0
         for _ in 0..<6000 {
             time += UInt64.random(in: 0...100, using: &stream.random)
             let request = stream.request(now: at(time)) {
-                peek($0, in: holder, hash: hasher($0), now: at(time))?.unique
+                peek($0, in: primary, hash: hasher($0), now: at(time))?.unique
             }
             let hash = hasher(request.key)
-            let version = max(time << 16, holder.row(Slice.index(of: hash)).pointee.newest + 1)
-            let (_, change) = apply(request, to: &holder, hash: hash, version: version, now: at(time))
+            let version = max(time << 16, primary.row(Slice.index(of: hash)).pointee.newest + 1)
+            let (_, change) = apply(request, to: &primary, hash: hash, version: version, now: at(time))
             switch change {
             case .none: break
             case .stored, .altered:
                 // Dead on arrival: the expiry is this very second.
-                guard let entry = peek(request.key, in: holder, hash: hash, now: at(time)) else {
-                    request.key.withUnsafeBytes { copy.remove(hash: hash, key: $0) }
+                guard let entry = peek(request.key, in: primary, hash: hash, now: at(time)) else {
+                    request.key.withUnsafeBytes { replica.remove(hash: hash, key: $0) }
                     break
                 }
                 if case .altered(let before) = change {
-                    alter(entry, from: before, in: &copy, hash: hash, now: at(time))
+                    alter(entry, from: before, in: &replica, hash: hash, now: at(time))
                     alterations += 1
                 } else {
-                    let isStored = put(entry, into: &copy, hash: hash, now: at(time))
+                    let isStored = put(entry, into: &replica, hash: hash, now: at(time))
                     #expect(isStored)
                 }
-            case .removed: bury(request.key, in: &copy, hash: hash, version: version, now: at(time))
+            case .removed: bury(request.key, in: &replica, hash: hash, version: version, now: at(time))
             }
         }
         for slice in Self.slices {
-            let left = scanAll(holder, slice: slice, now: at(time))
-            let right = scanAll(copy, slice: slice, now: at(time))
+            let left = scanAll(primary, slice: slice, now: at(time))
+            let right = scanAll(replica, slice: slice, now: at(time))
             // The order of items of one hash is not promised.
             #expect(Set(left) == Set(right) && left.count == right.count, "seed \(seed), slice \(slice)")
             #expect(left.count > 3)

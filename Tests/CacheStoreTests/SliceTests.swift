@@ -24,7 +24,7 @@ import Testing
         #expect(bench.shard.statistics.items == 101 - flushed.count)
     }
 
-    @Test func `a copy does not take what a flush has killed`() {
+    @Test func `a replica does not take what a flush has killed`() {
         var bench = Bench()
         bench.shard.flush(slice: 5, version: 1000)
         #expect(bench.row.newest == 1000)

@@ -207,7 +207,7 @@ func put(_ entry: Entry, into shard: inout Shard, hash: UInt64, now: Now) -> Boo
     entry.withView(hash: hash) { shard.put($0, now: now) }
 }
 
-/// Tells a copy of a change without a new value.
+/// Tells a replica of a change without a new value.
 func alter(_ entry: Entry, from version: UInt64, in shard: inout Shard, hash: UInt64, now: Now) {
     var entry = entry
     entry.value = []

@@ -93,7 +93,7 @@ import Testing
         bench.shard.advance(now: at(1_070_000), budget: 100)
         #expect(bench.peeked("a")?.version == 1 << 50)
         #expect(bench.row.newest == 1 << 50)
-        // As a copy: an item put over it takes its place.
+        // As a replica: an item put over it takes its place.
         let entry = Entry(key: [97], value: [1], version: 1 << 51, unique: 3)
         let isStored = put(entry, into: &bench.shard, hash: bench.hasher([97]), now: at(1_070_000))
         #expect(isStored)

@@ -53,7 +53,7 @@ import Testing
     @Test(arguments: [true, false])
     func `the advice names the node whose saved store is awaited, and the time left`(hasLease: Bool) {
         let waiting = condition {
-            ($0.unheld, $0.hasLease, $0.awaitedSlices) = (5, hasLease, .init(names: ["n4"], seconds: 12))
+            ($0.withoutPrimary, $0.hasLease, $0.awaitedSlices) = (5, hasLease, .init(names: ["n4"], seconds: 12))
         }
         #expect(waiting.verdict.level == (hasLease ? .degraded : .down))
         #expect(waiting.verdict.advice?.hasPrefix("start n4; otherwise, in 12 s") == true)

@@ -52,7 +52,7 @@ import Testing
         #expect(throws: AdminRefusal.self) { try node.change(use, view([first.id])) }
         var down = node
         #expect(try down.change(use, view([first.id], isLiving: false)) != nil)
-        #expect(try node.change(.use(second.id, isForced: true), view([first.id]))?.primary == second.id)
+        #expect(try node.change(.use(second.id, isForced: true), view([first.id]))?.active == second.id)
     }
 
     @Test mutating func `a key that somebody has nothing else than is not removed, but by force`() throws {

@@ -29,8 +29,8 @@ import Testing
         publisher.setPrimary(PeerNumber(2), epoch: 4, of: 7)
         peers.retire(3)
         let second = publish(&publisher, peers, at: 20)
-        #expect(first.holders[7] == PeerNumber.none)
-        #expect(second.holders[7] == PeerNumber(2) && second.epochs[7] == 4)
+        #expect(first.primaries[7] == PeerNumber.none)
+        #expect(second.primaries[7] == PeerNumber(2) && second.epochs[7] == 4)
         #expect(second.peers.map(\.name) == ["n1", "n2"])
         #expect(second.version == first.version + 1)
     }

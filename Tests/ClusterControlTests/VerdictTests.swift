@@ -5,16 +5,16 @@ import Testing
 
 @Suite struct VerdictTests {
     /// Nodes of which each pair in a row has slices, all of them voters.
-    private static func cluster(_ count: Int, copies: Int = 2, votes: Int? = nil) -> ClusterCondition {
+    private static func cluster(_ count: Int, ownerCount: Int = 2, votes: Int? = nil) -> ClusterCondition {
         var condition = ClusterCondition(
             members: (1...count).map { ClusterCondition.Member(name: "n\($0)") },
             votes: votes ?? count
         )
-        condition.placements = (0..<count).map { first in Set((0..<copies).map { (first + $0) % count }) }
+        condition.placements = (0..<count).map { first in Set((0..<ownerCount).map { (first + $0) % count }) }
         return condition
     }
 
-    /// The same once a member is gone: its copies do not count any more.
+    /// The same once a member is gone: its replicas do not count any more.
     private static func lost(_ places: Int..., of condition: ClusterCondition) -> ClusterCondition {
         var condition = condition
         for place in places { condition.members[place].isLiving = false }
@@ -33,7 +33,7 @@ import Testing
 
     static let states: [(ClusterCondition, HealthLevel, String)] = [
         (cluster(3), .ok, "healthy; any 1 of 3 nodes may fail"),
-        (cluster(5, copies: 3), .ok, "healthy; any 2 of 5 nodes may fail"),
+        (cluster(5, ownerCount: 3), .ok, "healthy; any 2 of 5 nodes may fail"),
         (
             changed(cluster(4)) { for place in 0..<4 { $0.members[place].zone = place % 2 == 0 ? "a" : "b" } }, .ok,
             "healthy; any 1 of 4 nodes may fail"
@@ -62,7 +62,7 @@ import Testing
             "4 of 5 nodes left: one more failure would lose items"
         ),
         (
-            changed(cluster(3, copies: 1)) { $0.members[0].isStopping = true }, .changing,
+            changed(cluster(3, ownerCount: 1)) { $0.members[0].isStopping = true }, .changing,
             "n1 is stopping and handing off its slices"
         ),
         (
@@ -74,9 +74,9 @@ import Testing
             changed(lost(2, of: cluster(3))) { $0.members[2].expectedMilliseconds = 24_000 }, .changing,
             "n3 stopped, restart expected; re-replication starts in 24 s"
         ),
-        (cluster(1, copies: 1), .atRisk, "no replicas: start a second node"),
-        (changed(cluster(3, copies: 1)) { $0.replicas = 0 }, .atRisk, "no replicas: any node failure loses items"),
-        // All copies are there again, and yet two of three votes are left.
+        (cluster(1, ownerCount: 1), .atRisk, "no replicas: start a second node"),
+        (changed(cluster(3, ownerCount: 1)) { $0.replicas = 0 }, .atRisk, "no replicas: any node failure loses items"),
+        // All replicas are there again, and yet two of three votes are left.
         (
             changed(lost(2, of: cluster(3))) { $0.placements = [[0, 1]] }, .atRisk,
             "2 of 3 nodes left: one more failure would lose quorum and stop the cluster"
@@ -88,7 +88,7 @@ import Testing
         (changed(cluster(2, votes: 1)) { $0.mayGoOnAlone = true }, .ok, "healthy; any 1 of 2 nodes may fail"),
         (
             changed(lost(1, of: cluster(3))) {
-                $0.unheld = 341
+                $0.withoutPrimary = 341
                 $0.unheldMilliseconds = 1234
             }, .degraded, "341 slices have no primary for 1.2 s"
         ),
@@ -123,7 +123,7 @@ import Testing
         (changed(stopped(by: .electing)) { $0.members[1].hasDiskFailed = true }, "disk on n2 has failed", "repair"),
         (stopped(by: nil), "a quorum needs 2 of 3", "restart this node"),
         (changed(cluster(1)) { $0.seeking = "no answer from n2" }, "no answer from n2", "start the seed nodes"),
-        (changed(cluster(3)) { $0.unheld = 9 }, "has not assigned", "restart the leader"),
+        (changed(cluster(3)) { $0.withoutPrimary = 9 }, "has not assigned", "restart the leader"),
         (changed(cluster(3)) { $0.failsRequests = true }, "too slow", "henge top"),
         (changed(cluster(3)) { $0.awaitsReplicas = true }, "replicas are in sync", "--wait self"),
         (

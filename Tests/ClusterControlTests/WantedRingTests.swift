@@ -37,7 +37,7 @@ import Testing
         }
         let shares = ring.numbers.map { ring.share(of: $0) }
         #expect(shares.reduce(0) { $0 + $1.primaries } == Slice.count)
-        #expect(shares.reduce(0) { $0 + $1.copies } == 2 * Slice.count)
+        #expect(shares.reduce(0) { $0 + $1.ownedSlices } == 2 * Slice.count)
         #expect(ring.share(of: PeerNumber(7)) == (0, 0))
     }
 

@@ -7,7 +7,7 @@ import Testing
 @testable import Raft
 
 @Suite struct `The cluster log of some nodes` {
-    @Test func `a new cluster serves everything, with all copies`() {
+    @Test func `a new cluster serves everything, with all replicas`() {
         for seed in 1...10 as ClosedRange<UInt64> {
             let trouble = LogWorld(seed: seed, nodeCount: 3, lossPercent: 0).settle(milliseconds: 2500)
             #expect(trouble == nil, "seed \(seed)")
@@ -16,13 +16,13 @@ import Testing
 
     /// `henge-sim log` runs many more.
     @Test(arguments: 1...6 as ClosedRange<UInt64>)
-    func `faults show no old write and no second holder, and all is well afterwards`(seed: UInt64) {
+    func `faults show no old write and no second primary, and all is well afterwards`(seed: UInt64) {
         #expect(LogWorld.drawn(from: seed).runFaults(milliseconds: 10_000) == nil)
     }
 
     /// Two nodes of which either goes on without the other.
     private func settledPair(_ seed: UInt64) -> LogWorld {
-        let world = LogWorld(seed: seed, nodeCount: 2, copies: 2, lossPercent: 0, branches: true, splits: false)
+        let world = LogWorld(seed: seed, nodeCount: 2, ownerCount: 2, lossPercent: 0, branches: true, splits: false)
         world.isHealed = true
         #expect(world.settle(milliseconds: 5000) == nil, "seed \(seed)")
         return world
@@ -52,7 +52,7 @@ import Testing
         }
     }
 
-    @Test func `who stood still while the other took over and died shows nothing of what it held`() {
+    @Test func `who stood still while the other took over and died shows nothing of what it served`() {
         for seed in 1...4 as ClosedRange<UInt64> {
             let world = settledPair(seed)
             world.pause(1, milliseconds: 2500)
@@ -77,12 +77,12 @@ import Testing
     }
 
     @Test func `whoever has a life take part, that life looks at every slice`() throws {
-        let (holder, other) = (
+        let (primary, other) = (
             Life(node: NodeID(high: 0, low: 1), generation: 1), Life(node: NodeID(high: 0, low: 2), generation: 1)
         )
         var log = try ClusterLog(
             life: other,
-            stored: ClusterLog.founding([holder.node]),
+            stored: ClusterLog.founding([primary.node]),
             now: Instant(nanoseconds: 0),
             randomSeed: 1
         )
@@ -97,12 +97,12 @@ import Testing
             log.storageFailed(now: Instant(nanoseconds: 0), effects: &effects)
             return effects.compactMap { if case .news(let news) = $0 { news } else { nil } }.last
         }
-        _ = apply(.begin(holder), &log)
-        _ = apply(.startEmpty([SliceGift(0..<9, to: [holder])], knownIndex: .max), &log)
-        let add = SliceChange(.add(other), sender: holder, knownIndex: log.appliedIndex, slices: [3..<4])
+        _ = apply(.begin(primary), &log)
+        _ = apply(.startEmpty([SliceGift(0..<9, to: [primary])], knownIndex: .max), &log)
+        let add = SliceChange(.add(other), sender: primary, knownIndex: log.appliedIndex, slices: [3..<4])
         #expect(apply(.change(add), &log)?.concernsAll == true)
         #expect(log.view(of: 7).own != nil)
-        let drop = SliceChange(.drop(other), sender: holder, knownIndex: log.appliedIndex, slices: [3..<4])
+        let drop = SliceChange(.drop(other), sender: primary, knownIndex: log.appliedIndex, slices: [3..<4])
         #expect(apply(.change(drop), &log)?.concernsAll == false)
         // That a node's next life is there proves that the last one is over: who waited for that may begin.
         var third = Life(node: NodeID(high: 0, low: 3), generation: 1)
@@ -320,7 +320,7 @@ import Testing
 
     @Test func `one node of three that crashes loses nothing, and all is served again within a second`() {
         for seed in 1...9 as ClosedRange<UInt64> {
-            let world = LogWorld(seed: seed, nodeCount: 3, copies: 2, lossPercent: 0)
+            let world = LogWorld(seed: seed, nodeCount: 3, ownerCount: 2, lossPercent: 0)
             world.isHealed = true
             #expect(world.settle(milliseconds: 5000) == nil, "seed \(seed)")
             world.crash(Int(seed % 3), milliseconds: nil)

@@ -32,11 +32,11 @@ import Testing
 }
 
 @Suite struct FairShareTests {
-    @Test func `shares add up to the copies whatever weights and zones are`() {
+    @Test func `shares add up to the replicas whatever weights and zones are`() {
         for seed in UInt64(0)..<200 {
             var random = Xoshiro256(seed: seed)
             let count = Int.random(in: 1...20, using: &random)
-            let copies = Int.random(in: 1...min(4, count), using: &random)
+            let ownerCount = Int.random(in: 1...min(4, count), using: &random)
             let weights = (0..<count).map { _ in UInt64.random(in: 1...100_000, using: &random) }
             var zones: [Int] = []
             var zoneCount = 0
@@ -44,21 +44,21 @@ import Testing
                 zones.append(Int.random(in: 0...min(zoneCount, 5), using: &random))
                 zoneCount = max(zoneCount, zones[zones.count - 1] + 1)
             }
-            let shares = FairShare.copies(weights: weights, zones: zones, copies: copies)
+            let shares = FairShare.ownedSlices(weights: weights, zones: zones, ownerCount: ownerCount)
             let sum = shares.reduce(0, +)
-            let whole = FairShare.whole * UInt64(copies)
+            let whole = FairShare.whole * UInt64(ownerCount)
             #expect(sum <= whole && sum + 64 >= whole, "seed \(seed): \(shares)")
             #expect(shares.allSatisfy { $0 <= FairShare.whole }, "seed \(seed): \(shares)")
             for zone in 0..<zoneCount {
                 let share = zip(shares, zones).reduce(0) { $1.1 == zone ? $0 + $1.0 : $0 }
-                if zoneCount >= copies { #expect(share <= FairShare.whole, "seed \(seed): zone \(zone)") }
-                if zoneCount <= copies { #expect(share + 64 >= FairShare.whole, "seed \(seed): zone \(zone)") }
+                if zoneCount >= ownerCount { #expect(share <= FairShare.whole, "seed \(seed): zone \(zone)") }
+                if zoneCount <= ownerCount { #expect(share + 64 >= FairShare.whole, "seed \(seed): zone \(zone)") }
             }
         }
     }
 
     @Test func `what a heavy member cannot hold goes to the others by weight`() {
-        let shares = FairShare.copies(weights: [9000, 1000, 2000], zones: [0, 1, 2], copies: 2)
+        let shares = FairShare.ownedSlices(weights: [9000, 1000, 2000], zones: [0, 1, 2], ownerCount: 2)
         let whole = FairShare.whole
         #expect(shares == [whole, whole / 3, whole / 3 * 2])
     }
@@ -97,7 +97,7 @@ import Testing
     func `primaries agree with a plain telling of the rule`(count: Int) {
         let seed = UInt64(30 + count)
         let ring = Ring(members: randomMembers(count, seed: seed), replicas: 0)
-        let differing = zip(0..., plainPrimaries(ring.members)).filter { ring.primary(of: $0) != $1 }
+        let differing = zip(0..., plainPrimaries(ring.members)).filter { ring.preferredPrimary(of: $0) != $1 }
         #expect(differing.isEmpty, "seed \(seed): \(differing.count) slices, the first \(differing.prefix(3))")
     }
 

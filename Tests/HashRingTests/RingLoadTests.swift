@@ -30,18 +30,18 @@ import Testing
         #expect(spread.isWithin(0.04), "seed \(seed): \(spread)")
     }
 
-    @Test func `a small zone holds a copy of every slice where it must`() {
-        // One node alone in its zone, six in the other: two copies need both zones.
+    @Test func `a small zone holds a replica of every slice where it must`() {
+        // One node alone in its zone, six in the other: two owners need both zones.
         let members = randomMembers(7, seed: 6, zone: { $0 == 0 ? "small" : "large" })
         let ring = Ring(members: members, replicas: 1)
         #expect(slicesWithSharedZone(ring) == 0)
         let small = ring.members.indices.filter { ring.members[$0].zone == "small" }
-        #expect(small.map(ring.copies(of:)) == [Slice.count])
+        #expect(small.map(ring.ownedSlices(of:)) == [Slice.count])
         let spread = LoadSpread(ring)
         #expect(spread.isWithin(0.03), "\(spread)")
     }
 
-    @Test func `with fewer zones than copies every zone has a copy`() {
+    @Test func `with fewer zones than owners every zone has a replica`() {
         let ring = Ring(members: randomMembers(8, seed: 7, zone: { $0 < 3 ? "a" : "b" }), replicas: 2)
         for slice in 0..<Slice.count {
             let zones = Set(ring.owners(of: slice).map { ring.members[Int($0)].zone })
@@ -65,8 +65,8 @@ import Testing
         let ring = Ring(members: members, replicas: replicas)
         for (index, share) in ring.fairShares().enumerated() {
             let fair = Double(share) / 65_536
-            let copies = Double(ring.copies(of: index))
-            #expect(abs(copies - fair) <= max(1, fair * 0.03), "\(ring.members[index]): \(copies) of \(fair)")
+            let ownedSlices = Double(ring.ownedSlices(of: index))
+            #expect(abs(ownedSlices - fair) <= max(1, fair * 0.03), "\(ring.members[index]): \(ownedSlices) of \(fair)")
         }
     }
 
@@ -78,7 +78,7 @@ import Testing
 }
 
 @Suite struct RingMovementTests {
-    /// Joins and leaves alike: a join back is a leave, and both move the same copies in opposite directions.
+    /// Joins and leaves alike: a join back is a leave, and both move the same replicas in opposite directions.
     private func moved(
         _ count: Int,
         replicas: Int,
@@ -98,14 +98,14 @@ import Testing
             let large = Ring(members: members, replicas: replicas)
             let join = RingDifference(from: small, to: large)
             let leave = RingDifference(from: large, to: small)
-            sums.join += Double(join.copiesMoved) / Double(join.copiesMovedMin)
-            sums.leave += leave.copiesMovedMin == 0 ? 1 : Double(leave.copiesMoved) / Double(leave.copiesMovedMin)
+            sums.join += Double(join.replicasMoved) / Double(join.replicasMovedMin)
+            sums.leave += leave.replicasMovedMin == 0 ? 1 : Double(leave.replicasMoved) / Double(leave.replicasMovedMin)
         }
         return (sums.join / Double(seeds.count), sums.leave / Double(seeds.count))
     }
 
     @Test(arguments: [3, 5, 9, 16, 23], [1, 2])
-    func `a join or a leave moves at most 3 percent more copies than it must`(count: Int, replicas: Int) {
+    func `a join or a leave moves at most 3 percent more replicas than it must`(count: Int, replicas: Int) {
         let seeds: Range<UInt64> = 1..<6
         let moved = moved(count, replicas: replicas, seeds: seeds)
         #expect(moved.join <= 1.03 && moved.leave <= 1.03, "seeds \(seeds): \(moved)")
@@ -121,7 +121,7 @@ import Testing
     }
 
     @Test(arguments: [3, 7, 12])
-    func `as many zones as copies cost no movement`(count: Int) {
+    func `as many zones as owners cost no movement`(count: Int) {
         let seeds: Range<UInt64> = 1..<4
         let moved = moved(count, replicas: 2, seeds: seeds, zones: 3)
         #expect(moved.join <= 1.03 && moved.leave <= 1.03, "seeds \(seeds): \(moved)")
@@ -135,8 +135,8 @@ import Testing
         #expect(moved.join <= 1.1 && moved.leave <= 1.1, "seeds \(seeds): \(moved)")
     }
 
-    /// The ring's weak spot: fewer copies than zones, and zones of unequal size.
-    @Test func `two copies over three unequal zones move less than half more than they must`() {
+    /// The ring's weak spot: fewer owners than zones, and zones of unequal size.
+    @Test func `two owners over three unequal zones move less than half more than they must`() {
         let seeds: Range<UInt64> = 1..<4
         let moved = moved(7, replicas: 1, seeds: seeds, zones: 3)
         #expect(moved.join <= 1.5 && moved.leave <= 1.5, "seeds \(seeds): \(moved)")
@@ -166,18 +166,18 @@ import Testing
             }
         }
         #expect(changes.isEmpty)
-        #expect(difference.copiesMoved == moved)
+        #expect(difference.replicasMoved == moved)
         #expect(difference.primariesMoved == primaries)
     }
 
     @Test func `equal rings do not differ and an empty one differs in everything`() {
         let ring = Ring(members: randomMembers(3, seed: 12), replicas: 1)
         let none = RingDifference(from: ring, to: ring)
-        #expect(none.changes.isEmpty && none.copiesMoved == 0 && none.copiesMovedMin == 0)
+        #expect(none.changes.isEmpty && none.replicasMoved == 0 && none.replicasMovedMin == 0)
         let start = RingDifference(from: Ring(members: [], replicas: 1), to: ring)
-        #expect(start.copiesMoved == 2 * Slice.count && start.copiesMovedMin == 2 * Slice.count)
+        #expect(start.replicasMoved == 2 * Slice.count && start.replicasMovedMin == 2 * Slice.count)
         #expect(start.primariesMoved == Slice.count)
         let end = RingDifference(from: ring, to: Ring(members: [], replicas: 1))
-        #expect(end.copiesMoved == 0 && end.changes.allSatisfy { $0.losses.count == 2 && $0.primaryAfter == nil })
+        #expect(end.replicasMoved == 0 && end.changes.allSatisfy { $0.losses.count == 2 && $0.primaryAfter == nil })
     }
 }

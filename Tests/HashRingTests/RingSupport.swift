@@ -13,17 +13,17 @@ func randomMembers(
     return (0..<count).map { RingMember(id: NodeID(using: &random), weight: weight($0), zone: zone($0)) }
 }
 
-/// The least and the most that members hold in relation to their fair shares: of primaries, and of all copies.
+/// The least and the most that members hold in relation to their fair shares: of primaries, and of all replicas.
 struct LoadSpread {
     var primaries = (least: Double.infinity, most: 0.0)
-    var copies = (least: Double.infinity, most: 0.0)
+    var ownedSlices = (least: Double.infinity, most: 0.0)
 
     init(_ ring: Ring) {
         let weightSum = ring.members.reduce(0.0) { $0 + Double($1.weight) }
         for (index, share) in ring.fairShares().enumerated() {
             let primaries = Double(Slice.count) * Double(ring.members[index].weight) / weightSum
-            add(Double(ring.primaries(of: index)) / primaries, to: \.primaries)
-            add(Double(ring.copies(of: index)) * 65_536 / Double(share), to: \.copies)
+            add(Double(ring.preferredPrimaries(of: index)) / primaries, to: \.primaries)
+            add(Double(ring.ownedSlices(of: index)) * 65_536 / Double(share), to: \.ownedSlices)
         }
     }
 
@@ -34,7 +34,7 @@ struct LoadSpread {
 
     /// Whether all is within the given part of the fair share.
     func isWithin(_ part: Double) -> Bool {
-        [primaries, copies].allSatisfy { $0.least >= 1 - part && $0.most <= 1 + part }
+        [primaries, ownedSlices].allSatisfy { $0.least >= 1 - part && $0.most <= 1 + part }
     }
 }
 

@@ -5,35 +5,35 @@ import Testing
 @Suite struct RingTests {
     @Test func `a ring without members has no owners`() {
         let ring = Ring(members: [], replicas: 2)
-        #expect(ring.copies == 0)
+        #expect(ring.ownerCount == 0)
         #expect(ring.owners(of: 0).isEmpty)
-        #expect(ring.primary(of: Slice.count - 1) == nil)
+        #expect(ring.preferredPrimary(of: Slice.count - 1) == nil)
     }
 
     @Test func `a single member owns everything`() {
         let ring = Ring(members: randomMembers(1, seed: 1), replicas: 2)
-        #expect(ring.copies == 1)
+        #expect(ring.ownerCount == 1)
         #expect((0..<Slice.count).allSatisfy { ring.owners(of: $0).elementsEqual([0]) })
-        #expect(ring.primaries(of: 0) == Slice.count)
-        #expect(ring.copies(of: 0) == Slice.count)
+        #expect(ring.preferredPrimaries(of: 0) == Slice.count)
+        #expect(ring.ownedSlices(of: 0) == Slice.count)
     }
 
     @Test(arguments: [(2, 1), (2, 5), (3, 1), (3, 2), (7, 3), (24, 2)])
     func `owners are distinct and counted`(count: Int, replicas: Int) {
         let ring = Ring(members: randomMembers(count, seed: 2), replicas: replicas)
-        #expect(ring.copies == min(replicas + 1, count))
+        #expect(ring.ownerCount == min(replicas + 1, count))
         var primaries = Array(repeating: 0, count: count)
-        var copies = primaries
+        var ownedSlices = primaries
         for slice in 0..<Slice.count {
             let owners = ring.owners(of: slice)
-            if owners.count != ring.copies || Set(owners).count != ring.copies {
+            if owners.count != ring.ownerCount || Set(owners).count != ring.ownerCount {
                 Issue.record("slice \(slice) has the owners \(owners)")
             }
             primaries[Int(owners[owners.startIndex])] += 1
-            for owner in owners { copies[Int(owner)] += 1 }
+            for owner in owners { ownedSlices[Int(owner)] += 1 }
         }
-        #expect(primaries == (0..<count).map(ring.primaries(of:)))
-        #expect(copies == (0..<count).map(ring.copies(of:)))
+        #expect(primaries == (0..<count).map(ring.preferredPrimaries(of:)))
+        #expect(ownedSlices == (0..<count).map(ring.ownedSlices(of:)))
     }
 
     @Test func `the order in which members are named does not matter`() {
@@ -67,7 +67,7 @@ import Testing
     @Test func `primaries are the same for any number of replicas`() {
         let members = randomMembers(6, seed: 5, weight: { $0 == 0 ? 3000 : 1000 })
         let rings = (0...2).map { Ring(members: members, replicas: $0) }
-        for slice in 0..<Slice.count where Set(rings.map { $0.primary(of: slice) }).count != 1 {
+        for slice in 0..<Slice.count where Set(rings.map { $0.preferredPrimary(of: slice) }).count != 1 {
             Issue.record("slice \(slice) has several primaries")
         }
     }

@@ -97,14 +97,14 @@ private final class BenchNode {
     }
 }
 
-/// Three nodes: a client asks the first, the second has the slices, the third has their copies.
+/// Three nodes: a client asks the first, the second has the slices, the third has their replicas.
 final class ClusterBench {
     private let nodes: [BenchNode]
     private let session = ClientSession(token: 0, itemBytesMax: 1 << 20)
 
     init() {
         let now = Now(instant: Instant(nanoseconds: 1 << 40), unixMilliseconds: 1_800_000_000_000)
-        let holder = PeerNumber(2)
+        let primary = PeerNumber(2)
         nodes = (1...3).map { number in
             BenchNode(number, now) { own in
                 Topology(
@@ -119,10 +119,10 @@ final class ClusterBench {
                             cluster: Endpoint(.v4($0), port: 1)
                         )
                     },
-                    holders: Array(repeating: holder, count: Slice.count),
+                    primaries: Array(repeating: primary, count: Slice.count),
                     epochs: Array(repeating: 1, count: Slice.count),
-                    copies: 2,
-                    wanted: (0..<Slice.count).flatMap { _ in [holder, PeerNumber(3)] }
+                    ownerCount: 2,
+                    wanted: (0..<Slice.count).flatMap { _ in [primary, PeerNumber(3)] }
                 )
             }
         }

@@ -26,7 +26,7 @@ final class Locks: ShardLocks {
     func admitWaiters(_ shard: Int) { locks.admitWaiters(shard) }
 }
 
-/// A worker that holds every slice, and one client of it.
+/// A worker that is the primary of every slice, and one client of it.
 private final class Bench {
     static let shardCount = 4
     let shards: ShardTable
@@ -58,9 +58,9 @@ private final class Bench {
                     own: own,
                     ringHash: 1,
                     peers: [],
-                    holders: Array(repeating: own, count: Slice.count),
+                    primaries: Array(repeating: own, count: Slice.count),
                     epochs: Array(repeating: 1, count: Slice.count),
-                    copies: 1,
+                    ownerCount: 1,
                     wanted: Array(repeating: own, count: Slice.count)
                 )
             )

@@ -102,7 +102,7 @@ private func style(_ opcode: UInt8) -> ReplyStyle {
         for (error, status) in cases { #expect(error.binaryStatus == status, "\(error)") }
         // What memcached does not know is said in words.
         #expect(
-            packets { BinaryResponse.error(style(0x01), .noHolder, to: &$0) }
+            packets { BinaryResponse.error(style(0x01), .noPrimary, to: &$0) }
                 == answer(0x01, status: 0x82, value: Array("no node holds this key now; try again".utf8))
         )
         for error in ErrorReply.allCases { #expect(error.binaryStatus != .success, "\(error)") }

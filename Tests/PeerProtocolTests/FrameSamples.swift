@@ -41,7 +41,7 @@ enum FrameSamples {
     static func report(_ random: inout Xoshiro256) -> NodeReport {
         var report = NodeReport()
         report.primaries = UInt32(truncatingIfNeeded: random.next())
-        report.copies = UInt32(truncatingIfNeeded: random.next())
+        report.storedSlices = UInt32(truncatingIfNeeded: random.next())
         report.settled = UInt32(truncatingIfNeeded: random.next())
         report.moving = UInt32(truncatingIfNeeded: random.next())
         report.short = UInt32(truncatingIfNeeded: random.next())
@@ -73,13 +73,13 @@ enum FrameSamples {
 
     static func keyRing(_ random: inout Xoshiro256) -> KeyRing {
         var ring = KeyRing(ClusterKey(using: &random))
-        let old = ring.primary
+        let old = ring.active
         for _ in 0..<Int.random(in: 0...3, using: &random) {
             let key = ClusterKey(using: &random)
             try? ring.install(key)
             try? ring.use(key.id)
         }
-        if ring.primary != old { try? ring.remove(old) }
+        if ring.active != old { try? ring.remove(old) }
         return ring
     }
 
@@ -175,7 +175,7 @@ enum FrameSamples {
 
     static func topology(_ random: inout Xoshiro256) -> TopologyUpdate {
         var update = TopologyUpdate()
-        (update.version, update.clusterMilliseconds, update.copies) = (random.next(), version(&random), 2)
+        (update.version, update.clusterMilliseconds, update.ownerCount) = (random.next(), version(&random), 2)
         update.nodes = (1...3).map {
             TopologyUpdate.Node(
                 number: PeerNumber($0),

@@ -3,7 +3,7 @@ import Reactor
 import Testing
 
 @Suite(.timeLimit(.minutes(1))) struct DescriptorBundleTests {
-    @Test func `a bundle can be read twice, and is empty for all holders once it is discarded`() throws {
+    @Test func `a bundle can be read twice, and is empty for all primaries once it is discarded`() throws {
         var ends: [Int32] = [-1, -1]
         try #require(pipe(&ends) == 0)
         defer { for end in ends { close(end) } }

@@ -18,8 +18,8 @@ import Testing
     @Test func `a rotation goes through install, use and remove`() throws {
         var ring = KeyRing(Self.key(1))
         try ring.install(Self.key(2))
-        #expect(ring.primary == Self.key(1).id)
-        #expect(throws: KeyRingError.isPrimary(Self.key(1).id)) { try ring.remove(Self.key(1).id) }
+        #expect(ring.active == Self.key(1).id)
+        #expect(throws: KeyRingError.isActive(Self.key(1).id)) { try ring.remove(Self.key(1).id) }
         try ring.use(Self.key(2).id)
         try ring.remove(Self.key(1).id)
         #expect(ring.ids == [Self.key(2).id])
@@ -63,7 +63,7 @@ import Testing
         #expect(merged(ab, a) == ab)
         // Associative where no key was removed while it came into use elsewhere; there, meeting again settles it.
         #expect(merged(merged(ab, c), merged(a, bc)) == merged(merged(a, bc), merged(ab, c)))
-        #expect(merged(a, b)[merged(a, b).primary] != nil)
+        #expect(merged(a, b)[merged(a, b).active] != nil)
     }
 
     @Test func `a key in use on one side survives its removal on the other`() throws {
@@ -77,7 +77,7 @@ import Testing
         one.merge(other)
         other.merge(one)
         #expect(one == other)
-        #expect(one.primary == Self.key(2).id)
+        #expect(one.active == Self.key(2).id)
     }
 
     @Test(arguments: 1...100)

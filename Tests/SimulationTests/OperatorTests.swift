@@ -167,7 +167,7 @@ import Testing
     }
 
     private func ringSize(_ world: World, _ index: Int) throws -> Int {
-        try snapshot(world, index).members.count { $0.wantedCopies > 0 }
+        try snapshot(world, index).members.count { $0.desiredSlices > 0 }
     }
 
     @Test func `two of five at once brake, and leave the ring at the operator's word`() throws {
@@ -182,7 +182,7 @@ import Testing
         world.crash(3)
         for name in ["n2", "n4"] { try awaits(world, .down, of: name, at: 0) }
         for index in [0, 2, 4] { #expect(try snapshot(world, index).brake?.lost == ["n2", "n4"], "node \(index)") }
-        // The fill delay is over, and copies that can prove themselves serve every slice.
+        // The fill delay is over, and replicas that can prove themselves serve every slice.
         world.run(milliseconds: 12_000)
         for index in [0, 2, 4] {
             let snapshot = try snapshot(world, index)
@@ -256,7 +256,7 @@ import Testing
         #expect(first == joinedAt)
         #expect(zip(changes, changes.dropFirst()).allSatisfy { $1 - $0 >= 198 }, "\(changes)")
         let after = try snapshot(world, 0)
-        #expect(after.members.allSatisfy { $0.wantedCopies > 0 } && after.members.count == 6)
+        #expect(after.members.allSatisfy { $0.desiredSlices > 0 } && after.members.count == 6)
         #expect(after.outcomes.ringChanges - before.outcomes.ringChanges == UInt64(changes.count))
         #expect(after.outcomes.ringChangesCoalesced > 0)
         world.settle(within: 60_000)

@@ -68,7 +68,7 @@ import Testing
         world.run(milliseconds: 1000)
         let before = try snapshot(0)
         let plan = DrainPlan(of: before.members[2], before, replicas: 1)
-        #expect(plan.copies == Int(before.members[2].report.copies))
+        #expect(plan.resyncCount == Int(before.members[2].report.storedSlices))
         #expect(plan.after.level == (count == 3 ? .atRisk : .ok))
         world.order(.drain, 2)
         let id = try snapshot(2).ownDrain?.id

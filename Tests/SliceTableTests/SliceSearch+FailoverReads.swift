@@ -5,7 +5,7 @@ import ClusterCore
 /// A model of `ShardPlane.readInFailover`. Any other steps may lie between a read's confirmation and its answer.
 extension SliceSearch {
     mutating func readInFailover(_ world: World, _ index: Int, _ node: World.Node, _ view: SliceView) {
-        guard let own = view.own, view.row.copies.contains(own), view.row.previous == nil, node.hasLease,
+        guard let own = view.own, view.row.inSync.contains(own), view.row.previous == nil, node.hasLease,
             node.tenure.servingEpoch == 0, node.streamEpoch > 0, Int(node.leader) != index
         else { return }
         guard let read = node.read else {
@@ -18,8 +18,8 @@ extension SliceSearch {
         }
         // A later write needs a later confirmation.
         guard node.content == read.content else { return }
-        let isOldest = view.row.copies.slots.allSatisfy { slot in
-            let isSource = slot == view.row.holder && Int(slot) == Int(node.leader)
+        let isOldest = view.row.inSync.slots.allSatisfy { slot in
+            let isSource = slot == view.row.primary && Int(slot) == Int(node.leader)
             return isSource || (world[Int(slot)].isRunning && world[Int(slot)].content >= node.content)
         }
         guard isOldest || !readRules.failoverReadsCompareReplicas,

@@ -87,30 +87,30 @@ extension SliceSearch {
             node.answerer = 0
         }
         if node.tenure.proposal == nil { node.message = 0 }
-        step(world, "n\(index) applies epoch \(view.row.epoch), copies \(view.row.copies.slots)") { $0[index] = node }
+        step(world, "n\(index) applies epoch \(view.row.epoch), copies \(view.row.inSync.slots)") { $0[index] = node }
     }
 
-    /// Whether a copy takes a stream of a holder in an epoch that is new to it.
-    private func joins(_ world: World, _ copy: Int, epoch: UInt32) -> Bool {
-        let node = world[copy]
+    /// Whether a replica takes a stream of a primary in an epoch that is new to it.
+    private func joins(_ world: World, _ replica: Int, epoch: UInt32) -> Bool {
+        let node = world[replica]
         guard node.isRunning, node.tenure.servingEpoch == 0, epoch > node.streamEpoch else { return false }
-        let view = view(copy, world)
+        let view = view(replica, world)
         return view.own != nil && node.tenure.takesStream(of: epoch, view)
     }
 
     private mutating func prepare(_ world: World, _ index: Int, _ node: World.Node, _ view: SliceView) {
         guard node.tenure.isNext(view) else { return }
-        for copy in view.row.copies.slots
-        where Int(copy) != index && !node.tenure.equalCopies.contains(copy)
-            && joins(world, Int(copy), epoch: view.row.epoch)
+        for replica in view.row.inSync.slots
+        where Int(replica) != index && !node.tenure.equalReplicas.contains(replica)
+            && joins(world, Int(replica), epoch: view.row.epoch)
         {
-            step(world, "n\(index) makes n\(copy) equal") { world in
+            step(world, "n\(index) makes n\(replica) equal") { world in
                 world[index].tenure.prepare(view)
-                world[index].tenure.noteEqual(copy, view)
-                world[Int(copy)].content = node.content
-                world[Int(copy)].leader = UInt8(index)
-                world[Int(copy)].streamEpoch = UInt8(view.row.epoch)
-                world[Int(copy)].isTentative = false
+                world[index].tenure.noteEqual(replica, view)
+                world[Int(replica)].content = node.content
+                world[Int(replica)].leader = UInt8(index)
+                world[Int(replica)].streamEpoch = UInt8(view.row.epoch)
+                world[Int(replica)].isTentative = false
             }
         }
         guard node.hasLease, node.tenure.mayBegin(view) else { return }
@@ -127,10 +127,10 @@ extension SliceSearch {
 
     private mutating func serve(_ world: World, _ index: Int, _ node: World.Node, _ view: SliceView) {
         guard node.tenure.servingEpoch > 0 else { return }
-        if node.hasLease, view.isHolder, !node.isPending, world.budget.writes > 0 {
-            let copies = node.tenure.awaitedCopies(view).slots
-            let mayAnswer = copies.count == 1 || !rules.onlySoleReplicaReplies
-            for answerer in [0] + (mayAnswer ? copies.map { UInt8($0) + 1 } : []) {
+        if node.hasLease, view.isPrimary, !node.isPending, world.budget.writes > 0 {
+            let replicas = node.tenure.awaitedReplicas(view).slots
+            let mayAnswer = replicas.count == 1 || !rules.onlySoleReplicaReplies
+            for answerer in [0] + (mayAnswer ? replicas.map { UInt8($0) + 1 } : []) {
                 let name = "n\(index) takes write \(world.lastWrite + 1)"
                 step(world, answerer == 0 ? name : "\(name), which n\(answerer - 1) is to answer") { world in
                     world.budget.writes -= 1
@@ -140,26 +140,26 @@ extension SliceSearch {
                     world[index].answerer = answerer
                     // Only a failover read can tell.
                     world[index].isTentative =
-                        world.mayReadInFailover && !node.tenure.awaitedCopies(view).isSubset(of: view.row.copies)
+                        world.mayReadInFailover && !node.tenure.awaitedReplicas(view).isSubset(of: view.row.inSync)
                 }
             }
         }
-        let awaited = node.tenure.awaitedCopies(view).slots.filter { (node.acknowledged >> $0) & 1 == 0 }
-        for copy in awaited where node.isPending && world[Int(copy)].isRunning {
-            let follower = world[Int(copy)]
+        let awaited = node.tenure.awaitedReplicas(view).slots.filter { (node.acknowledged >> $0) & 1 == 0 }
+        for replica in awaited where node.isPending && world[Int(replica)].isRunning {
+            let follower = world[Int(replica)]
             let epoch = UInt32(node.streamEpoch)
             let follows =
                 Int(follower.leader) == index && follower.streamEpoch == node.streamEpoch
-                && follower.tenure.takesStream(of: epoch, self.view(Int(copy), world))
-            guard follows || joins(world, Int(copy), epoch: epoch) else { continue }
-            step(world, "n\(copy) has write \(node.content) from n\(index)") { world in
-                world[index].acknowledged |= 1 << copy
-                world[Int(copy)].isTentative = node.isTentative
-                world[Int(copy)].content = node.content
-                world[Int(copy)].leader = UInt8(index)
-                world[Int(copy)].streamEpoch = node.streamEpoch
+                && follower.tenure.takesStream(of: epoch, self.view(Int(replica), world))
+            guard follows || joins(world, Int(replica), epoch: epoch) else { continue }
+            step(world, "n\(replica) has write \(node.content) from n\(index)") { world in
+                world[index].acknowledged |= 1 << replica
+                world[Int(replica)].isTentative = node.isTentative
+                world[Int(replica)].content = node.content
+                world[Int(replica)].leader = UInt8(index)
+                world[Int(replica)].streamEpoch = node.streamEpoch
                 // Whatever has become of the lease under which it was written.
-                if Int(node.answerer) == Int(copy) + 1 { world.seen = max(world.seen, node.content) }
+                if Int(node.answerer) == Int(replica) + 1 { world.seen = max(world.seen, node.content) }
             }
         }
         if node.hasLease, node.isPending, awaited.isEmpty {
@@ -171,7 +171,7 @@ extension SliceSearch {
             }
         }
         if node.hasLease, !node.isPending || !rules.showsOnlyAcknowledged { read(world, index, node) }
-        if !node.isPending, node.tenure.mayRelease(view), let heir = view.row.holder {
+        if !node.isPending, node.tenure.mayRelease(view), let heir = view.row.primary {
             for isLost in [false, true] where !isLost || world.budget.lostWords > 0 {
                 step(world, isCalm: !isLost, "n\(index) lets go\(isLost ? ", and its word is lost" : "")") { world in
                     let epoch = world[index].tenure.release(view)
@@ -196,9 +196,9 @@ extension SliceSearch {
             record(node.message, world, "n\(index)'s proposal") { $0[index].message = 0 }
         }
         let table = tables[Int(world.table(at: node))]
-        func offer(_ kind: SliceTenure.Proposal.Kind, _ copy: Int, _ change: (inout World) -> Void = { _ in }) {
-            guard node.tenure.mayPropose(kind, NodeSlot(copy), view) else { return }
-            let subject = life(copy, world)
+        func offer(_ kind: SliceTenure.Proposal.Kind, _ replica: Int, _ change: (inout World) -> Void = { _ in }) {
+            guard node.tenure.mayPropose(kind, NodeSlot(replica), view) else { return }
+            let subject = life(replica, world)
             let action: SliceChange.Action =
                 switch kind {
                 case .drop: .drop(subject)
@@ -211,9 +211,9 @@ extension SliceSearch {
                 of: .change(SliceChange(action, sender: life(index, world), knownIndex: known, slices: [0..<1]))
             )
             for isDoubled in [false, true] where !isDoubled || world.budget.doubles > 0 {
-                step(world, isCalm: !isDoubled, "n\(index) would \(kind) n\(copy)\(isDoubled ? ", twice" : "")") {
+                step(world, isCalm: !isDoubled, "n\(index) would \(kind) n\(replica)\(isDoubled ? ", twice" : "")") {
                     world in
-                    world[index].tenure.propose(.init(kind, NodeSlot(copy), knownIndex: known), view)
+                    world[index].tenure.propose(.init(kind, NodeSlot(replica), knownIndex: known), view)
                     world[index].message = number
                     if isDoubled {
                         world.budget.doubles -= 1
@@ -224,23 +224,23 @@ extension SliceSearch {
             }
         }
         offer(.settle, index)
-        for copy in 0..<World.nodeCount where copy != index {
-            if world.budget.drops > 0 || !world[copy].isRunning {
-                offer(.drop, copy) { $0.budget.drops -= min($0.budget.drops, $0[copy].isRunning ? 1 : 0) }
+        for replica in 0..<World.nodeCount where replica != index {
+            if world.budget.drops > 0 || !world[replica].isRunning {
+                offer(.drop, replica) { $0.budget.drops -= min($0.budget.drops, $0[replica].isRunning ? 1 : 0) }
             }
-            if world.budget.transfers > 0 { offer(.transfer, copy) { $0.budget.transfers -= 1 } }
-            let learner = world[copy]
+            if world.budget.transfers > 0 { offer(.transfer, replica) { $0.budget.transfers -= 1 } }
+            let learner = world[replica]
             guard world.budget.adds > 0, learner.isRunning, learner.tenure.servingEpoch == 0,
-                learner.streamEpoch <= node.streamEpoch, !self.view(world.table(at: node), copy, learner).hasEnded,
-                learner.tenure.takesStream(of: UInt32(node.streamEpoch), self.view(copy, world))
+                learner.streamEpoch <= node.streamEpoch, !self.view(world.table(at: node), replica, learner).hasEnded,
+                learner.tenure.takesStream(of: UInt32(node.streamEpoch), self.view(replica, world))
             else { continue }
             // It has learned everything.
-            offer(.add, copy) { world in
+            offer(.add, replica) { world in
                 world.budget.adds -= 1
-                world[copy].isTentative = false
-                world[copy].content = node.content
-                world[copy].leader = UInt8(index)
-                world[copy].streamEpoch = node.streamEpoch
+                world[replica].isTentative = false
+                world[replica].content = node.content
+                world[replica].leader = UInt8(index)
+                world[replica].streamEpoch = node.streamEpoch
             }
         }
     }
@@ -281,14 +281,14 @@ extension SliceSearch {
         let life = Life(node: Self.id(index), generation: last)
         let isGone = !node.isRunning || last < node.generation
         guard table.slot(of: life) != nil, isGone || world.budget.falseEnds > 0 else { return }
-        for heir in 0..<World.nodeCount where table[0].copies.removing(NodeSlot(index)).contains(NodeSlot(heir)) {
+        for heir in 0..<World.nodeCount where table[0].inSync.removing(NodeSlot(index)).contains(NodeSlot(heir)) {
             let gift = SliceGift(0..<1, to: [self.life(heir, world)])
             record(number(of: .end(life, isOver: false, heirs: [gift])), world, isCalm: isGone, "n\(index)'s life ends")
             { world in
                 if !isGone { world.budget.falseEnds -= 1 }
             }
         }
-        if table[0].copies.removing(NodeSlot(index)).isEmpty {
+        if table[0].inSync.removing(NodeSlot(index)).isEmpty {
             record(number(of: .end(life, isOver: false, heirs: [])), world, isCalm: isGone, "n\(index)'s life ends") {
                 world in
                 if !isGone { world.budget.falseEnds -= 1 }
@@ -299,7 +299,7 @@ extension SliceSearch {
     /// What follows an end: the slice starts empty, or the node's next life begins.
     private mutating func beginAgain(_ world: World, _ index: Int, _ node: World.Node, _ table: SliceTable) {
         let row = table[0]
-        if row.copies.isEmpty, node.isRunning {
+        if row.inSync.isEmpty, node.isRunning {
             let owners = [index] + (0..<World.nodeCount).filter { $0 != index && world[$0].isRunning }
             let lives = owners.map { life($0, world) }.filter { !table.hasEnded($0) }
             let entry = TableEntry.startEmpty([SliceGift(0..<1, to: lives)], knownIndex: table.appliedIndex)
@@ -326,7 +326,7 @@ extension SliceSearch {
             world[index].generation += 1
             world[index].hasLease = true
         }
-        if row.copies.isEmpty, row.holder == NodeSlot(index) {
+        if row.inSync.isEmpty, row.primary == NodeSlot(index) {
             record(
                 number(of: .resume(following, after: own.generation)),
                 world,
@@ -344,6 +344,6 @@ extension SliceSearch {
 
 extension SliceRow {
     fileprivate var summary: String {
-        "\(holder.map { "n\($0)" } ?? "nobody"), copies \(copies.slots), epoch \(epoch)"
+        "\(primary.map { "n\($0)" } ?? "nobody"), copies \(inSync.slots), epoch \(epoch)"
     }
 }

@@ -42,17 +42,17 @@ struct SliceSearch {
 
     // MARK: The search
 
-    /// - Parameter copies: how many nodes have a copy from the start.
-    mutating func run(_ budget: World.Budget, copies: Int = 3, worldsMax: Int = 1_000_000) -> Result {
+    /// - Parameter ownerCount: how many nodes have a replica from the start.
+    mutating func run(_ budget: World.Budget, ownerCount: Int = 3, worldsMax: Int = 1_000_000) -> Result {
         var table = SliceTable(sliceCount: 1)
         table.rules = rules
         var changed: [Int] = []
         let lives = (0..<World.nodeCount).map { Life(node: Self.id($0), generation: 1) }
         table.apply(.startEmpty([SliceGift(0..<1, to: lives)], knownIndex: 0), at: 1, changed: &changed)
         // The table numbers nodes in the order in which it hears of them; here all are known from the start.
-        for copy in copies..<World.nodeCount {
+        for replica in ownerCount..<World.nodeCount {
             let drop = SliceChange(
-                .drop(lives[copy]),
+                .drop(lives[replica]),
                 sender: lives[0],
                 knownIndex: table.appliedIndex,
                 slices: [0..<1]
@@ -66,7 +66,7 @@ struct SliceSearch {
         }
         let view = table.view(of: 0, as: lives[0])
         start[0].tenure.prepare(view)
-        for copy in view.row.copies.slots { start[0].tenure.noteEqual(copy, view) }
+        for replica in view.row.inSync.slots { start[0].tenure.noteEqual(replica, view) }
         start[0].tenure.begin(view)
 
         var worlds = [start]
@@ -102,8 +102,8 @@ struct SliceSearch {
     private func firstStuck(_ worlds: [World], _ ways: [(from: Int, to: Int)]) -> Int? {
         var isFine = worlds.map { world in
             let row = tables[Int(world.newest)][0]
-            let holder = world[Int(row.holder ?? 0)]
-            return (holder.tenure.servingEpoch == row.epoch && holder.hasLease)
+            let primary = world[Int(row.primary ?? 0)]
+            return (primary.tenure.servingEpoch == row.epoch && primary.hasLease)
                 || !(0..<World.nodeCount).contains { world[$0].isRunning }
         }
         var hasChanged = true

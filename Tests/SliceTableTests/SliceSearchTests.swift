@@ -57,15 +57,15 @@ import Testing
         (.without(\.showsOnlyAcknowledged), 2, Budget(writes: 1, crashes: 1, drops: 0)),
         (.without(\.onlySoleReplicaReplies), 3, Budget(writes: 1, crashes: 1, drops: 0)),
     ])
-    func `without a rule there is harm`(rule: SliceRules, copies: Int, budget: Budget) throws {
+    func `without a rule there is harm`(rule: SliceRules, ownerCount: Int, budget: Budget) throws {
         var search = SliceSearch(rules: rule)
-        let result = search.run(budget, copies: copies)
+        let result = search.run(budget, ownerCount: ownerCount)
         let harm = try #require(result.harm)
         print((["without \(rule.name):"] + result.way).joined(separator: "\n  "), "\n  => \(harm)")
         // It is the rule that prevents it.
         if !Self.isOptimized { return }
         search = SliceSearch()
-        #expect(search.run(budget, copies: copies).harm == nil)
+        #expect(search.run(budget, ownerCount: ownerCount).harm == nil)
     }
 
     @Test(arguments: [
@@ -73,11 +73,11 @@ import Testing
         (.without(\.failoverReadsCompareReplicas), 3, Budget(writes: 1, crashes: 1, drops: 0, failoverReads: 1)),
         (.without(\.failoverReadsSkipTentative), 2, Budget(writes: 1, crashes: 1, drops: 0, adds: 1, failoverReads: 1)),
     ])
-    func `a read during a failover needs each of its rules`(rules: ReplicationRules, copies: Int, budget: Budget) {
+    func `a read during a failover needs each of its rules`(rules: ReplicationRules, ownerCount: Int, budget: Budget) {
         var search = SliceSearch(readRules: rules)
-        #expect(search.run(budget, copies: copies).harm?.hasPrefix("a client reads") == true)
+        #expect(search.run(budget, ownerCount: ownerCount).harm?.hasPrefix("a client reads") == true)
         search = SliceSearch()
-        let result = search.run(budget, copies: copies)
+        let result = search.run(budget, ownerCount: ownerCount)
         #expect(result.harm == nil, "\(result.way.joined(separator: "\n"))")
     }
 }

@@ -43,22 +43,22 @@ import Testing
         return course
     }
 
-    @Test func `slices that nobody has begin empty, with all owners as copies`() {
+    @Test func `slices that nobody has begin empty, with all owners as replicas`() {
         var course = course()
         let row = course.table[5000]
-        #expect(row.holder == course.table.slot(of: life(2)) && row.copies.count == 3)
+        #expect(row.primary == course.table.slot(of: life(2)) && row.inSync.count == 3)
         #expect(row.epoch == 1 && row.emptyEpoch == 1 && row.previous == nil)
         // Once somebody has them they do not.
         #expect(course.apply(.startEmpty([SliceGift(0..<9, to: [life(3)])], knownIndex: 1)) == 0)
-        #expect(SliceTable()[9].holder == nil)
+        #expect(SliceTable()[9].primary == nil)
     }
 
     @Test func `an entry names many slices, and only who serves them changes them`() {
         var course = course()
         #expect(course.apply(.drop(life(3)), by: life(1), 0..<10, 4990..<5010) == 20)
         #expect(course.changed == Array(0..<10) + Array(4990..<5000))
-        #expect(course.table[0].copies.count == 2 && course.table[5000].copies.count == 3)
-        #expect(course.apply(.add(life(3)), by: life(1), 0..<1) == 1 && course.table[0].copies.count == 3)
+        #expect(course.table[0].inSync.count == 2 && course.table[5000].inSync.count == 3)
+        #expect(course.apply(.add(life(3)), by: life(1), 0..<1) == 1 && course.table[0].inSync.count == 3)
         #expect(course.apply(.add(life(4)), by: life(4), 0..<1) == 0)
         // Runs that are no slices are left out.
         #expect(course.apply(.drop(life(3)), by: life(1), -5..<1, 16_380..<99_999) == 1)
@@ -79,24 +79,24 @@ import Testing
         #expect(course.apply(.end(life(4), isOver: true, heirs: [])) == 0)
         let add = SliceChange(.add(life(4)), sender: life(1), knownIndex: 2, slices: [0..<1])
         #expect(course.apply(.change(add)) == 1)
-        #expect(course.table[0].copies.count == 3 && course.table[0].revision == 3)
+        #expect(course.table[0].inSync.count == 3 && course.table[0].revision == 3)
         #expect(course.apply(.change(add)) == 0)
     }
 
-    @Test func `a hand over has a next and a previous holder until it is settled`() {
+    @Test func `a hand over has a next and a previous primary until it is settled`() {
         var course = course()
         let first = course.table.slot(of: life(1))
         let second = course.table.slot(of: life(2))
         course.apply(.transfer(to: life(2)), by: life(1), 0..<3)
-        #expect(course.table[0].holder == second && course.table[0].previous == first && course.table[0].epoch == 2)
+        #expect(course.table[0].primary == second && course.table[0].previous == first && course.table[0].epoch == 2)
         course.apply(.settle, by: life(1), 0..<1)
         #expect(course.table[0].previous == nil && course.table[0].epoch == 2)
-        // Any other entry of the new holder settles it too.
+        // Any other entry of the new primary settles it too.
         course.apply(.drop(life(3)), by: life(2), 1..<2)
-        #expect(course.table[1].previous == nil && course.table[1].holder == second)
+        #expect(course.table[1].previous == nil && course.table[1].primary == second)
         // Who has not let go may call it off.
         course.apply(.drop(life(2)), by: life(1), 2..<3)
-        #expect(course.table[2].holder == first && course.table[2].epoch == 3 && course.table[2].copies.count == 2)
+        #expect(course.table[2].primary == first && course.table[2].epoch == 3 && course.table[2].inSync.count == 2)
     }
 
     @Test func `so many slices of a node are on their way at a time`() {
@@ -110,20 +110,20 @@ import Testing
         #expect((0..<Slice.count).count { course.table[$0].previous != nil } == SliceTable.transfersMax)
     }
 
-    @Test func `the slices of a life that ends go to heirs that have a copy`() {
+    @Test func `the slices of a life that ends go to heirs that have a replica`() {
         var course = course()
         course.apply(.drop(life(3)), by: life(1), 0..<1)
         course.apply(.transfer(to: life(2)), by: life(1), 1..<2)
         course.apply(.transfer(to: life(1)), by: life(2), 5000..<5001)
         let heirs = [SliceGift(0..<4000, to: [life(3)])]
-        // All slices had a copy there.
+        // All slices had a replica there.
         #expect(course.apply(.end(life(1), isOver: false, heirs: heirs)) == Slice.count)
         let slots = [life(2), life(3)].map { course.table.slot(of: $0) }
-        #expect(course.table[0].holder == slots[0] && course.table[2].holder == slots[1])
-        #expect(course.table[4000].holder == slots[0] && course.table[4000].epoch == 2)
+        #expect(course.table[0].primary == slots[0] && course.table[2].primary == slots[1])
+        #expect(course.table[4000].primary == slots[0] && course.table[4000].epoch == 2)
         // Who served before gets it back; who was to take over stays.
-        #expect(course.table[5000].holder == slots[0] && course.table[5000].epoch == 3)
-        #expect(course.table[1].holder == slots[0] && course.table[1].epoch == 2)
+        #expect(course.table[5000].primary == slots[0] && course.table[5000].epoch == 3)
+        #expect(course.table[1].primary == slots[0] && course.table[1].epoch == 2)
         #expect(course.table.hasEnded(life(1)) && course.table.unfinishedEnds == [life(1)])
         #expect(!course.table.view(of: 0, as: life(2)).areEarlierOver)
         // It never served this one.
@@ -133,20 +133,20 @@ import Testing
         #expect(course.apply(.end(life(1), isOver: false, heirs: [])) == 0)
     }
 
-    @Test func `where no copy is left, the next life in the same process goes on`() {
+    @Test func `where no replica is left, the next life in the same process goes on`() {
         var course = course()
         for other in [2, 3] as [UInt64] { course.apply(.drop(life(other)), by: life(1), 0..<2) }
         course.apply(.end(life(1), isOver: false, heirs: []))
-        #expect(course.table[0].copies.isEmpty)
+        #expect(course.table[0].inSync.isEmpty)
         // The life between was another process, and had nothing.
         #expect(course.apply(.resume(life(1, 3), after: 0)) == 0)
         #expect(course.apply(.resume(life(1, 2), after: 1)) == 2)
         #expect(course.table[0].epoch == 2 && course.table[0].emptyEpoch == 1 && course.table.unfinishedEnds.isEmpty)
-        #expect(course.table.slot(of: life(1, 2)) == course.table[0].holder)
+        #expect(course.table.slot(of: life(1, 2)) == course.table[0].primary)
         // The table remembers that the last one ended.
         #expect(course.table.hasEnded(life(1)) && !course.table.hasEnded(life(1, 2)))
         #expect(course.apply(.add(life(1)), by: life(2), 5000..<5001) == 1)
-        #expect(course.table[5000].copies.count == 2)
+        #expect(course.table[5000].inSync.count == 2)
     }
 
     @Test func `a node's next process has nothing of what the last one had`() {
@@ -154,7 +154,7 @@ import Testing
         for other in [2, 3] as [UInt64] { course.apply(.drop(life(other)), by: life(1), 0..<2) }
         course.apply(.end(life(1), isOver: true, heirs: []))
         #expect(course.apply(.begin(life(1, 2))) == 2)
-        #expect(course.table[0].holder == nil)
+        #expect(course.table[0].primary == nil)
         // So the life after that one has nothing to go on with.
         course.apply(.end(life(1, 2), isOver: false, heirs: []))
         #expect(course.apply(.resume(life(1, 3), after: 2)) == 0)
@@ -165,7 +165,7 @@ import Testing
         for other in [2, 3] as [UInt64] { course.apply(.drop(life(other)), by: life(1), 0..<2) }
         // The log has not heard of the second life before its end.
         #expect(course.apply(.end(life(1, 2), isOver: false, heirs: [])) > 0)
-        #expect(course.table[0].holder == nil && course.apply(.resume(life(1, 3), after: 2)) == 0)
+        #expect(course.table[0].primary == nil && course.apply(.resume(life(1, 3), after: 2)) == 0)
     }
 
     @Test func `a life has a slot from its beginning to its end`() {
@@ -238,23 +238,23 @@ import Testing
         var course = course()
         let old = course.table
         course.apply(.drop(life(3)), by: life(1), 0..<1)
-        #expect(old[0].copies.count == 3 && course.table[0].copies.count == 2 && old[1] == course.table[1])
+        #expect(old[0].inSync.count == 3 && course.table[0].inSync.count == 2 && old[1] == course.table[1])
         print("a row has \(MemoryLayout<SliceRow>.stride) bytes, a tenure \(MemoryLayout<SliceTenure>.stride)")
     }
 }
 
-@Suite struct `A set of copies` {
+@Suite struct `A set of replicas` {
     @Test func `it is what a sorted list would be`() {
         var random = Xoshiro256(seed: 1)
         for _ in 0..<200 {
-            var set = CopySet()
+            var set = SlotSet()
             var list: [NodeSlot] = []
             for _ in 0..<20 {
                 let slot =
                     [0, 1, 2, 300, 65_534, NodeSlot.random(in: 0...9, using: &random)]
                     .randomElement(using: &random) ?? 0
                 if Bool.random(using: &random) {
-                    let hasRoom = list.count < CopySet.countMax || list.contains(slot)
+                    let hasRoom = list.count < SlotSet.countMax || list.contains(slot)
                     #expect(set.insert(slot) == hasRoom)
                     if hasRoom, !list.contains(slot) { list = (list + [slot]).sorted() }
                 } else {
@@ -262,9 +262,9 @@ import Testing
                     list.removeAll { $0 == slot }
                 }
                 #expect(set.slots == list && set.count == list.count && set.first == list.first)
-                #expect(set == CopySet(list.reversed()) && set.isEmpty == list.isEmpty)
+                #expect(set == SlotSet(list.reversed()) && set.isEmpty == list.isEmpty)
             }
-            #expect(set.isSubset(of: set) && CopySet().isSubset(of: set))
+            #expect(set.isSubset(of: set) && SlotSet().isSubset(of: set))
             if let first = set.first { #expect(!set.isSubset(of: set.removing(first))) }
         }
     }

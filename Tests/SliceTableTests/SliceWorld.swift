@@ -18,12 +18,12 @@ struct SliceWorld: Hashable {
         var generation: UInt8 = 1
         /// The write that it has; 0 where it has nothing.
         var content: UInt8 = 0
-        /// Whether that write is not answered yet, and which copies have it.
+        /// Whether that write is not answered yet, and which replicas have it.
         var isPending = false
         var acknowledged: UInt8 = 0
-        /// The copy that tells the client when it has the write, counted from 1; 0: the node itself does.
+        /// The replica that tells the client when it has the write, counted from 1; 0: the node itself does.
         var answerer: UInt8 = 0
-        /// Whose stream it follows as a copy, or its own; of which epoch.
+        /// Whose stream it follows as a replica, or its own; of which epoch.
         var leader: UInt8 = 0
         var streamEpoch: UInt8 = 0
         /// What it proposed, by number; 0 where that is decided.
@@ -48,7 +48,7 @@ struct SliceWorld: Hashable {
         /// Lives that end though they are well.
         var falseEnds: UInt8 = 0
         var returns: UInt8 = 0
-        /// Copies that are dropped though they are well.
+        /// Replicas that are dropped though they are well.
         var drops: UInt8 = 2
         var adds: UInt8 = 0
         var transfers: UInt8 = 0
@@ -69,7 +69,7 @@ struct SliceWorld: Hashable {
     var lastWrite: UInt8 = 0
     /// The newest write that a client heard of.
     var seen: UInt8 = 0
-    /// Writes up to this one are gone with the last copy.
+    /// Writes up to this one are gone with the last replica.
     var gone: UInt8 = 0
     /// The epoch that is to begin with nothing; 0 where none is or somebody serves in it.
     var emptyEpoch: UInt32 = 0

@@ -71,7 +71,7 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
     /// The health level; nil if the node reports none, or one that this release does not know.
     package var level: HealthReport.Level? { health.flatMap { $0.level.isKnown ? $0.level : nil } }
 
-    /// Whether something is missing: a copy, a slice, a member, a vote. What merely moves is planned.
+    /// Whether something is missing: a replica, a slice, a member, a vote. What merely moves is planned.
     package var isIncomplete: Bool {
         ring.slices.short > 0 || ring.slices.unavailable > 0
             || members.contains { $0.lifecycle != .left && ($0.liveness != .alive || $0.diskFailed) }
@@ -177,13 +177,13 @@ package struct BrakeStatus: Codable, Hashable, Sendable {
 /// Slices by their condition; one can be in several.
 package struct SliceCounts: Codable, Hashable, Sendable {
     package var total: Int
-    /// Held by whom the ring wants, with all copies in sync.
+    /// Held by whom the ring wants, with all replicas in sync.
     package var settled: Int
-    /// On their way to another holder or successor.
+    /// On their way to another primary or successor.
     package var moving: Int
-    /// With fewer copies in sync than wanted.
+    /// With fewer replicas in sync than wanted.
     package var short: Int
-    /// Without a holder.
+    /// Without a primary.
     package var unavailable: Int
 
     package init(total: Int, settled: Int, moving: Int, short: Int, unavailable: Int) {
@@ -238,9 +238,9 @@ package struct MemberStatus: Codable, Hashable, Sendable {
     @Reported package var zone: String
     /// Relative to others; 1.0 is the default.
     @Reported package var weight: Double
-    /// Slices that it holds.
+    /// Slices that it is the primary of.
     @Reported package var primaries: Int
-    /// Slices of which it has a copy, its own included.
+    /// Slices that it stores, as primary or as replica.
     @Reported package var copies: Int
     @Reported package var items: Int
     /// Bytes in use.
@@ -314,9 +314,9 @@ package struct TaskReport: Codable, Hashable, Sendable {
     /// The name of the node that it is about; `all` for a restart of all nodes.
     package var node: String
     package var state: State
-    /// Copies that are where they belong, or nodes that have restarted.
+    /// Replicas that are where they belong, or nodes that have restarted.
     package var done: Int
-    /// Copies or nodes in all.
+    /// Replicas or nodes in all.
     package var total: Int
     /// Bytes moved.
     @Reported package var bytes: Int

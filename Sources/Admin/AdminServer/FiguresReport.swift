@@ -25,7 +25,7 @@ package struct FiguresReport: Codable, Hashable, Sendable {
     /// What passed between this node and a member, since the later one's start.
     package struct Peer: Codable, Hashable, Sendable {
         package var name: String
-        /// Answers whose last copy was the member's, by how long they waited for it, in the buckets of `bounds`.
+        /// Answers whose last replica was the member's, by how long they waited for it, in the buckets of `bounds`.
         @Reported package var waits: [UInt64]
         /// Of slices that the member learned from this node.
         @Reported package var sentBytes: UInt64

@@ -65,7 +65,7 @@ package struct KeyReport: Codable, Hashable, Sendable {
     package var epoch: UInt64
     /// Nil while there is none.
     package var holder: String?
-    /// The holder first.
+    /// The primary first.
     @Reported package var owners: [Owner]
 
     package init(_ key: NamedKey, slice: Int, epoch: UInt64, holder: String?, owners: [Owner]) {

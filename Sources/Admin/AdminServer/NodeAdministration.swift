@@ -41,7 +41,7 @@ package protocol NodeAdministration: ProcessAdministration {
     func ring(key: NamedKey?) async -> RingReport
 
     /// Starts to move everything that a node has elsewhere, or returns the task that already does. `node` is a name
-    /// or an address; `force` goes on where too few copies or too little memory would remain; `caller` is who wants it.
+    /// or an address; `force` goes on where too few replicas or too little memory would remain; `caller` is who wants it.
     func drain(node: String, force: Bool, by caller: String) async throws(AdministrationError) -> TaskReport
 
     /// Cancels a drain.

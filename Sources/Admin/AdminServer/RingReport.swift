@@ -14,9 +14,9 @@ package struct RingReport: Codable, Hashable, Sendable {
     /// A member's part.
     package struct Member: Codable, Hashable, Sendable {
         package var name: String
-        /// Slices that it holds.
+        /// Slices that it is the primary of.
         package var primaries: Share
-        /// Slices of which it has a copy, its own included.
+        /// Slices that it stores, as primary or as replica.
         package var copies: Share
 
         package init(name: String, primaries: Share, copies: Share) {
@@ -36,7 +36,7 @@ package struct RingReport: Codable, Hashable, Sendable {
         package var holder: String?
         /// The names of its successors in the ring's order.
         @Reported package var successors: [String]
-        /// Copies in sync, the holder's own included.
+        /// Replicas in sync, the primary's own included.
         package var inSync: Int
 
         package init(

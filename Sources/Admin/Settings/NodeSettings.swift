@@ -101,7 +101,7 @@ package struct NodeSettings: Hashable, Sendable {
     /// Nodes to ask for the cluster, by name or address; resolved again while the node is alone. At most `seedsMax`.
     package var seeds: [HostAndPort] = []
 
-    /// Successors that hold a copy of every item beside the primary. 0 to 4. Each one more survives one more failure
+    /// Successors that hold a replica of every item beside the primary. 0 to 4. Each one more survives one more failure
     /// at the same time, and costs its share of memory and one more acknowledgement a write.
     package var replicas = 1
 
@@ -145,7 +145,7 @@ package struct NodeSettings: Hashable, Sendable {
     /// Where the node answers reads from.
     package var reads = ReadPlace.primary
 
-    /// The failure domain (rack, room, power line): copies go to distinct zones where there are enough. At most 63
+    /// The failure domain (rack, room, power line): replicas go to distinct zones where there are enough. At most 63
     /// bytes; empty: the node stands for itself.
     package var zone = ""
 
@@ -156,8 +156,8 @@ package struct NodeSettings: Hashable, Sendable {
     /// of any one of the three.
     package var isWitness = false
 
-    /// How long an absent node's copies are waited for before they are made anew elsewhere, in seconds. 0 to 86,400.
-    /// Longer spares traffic at restarts, shorter closes the time with a copy too few.
+    /// How long an absent node's replicas are waited for before they are made anew elsewhere, in seconds. 0 to 86,400.
+    /// Longer spares traffic at restarts, shorter closes the time with a replica too few.
     package var fillDelaySeconds = 30
     /// The limit on received resync data; 0 is none.
     package var rebalanceBytesPerSecond = 0
@@ -301,9 +301,9 @@ package enum GossipTransport: String, CaseIterable, Hashable, Sendable {
 
 /// What the first SIGTERM does; a second one ends at once.
 package enum StopPolicy: String, CaseIterable, Hashable, Sendable {
-    /// Passes on what it holds to successors that have a copy; about a second, nothing is copied.
+    /// Passes on what it holds to successors that have a replica; about a second, nothing is copied.
     case handOver = "hand-over"
-    /// Moves every copy elsewhere and leaves the cluster.
+    /// Moves every replica elsewhere and leaves the cluster.
     case drain
     /// Ends; the others take over as after a crash.
     case none

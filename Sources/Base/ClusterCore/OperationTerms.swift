@@ -1,7 +1,7 @@
 /// What a client demands of an operation beyond its verb: the conditions and side effects of memcached's meta commands,
 /// some of which the binary protocol has too.
 ///
-/// Flat, and empty for classic requests. It travels to the holder as the client gave it, so that the holder's clock
+/// Flat, and empty for classic requests. It travels to the primary as the client gave it, so that the primary's clock
 /// alone turns an expiry into a moment. All of it is inlined: a constant of another module is a call for each request.
 public struct OperationTerms: Sendable, Hashable {
     /// Which of the terms there are.
@@ -80,7 +80,7 @@ public struct ItemMarks: OptionSet, Sendable, Hashable {
 
 /// What a meta command tells of an item beside its value, flags and CAS unique.
 public struct ItemFacts: Sendable, Hashable {
-    /// When the holder looked, by its clock, in Unix seconds.
+    /// When the primary looked, by its clock, in Unix seconds.
     public var unixSeconds: UInt32 = 0
     /// Absolute Unix seconds before the request; 0 is never.
     public var expiryBefore: UInt32 = 0

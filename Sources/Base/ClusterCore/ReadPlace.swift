@@ -4,6 +4,6 @@
 package enum ReadPlace: String, Sendable, CaseIterable {
     /// Whoever serves the slice is asked.
     case primary
-    /// This node's own copy, where it has one and its holder lets it.
+    /// This node's own replica, where it has one and its primary lets it.
     case nearest
 }

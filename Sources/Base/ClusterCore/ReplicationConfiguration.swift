@@ -1,28 +1,29 @@
 /// Times and bounds of replication; all but `reads` equal on all nodes of a cluster.
 package struct ReplicationConfiguration: Hashable, Sendable {
-    /// Copies beyond the primary.
+    /// Replicas beyond the primary.
     package var replicas = 1
     package var partition = PartitionPolicy.auto
     /// See `ClusterSettings.fenceDelayMilliseconds`.
     package var fenceDelayMilliseconds = ClusterSettings.defaultFenceDelayMilliseconds
     /// How long a node may serve after it sent a ping that a majority of the voters answered. Longer: takeovers wait longer.
     package var leaseMilliseconds: UInt64 = 700
-    /// How long an answer, or the beginning of a holder, waits for a copy before it is to go on without.
+    /// How long an answer, or the beginning of a primary, waits for a replica before it is to go on without.
     package var writeDeadlineMilliseconds: UInt64 = 100
     /// How long a write waits for a replica that keeps sending other data. It must leave time for the removal before
     /// the request times out.
     package var progressDeadlineMilliseconds: UInt64 = 2000
     package var reads = ReadPlace.primary
-    /// How long a copy may answer reads after it asked its holder for that. Longer: who goes on without a lost copy waits
-    /// longer.
+    /// How long a replica may answer reads after it asked its primary for that. Longer: who goes on without a lost
+    /// replica waits longer.
     package var readMilliseconds: UInt64 = 250
-    /// How much later the holder takes that time for over: clocks differ.
+    /// How much later the primary takes that time for over: clocks differ.
     package var readMarginMilliseconds: UInt64 = 50
-    /// How often a copy asks while clients read there. Longer: a value that was just written is asked of the holder for longer.
+    /// How often a replica asks while clients read there. Longer: a value that was just written is asked of the primary
+    /// for longer.
     package var readRequestMilliseconds: UInt64 = 50
     /// How long a node that was late for one slice is waited for no longer than a moment, and given no slices.
     package var lateMilliseconds: UInt64 = 200
-    /// That moment: how long an answer waits for a copy at a node that was late just before.
+    /// That moment: how long an answer waits for a replica at a node that was late just before.
     package var lateDeadlineMilliseconds: UInt64 = 10
     /// How long an offer waits for an answer before it is made again.
     package var offerMilliseconds: UInt64 = 1000
@@ -42,12 +43,12 @@ package struct ReplicationConfiguration: Hashable, Sendable {
     package var recentWritesMax = 1 << 17
     /// Bytes of one batch of a snapshot.
     package var snapshotBytesMax = 256 * 1024
-    /// Entries that a copy holds back, in one shard, because an earlier one is still under way.
+    /// Entries that a replica holds back, in one shard, because an earlier one is still under way.
     package var earlyEntriesMax = 16_384
     /// The bytes of those entries. The windows of the writers normally keep them far below this.
     package var earlyBytesMax = 16 << 20
     package var buffers = BufferLimits()
-    /// Writes of one shard that wait for copies; beyond it requests are answered `busy`.
+    /// Writes of one shard that wait for replicas; beyond it requests are answered `busy`.
     package var pendingWritesMax = 65_536
     /// Writes of one shard that are known again where other nodes ask for them twice. With more in ten seconds, the fate of
     /// the older ones cannot be told.

@@ -38,7 +38,7 @@ struct Branching: Sendable {
     var inquiryCount: UInt64 = 0
     var lastTurn: Instant
     var nextCall: Instant
-    /// It stood still for longer than a lease lasts, and has had none since: others may hold now what it held.
+    /// It stood still for longer than a lease lasts, and has had none since: others may serve now what it served.
     var isForlorn = false
     /// It said that it separates, or leaves: nothing more comes of this log.
     var isOver = false
@@ -172,11 +172,11 @@ extension ClusterLog {
 
     /// What the disk holds from now on, where this node begins a branch. The log starts anew with it.
     ///
-    /// - Parameter emptied: slices of which this node's copy may lack writes that clients have seen.
+    /// - Parameter emptied: slices of which this node's replica may lack writes that clients have seen.
     package func separated(emptied: [Range<Int>], now: Instant) -> StoredLog {
         var emptied = emptied
         if branching.isForlorn, let own = table.slot(of: life) {
-            emptied += (0..<table.sliceCount).filter { table[$0].holder == own }.map { $0..<($0 + 1) }
+            emptied += (0..<table.sliceCount).filter { table[$0].primary == own }.map { $0..<($0 + 1) }
         }
         let present = branching.lonely.filter { now.milliseconds(since: $0.heard) < 1000 }.map(\.life)
         return stored(beginning: table.branched(by: life, at: appliedIndex, present: present, emptied: emptied))
@@ -319,13 +319,13 @@ extension ClusterLog {
         propose([.weigh(other, slices: weight(since: shared) + bonus)], now: now, effects: &effects)
     }
 
-    /// How many slices living members of this branch have copies of, but for those that began empty after an entry.
+    /// How many slices living members of this branch have replicas of, but for those that began empty after an entry.
     private func weight(since shared: UInt64) -> UInt32 {
         let living = members.filter { !$0.isDown && !branching.strangers.contains($0.life.node) }
             .compactMap { table.slot(of: $0.life) }
         let slices = (0..<table.sliceCount).count { slice in
             let row = table[slice]
-            return row.emptyIndex <= shared && living.contains { row.copies.contains($0) }
+            return row.emptyIndex <= shared && living.contains { row.inSync.contains($0) }
         }
         return UInt32(slices)
     }

@@ -8,7 +8,7 @@ extension ClusterLog {
     /// Whether this node hears of entries by asking voters, and has its own recorded through them.
     ///
     /// A voter whose connection to the leader alone is cut gets no votes, since the others hear that leader: without them
-    /// it would neither know what happens to its slices, nor drop a copy that does not answer, for as long as that lasts.
+    /// it would neither know what happens to its slices, nor drop a replica that does not answer, for as long as that lasts.
     var isFed: Bool { !isVoter || raft.leader == nil }
 
     // MARK: Asking

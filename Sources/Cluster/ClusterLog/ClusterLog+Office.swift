@@ -93,9 +93,9 @@ extension ClusterLog {
                 entries.append(.end(life, isOver: false, heirs: heirs(of: life)))
             }
         }
-        if entries.isEmpty, mayLackCopies {
+        if entries.isEmpty, mayHaveLostSlices {
             let gifts = emptyStarts()
-            mayLackCopies = !gifts.isEmpty
+            mayHaveLostSlices = !gifts.isEmpty
             entries = stride(from: 0, to: gifts.count, by: configuration.giftsMax).map { start in
                 .startEmpty(Array(gifts[start...].prefix(configuration.giftsMax)), knownIndex: appliedIndex)
             }
@@ -144,14 +144,14 @@ extension ClusterLog {
         return gifts
     }
 
-    /// Who is to serve what a life holds, as the ring wishes. Where one copy is left there is no choice.
+    /// Who is to serve what a life serves, as the ring wishes. Where one replica is left there is no choice.
     private func heirs(of life: Life) -> [SliceGift] {
         guard let slot = table.slot(of: life) else { return [] }
         return gifts(max: configuration.giftsMax) { slice in
             let row = table[slice]
-            guard row.holder == slot, row.copies.count > 2 else { return [] }
+            guard row.primary == slot, row.inSync.count > 2 else { return [] }
             let heir = wish.owners(of: slice).first { owner in
-                table.slot(of: owner).map { $0 != slot && row.copies.contains($0) } ?? false
+                table.slot(of: owner).map { $0 != slot && row.inSync.contains($0) } ?? false
             }
             return heir.map { [$0] } ?? []
         }
@@ -166,7 +166,7 @@ extension ClusterLog {
         let isLive = Set(live)
         return gifts(max: configuration.giftsMax * emptyStartsMax) { slice in
             let row = table[slice]
-            guard row.copies.isEmpty, row.holder.map({ isLost($0) }) ?? true else { return [] }
+            guard row.inSync.isEmpty, row.primary.map({ isLost($0) }) ?? true else { return [] }
             let owners = wish.owners(of: slice)
             if live.isEmpty || !configuration.clusterRules.substitutesOwners {
                 return owners.filter { !table.hasEnded($0) }

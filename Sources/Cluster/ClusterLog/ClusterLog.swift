@@ -1,8 +1,8 @@
-// A node's part in the cluster log: who holds what, who lives, and whether this node may serve.
+// A node's part in the cluster log: who is the primary of what, who lives, and whether this node may serve.
 //
-// The problem: all nodes must agree who holds a slice and who has a copy, also while some of them fail, pause or are cut
-// off, and they must agree soon, for until then nobody may write. Members that vote for each slice by themselves forget
-// their votes, overlap and contradict each other.
+// The problem: all nodes must agree who is the primary of a slice and who has a replica, also while some of them fail,
+// pause or are cut off, and they must agree soon, for until then nobody may write. Members that vote for each slice by
+// themselves forget their votes, overlap and contradict each other.
 //
 // The idea is one log (`Raft`) that a few *voters* keep on disk. All nodes apply its entries in order and so have the
 // same table (`SliceTable`). Reads and writes of clients never touch it.
@@ -111,8 +111,8 @@ package struct ClusterLog: ~Copyable, Sendable {
     /// The newest voter lists among the applied entries.
     package private(set) var appliedVoters: VoterLists
     var appliedBytes = 0
-    /// Whether slices may be without a copy, since the table, the members or their wish changed.
-    var mayLackCopies = true
+    /// Whether slices may be without a replica, since the table, the members or their wish changed.
+    var mayHaveLostSlices = true
     private var news = TableNews()
     private var isEndTold = false
 
@@ -348,7 +348,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         }
         if look.mayRun(at: now) {
             look.repeats(after: configuration.lookMilliseconds, from: now)
-            if savedSlices.expire(now: now) { mayLackCopies = true }
+            if savedSlices.expire(now: now) { mayHaveLostSlices = true }
             lookAfterBranch(now, &effects)
             lookAfterOwnLog(now, &effects)
             lookAfterQuorum(now, &effects)
@@ -485,7 +485,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         survey.keep(only: members)
         savedSlices.note(members)
         self.wish = wish
-        mayLackCopies = true
+        mayHaveLostSlices = true
     }
 
     /// Wants entries recorded, together. Whether they were shows in the table. They may be lost, so who wants something
@@ -635,7 +635,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         if !news.slices.isEmpty || news.concernsAll {
             effects.append(.news(news))
             news = TableNews()
-            mayLackCopies = true
+            mayHaveLostSlices = true
         }
         if !readIndex.isEmpty {
             let confirmed = readIndex.takeConfirmed(appliedIndex: appliedIndex, voters: appliedVoters)

@@ -20,7 +20,7 @@ package struct ProposalBook: Sendable {
     /// What slices share that go as one entry.
     private struct Subject: Hashable {
         var kind: SliceTenure.Proposal.Kind
-        var copy: NodeSlot
+        var replica: NodeSlot
         var knownIndex: UInt64
     }
 
@@ -100,17 +100,17 @@ package struct ProposalBook: Sendable {
             }
             open[slice]?.due = retry
             open[slice]?.wasMade = true
-            let subject = Subject(kind: proposal.kind, copy: proposal.copy, knownIndex: proposal.knownIndex)
+            let subject = Subject(kind: proposal.kind, replica: proposal.replica, knownIndex: proposal.knownIndex)
             if runs[subject] == nil { subjects.append(subject) }
             runs[subject, default: []].add(slice)
         }
         return subjects.map { subject in
-            let copy = table.life(in: subject.copy)
+            let replica = table.life(in: subject.replica)
             let action: SliceChange.Action =
                 switch subject.kind {
-                case .drop: .drop(copy)
-                case .add: .add(copy)
-                case .transfer: .transfer(to: copy)
+                case .drop: .drop(replica)
+                case .add: .add(replica)
+                case .transfer: .transfer(to: replica)
                 case .settle: .settle
                 }
             let slices = runs[subject] ?? []

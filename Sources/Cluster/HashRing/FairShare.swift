@@ -1,14 +1,14 @@
 import ClusterCore
 
-/// How many slices each member ought to hold, and how far it may stray from that.
+/// How many slices each member ought to own, and how far it may stray from that.
 ///
 /// Shares are integers in 65,536ths of a slice. A share follows the weight as far as a slice allows: no member holds
-/// two copies of one slice, and no zone holds two where there are zones enough, so what a heavy member or a small
+/// two replicas of one slice, and no zone holds two where there are zones enough, so what a heavy member or a small
 /// zone cannot take flows to the others by their weights.
 enum FairShare {
     /// Bits behind the point of a share.
     static let fractionBits = 16
-    /// A copy of every slice.
+    /// A replica of every slice.
     static let whole = UInt64(Slice.count) << UInt64(fractionBits)
 
     /// The share of each member in the primaries: by weight alone.
@@ -17,19 +17,19 @@ enum FairShare {
         return weights.map { proportion(whole, $0, sum) }
     }
 
-    /// The share of each member in all copies. `zones` numbers the members' zones from 0.
-    static func copies(weights: [UInt64], zones: [Int], copies: Int) -> [UInt64] {
+    /// The share of each member in all replicas. `zones` numbers the members' zones from 0.
+    static func ownedSlices(weights: [UInt64], zones: [Int], ownerCount: Int) -> [UInt64] {
         let zoneCount = (zones.max() ?? -1) + 1
         var zoneWeights = [UInt64](repeating: 0, count: zoneCount)
         for (weight, zone) in zip(weights, zones) { zoneWeights[zone] += weight }
-        if zoneCount >= copies {
-            let zoneShares = pour(copies, by: zoneWeights, into: Array(repeating: true, count: zoneCount))
+        if zoneCount >= ownerCount {
+            let zoneShares = pour(ownerCount, by: zoneWeights, into: Array(repeating: true, count: zoneCount))
             return zip(weights, zones).map { proportion(zoneShares[$1], $0, zoneWeights[$1]) }
         }
-        // Every slice has a copy in each zone. A zone that would get less than that is given it, out of the others'.
+        // Every slice has a replica in each zone. A zone that would get less than that is given it, out of the others'.
         var raised = [Bool](repeating: false, count: zoneCount)
         while true {
-            let rest = copies - raised.count(where: { $0 })
+            let rest = ownerCount - raised.count(where: { $0 })
             var shares = pour(rest, by: weights, into: zones.map { !raised[$0] })
             var zoneShares = [UInt64](repeating: 0, count: zoneCount)
             for (share, zone) in zip(shares, zones) { zoneShares[zone] += share }
@@ -45,11 +45,11 @@ enum FairShare {
         }
     }
 
-    /// Pours `copies` wholes into the open vessels in proportion to their weights; a vessel holds at most one whole.
-    private static func pour(_ copies: Int, by weights: [UInt64], into open: [Bool]) -> [UInt64] {
+    /// Pours `ownerCount` wholes into the open vessels in proportion to their weights; a vessel holds at most one whole.
+    private static func pour(_ ownerCount: Int, by weights: [UInt64], into open: [Bool]) -> [UInt64] {
         var open = open
         var shares = [UInt64](repeating: 0, count: weights.count)
-        var left = UInt64(copies)
+        var left = UInt64(ownerCount)
         while left > 0 {
             let sum = zip(weights, open).reduce(0) { $1.1 ? $0 + $1.0 : $0 }
             let full = weights.indices.filter { open[$0] && proportion(whole * left, weights[$0], sum) > whole }
@@ -75,7 +75,7 @@ enum FairShare {
     }
 }
 
-/// The least and the most slices that a member may hold: within 3 % of its share, and always a neighbour of it.
+/// The least and the most slices that a member may own: within 3 % of its share, and always a neighbour of it.
 struct ShareBounds {
     /// How far a count may stray from its share, in percent.
     static let strayPercentMax: UInt64 = 3

@@ -26,22 +26,22 @@ struct Placement {
     }
 
     private let memberCount: Int
-    private let copies: Int
+    private let ownerCount: Int
     private let weights: [UInt64]
     private let zones: [Int]
     /// Scores without head starts: a row of members for each slice.
     private let scores: [Int32]
-    /// The result: `copies` entries for each slice.
+    /// The result: `ownerCount` entries for each slice.
     private(set) var owners: [UInt16]
 
     /// `members` is sorted by id and not empty.
-    init(members: [RingMember], copies: Int) {
+    init(members: [RingMember], ownerCount: Int) {
         memberCount = members.count
-        self.copies = copies
+        self.ownerCount = ownerCount
         weights = members.map { UInt64($0.weight) }
         zones = Self.zoneNumbers(of: members)
         scores = Self.scores(of: members)
-        owners = Array(repeating: 0, count: Slice.count * copies)
+        owners = Array(repeating: 0, count: Slice.count * ownerCount)
     }
 
     /// Numbers the zones from 0 in the order of the members; a member without a zone gets a number of its own.
@@ -87,25 +87,25 @@ struct Placement {
         return counts
     }
 
-    /// Chooses the successors after the primaries; returns how many copies each member got in all.
+    /// Chooses the successors after the primaries; returns how many replicas each member got in all.
     mutating func chooseSuccessors(primaryCounts: [Int]) -> [Int] {
         var counts = primaryCounts
-        guard copies > 1 else { return counts }
-        let shares = FairShare.copies(weights: weights, zones: zones, copies: copies)
+        guard ownerCount > 1 else { return counts }
+        let shares = FairShare.ownedSlices(weights: weights, zones: zones, ownerCount: ownerCount)
         // A node that is included as soon as its waiting time is below a fixed bound is included with chance p if its
         // rate is -log(1 - p) over the bound. The bound is not quite fixed, hence the corrections.
         var headStarts = shares.map { share in
             share >= FairShare.whole ? Self.unbeatable : Self.rate(including: share)
         }
-        if memberCount > copies {
+        if memberCount > ownerCount {
             for _ in 0..<Self.correctionsMax {
                 counts = primaryCounts
-                walk(1..<copies, headStarts: headStarts, bounds: nil, counts: &counts)
+                walk(1..<ownerCount, headStarts: headStarts, bounds: nil, counts: &counts)
                 guard Self.correct(&headStarts, counts: counts, shares: shares) else { break }
             }
             counts = primaryCounts
         }
-        walk(1..<copies, headStarts: headStarts, bounds: shares.map(ShareBounds.init), counts: &counts)
+        walk(1..<ownerCount, headStarts: headStarts, bounds: shares.map(ShareBounds.init), counts: &counts)
         return counts
     }
 
@@ -168,7 +168,7 @@ extension Placement {
                     least: least,
                     most: most
                 )
-                owners[slice * copies + place] = UInt16(truncatingIfNeeded: chosen)
+                owners[slice * ownerCount + place] = UInt16(truncatingIfNeeded: chosen)
                 if counts[chosen] < least[chosen] { needed -= 1 }
                 counts[chosen] += 1
                 left -= 1
@@ -195,7 +195,7 @@ extension Placement {
         if urgent, let member = candidate(below: least, newZone: false) { return member }
         if let member = candidate(below: most, newZone: false) { return member }
         guard let member = candidate(below: nil, newZone: false) else {
-            preconditionFailure("\(memberCount) members cannot fill \(copies) places")
+            preconditionFailure("\(memberCount) members cannot fill \(ownerCount) places")
         }
         return member
     }
@@ -210,7 +210,7 @@ extension Placement {
         newZone: Bool
     ) -> Int? {
         let row = slice * memberCount
-        let taken = slice * copies..<slice * copies + place
+        let taken = slice * ownerCount..<slice * ownerCount + place
         var best: Int?
         var bestScore = Int32.max
         scan: for member in 0..<memberCount {

@@ -1,7 +1,7 @@
 // The ring: which nodes own which slice.
 //
 // Every node must work out the same owners from the same member records, without asking anybody, and a change of
-// membership must move no more copies than it has to. Putting the nodes on a circle with many tokens each moves
+// membership must move no more replicas than it has to. Putting the nodes on a circle with many tokens each moves
 // little but loads unevenly (1.09 to 1.13 times the mean with 256 tokens); dealing the slices out in turn is even but
 // moves nearly everything.
 //
@@ -19,15 +19,15 @@
 //   Loads", 2016, cap the load likewise, from above.)
 //
 // Primaries are chosen first, by weight, and are therefore the same for any number of replicas. Successors follow, by
-// rates that make a node's chance to be among the chosen its share of all copies; those rates have no closed form
+// rates that make a node's chance to be among the chosen its share of all replicas; those rates have no closed form
 // once shares differ, so they start from an approximation and are corrected until the counts are near the shares.
 //
-// Measured over 60 seeds for 3, 6, 12, 16, 20, 23 and 24 equal nodes: primaries and copies within 3 % of the mean; a
-// join or a leave moves on average 1.00 to 1.02 times the copies that it must with one or two replicas. Without
+// Measured over 60 seeds for 3, 6, 12, 16, 20, 23 and 24 equal nodes: primaries and replicas within 3 % of the mean; a
+// join or a leave moves on average 1.00 to 1.02 times the replicas that it must with one or two replicas. Without
 // replicas it is 1.00 to 1.01 up to 16 nodes and 1.03 to 1.04 from 20 on, where a node has fewest slices and most must
 // be steered; single joins reach 1.11. The rest over 2 to 4 seeds: with more nodes the load stays even and movement
 // grows, without replicas to 1.2 at 63 nodes and 1.7 at 128. Unequal weights cost 1.00 to 1.10, single joins up to
-// 1.25. Three zones cost nothing with three copies; with two copies, where a join makes them unequal, 1.1 to 1.4,
+// 1.25. Three zones cost nothing with three owners; with two owners, where a join makes them unequal, 1.1 to 1.4,
 // since it then changes how often the other zones meet, which no ranking by scores follows closely.
 
 package import ClusterCore
@@ -52,8 +52,8 @@ package struct RingMember: Hashable, Sendable {
 
 /// The owners of every slice: a pure integer function of the members and the number of replicas.
 ///
-/// The owners of a slice are distinct, and in distinct zones where there are as many zones as copies (a member without
-/// a zone counts as a zone of its own); with fewer zones each has at least one copy. Primaries and copies of a member
+/// The owners of a slice are distinct, and in distinct zones where there are as many zones as owners (a member without
+/// a zone counts as a zone of its own); with fewer zones each has at least one replica. Primaries and replicas of a member
 /// stay within 3 % of its share by weight, as far as zones and the shares of small members (a whole number of slices)
 /// allow.
 package struct Ring: Sendable {
@@ -67,16 +67,16 @@ package struct Ring: Sendable {
     /// How many successors were asked for.
     package let replicas: Int
     /// How many owners each slice has: `replicas + 1`, or the number of members where that is less.
-    package let copies: Int
+    package let ownerCount: Int
     /// Names the ring: a hash of its members, its replicas and the version of the algorithm.
     ///
     /// Nodes compare it in place of the ring.
     package let hash: UInt64
 
-    /// The owners of all slices, `copies` entries each.
+    /// The owners of all slices, `ownerCount` entries each.
     package let ownerTable: [UInt16]
     private let primaryCounts: [Int]
-    private let copyCounts: [Int]
+    private let ownedCounts: [Int]
 
     /// Works out the owners. The order of the members does not matter; ids must be distinct.
     package init(members: [RingMember], replicas: Int) {
@@ -90,20 +90,20 @@ package struct Ring: Sendable {
         }
         self.members = members
         self.replicas = replicas
-        copies = min(replicas + 1, members.count)
+        ownerCount = min(replicas + 1, members.count)
         hash = Self.hash(of: members, replicas: replicas)
         if members.isEmpty {
             ownerTable = []
             primaryCounts = []
-            copyCounts = []
+            ownedCounts = []
         } else if members.count == 1 {
             // The clients of a single node wait for this in a hot restart.
             ownerTable = Array(repeating: 0, count: Slice.count)
-            (primaryCounts, copyCounts) = ([Slice.count], [Slice.count])
+            (primaryCounts, ownedCounts) = ([Slice.count], [Slice.count])
         } else {
-            var placement = Placement(members: members, copies: copies)
+            var placement = Placement(members: members, ownerCount: ownerCount)
             primaryCounts = placement.choosePrimaries()
-            copyCounts = placement.chooseSuccessors(primaryCounts: primaryCounts)
+            ownedCounts = placement.chooseSuccessors(primaryCounts: primaryCounts)
             ownerTable = placement.owners
         }
     }
@@ -111,31 +111,31 @@ package struct Ring: Sendable {
     /// The owners of a slice as indexes into `members`: the primary, then its successors in order.
     package func owners(of slice: Int) -> ArraySlice<UInt16> {
         precondition(slice >= 0 && slice < Slice.count, "no slice \(slice)")
-        return ownerTable[slice * copies..<(slice + 1) * copies]
+        return ownerTable[slice * ownerCount..<(slice + 1) * ownerCount]
     }
 
     /// The first owner of a slice as an index into `members`; nil without members.
-    package func primary(of slice: Int) -> UInt16? {
+    package func preferredPrimary(of slice: Int) -> UInt16? {
         owners(of: slice).first
     }
 
     /// How many slices have this member, given by its index, as their primary.
-    package func primaries(of member: Int) -> Int {
+    package func preferredPrimaries(of member: Int) -> Int {
         primaryCounts[member]
     }
 
     /// How many slices have this member, given by its index, among their owners.
-    package func copies(of member: Int) -> Int {
-        copyCounts[member]
+    package func ownedSlices(of member: Int) -> Int {
+        ownedCounts[member]
     }
 
-    /// The members' shares of all copies, in 65,536ths of a slice; what `copies(of:)` approximates.
+    /// The members' shares of all replicas, in 65,536ths of a slice; what `ownedSlices(of:)` approximates.
     func fairShares() -> [UInt64] {
         guard !members.isEmpty else { return [] }
-        return FairShare.copies(
+        return FairShare.ownedSlices(
             weights: members.map { UInt64($0.weight) },
             zones: Placement.zoneNumbers(of: members),
-            copies: copies
+            ownerCount: ownerCount
         )
     }
 

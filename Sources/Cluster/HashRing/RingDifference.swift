@@ -1,6 +1,6 @@
 package import ClusterCore
 
-/// What changes between two rings: who gains and who loses a copy of which slice, and where the primary is another.
+/// What changes between two rings: who gains and who loses a replica of which slice, and where the primary is another.
 ///
 /// Nodes are named by id, since indexes differ from ring to ring.
 package struct RingDifference: Sendable, Equatable {
@@ -21,18 +21,18 @@ package struct RingDifference: Sendable, Equatable {
     /// The slices that gain or lose an owner or have another primary, in order. A new order of the successors alone is
     /// no change.
     package let changes: [Change]
-    /// Copies to be made: gains of all slices.
-    package let copiesMoved: Int
-    /// The copies that must be made to bring every node from its fair share in the old ring to that in the new.
+    /// Replicas to be made: gains of all slices.
+    package let replicasMoved: Int
+    /// The replicas that must be made to bring every node from its fair share in the old ring to that in the new.
     ///
-    /// Counts stray up to 3 % from fair shares, so that `copiesMoved` may be a little less.
-    package let copiesMovedMin: Int
+    /// Counts stray up to 3 % from fair shares, so that `replicasMoved` may be a little less.
+    package let replicasMovedMin: Int
     /// Slices whose primary is another node.
     package let primariesMoved: Int
 
     package init(from old: Ring, to new: Ring) {
         var changes: [Change] = []
-        var copiesMoved = 0
+        var replicasMoved = 0
         var primariesMoved = 0
         for slice in 0..<Slice.count {
             let before = old.owners(of: slice).map { old.members[Int($0)].id }
@@ -46,17 +46,17 @@ package struct RingDifference: Sendable, Equatable {
                 primaryAfter: after.first
             )
             guard change.movesPrimary || !change.gains.isEmpty || !change.losses.isEmpty else { continue }
-            copiesMoved += change.gains.count
+            replicasMoved += change.gains.count
             primariesMoved += change.movesPrimary ? 1 : 0
             changes.append(change)
         }
         self.changes = changes
-        self.copiesMoved = copiesMoved
+        self.replicasMoved = replicasMoved
         self.primariesMoved = primariesMoved
-        copiesMovedMin = Self.copiesMovedMin(from: old, to: new)
+        replicasMovedMin = Self.replicasMovedMin(from: old, to: new)
     }
 
-    private static func copiesMovedMin(from old: Ring, to new: Ring) -> Int {
+    private static func replicasMovedMin(from old: Ring, to new: Ring) -> Int {
         let oldShares = old.fairShares()
         var oldIndex = 0
         var units: UInt64 = 0

@@ -5,7 +5,7 @@ package import ClusterCore
 //
 // The ring must be the same everywhere, so the wait is not each observer's own: the owner says in its record that it is
 // damped, together with the refutation that brings it back, and takes that back when the wait is over. All that know
-// the record leave the member out. It is a settled member meanwhile: it has its vote, and asks holders for its clients.
+// the record leave the member out. It is a settled member meanwhile: it has its vote, and asks primaries for its clients.
 
 /// What others say of this node that it has to answer: an accusation, or more than it ever said itself.
 struct OwnWord: Sendable {

@@ -4,8 +4,8 @@ package import ClusterCore
 //
 // One member that goes down is one that died: its slices are copied elsewhere. Where many go at once, it is more
 // probably a switch, or this node's own link, or its own processor; to copy what they had would load those who are left
-// with work that is in vain when they come back. So the ring waits longer for them. Who holds a slice now does not
-// depend on that: copies that can prove themselves take over as always.
+// with work that is in vain when they come back. So the ring waits longer for them. Who is the primary of a slice now
+// does not depend on that: replicas that can prove themselves take over as always.
 
 /// Whether removals from the ring wait, and until when. An operator's own word (drain, forget, a stop) is no removal
 /// that waits.

@@ -1,8 +1,8 @@
 // One log for many nodes: the same entries in the same order, whatever fails.
 //
-// The problem: nodes must agree who holds what, though messages are lost and late, nodes stop at any moment, and a node
-// that is silent may be dead, slow or cut off. A vote on each question apart is forgotten at a restart, and two that
-// overlap can both be won.
+// The problem: nodes must agree who is the primary of what, though messages are lost and late, nodes stop at any
+// moment, and a node that is silent may be dead, slow or cut off. A vote on each question apart is forgotten at a
+// restart, and two that overlap can both be won.
 //
 // The idea is Raft (Ongaro, "Consensus: Bridging Theory and Practice", 2014). One *leader* a term orders the entries.
 // An entry is *committed*, and never lost, once a majority of the voters has it on disk. Each voter votes once a term,

@@ -1,13 +1,13 @@
 // What a node does for one slice, with its streams to others.
 //
-//             log names it holder              others are equal, lease
+//             log names it primary              others are equal, lease
 //   follows ─────────────────────▶ prepares ───────────────────────────▶ serves ─▶ lets go, follows the next
 //      ▲                                                                    │
 //      └────────────────────────── the log names another ◀──────────────────┘
 //
-// Every node that has a copy, or is to have one, gets a *stream* of the holder's writes. It begins with what the holder
+// Every node that has a replica, or is to have one, gets a *stream* of the primary's writes. It begins with what the primary
 // has (`SliceMark`): who has the same follows at once, who has not is sent what it lacks first. Answers wait for the
-// copies that the log names; `SliceTenure` knows which these are and when the node may do what.
+// replicas that the log names; `SliceTenure` knows which these are and when the node may do what.
 //
 // The store, the bytes and the connections are the owner's. It asks `next` what to do until there is nothing, after news
 // of the log, of a stream, or of the ring, and when time has passed.
@@ -49,12 +49,12 @@ package struct SliceMark: Hashable, Sendable {
 package struct SliceKeeper: Sendable {
     /// A node that gets this one's writes.
     package struct Follower: Hashable, Sendable {
-        package let copy: NodeSlot
+        package let replica: NodeSlot
         /// Rises with each stream of this slice that the node opens.
         package let stream: UInt64
         /// The position that it has; nil until it has had everything once.
         package fileprivate(set) var acknowledged: UInt64?
-        /// Whether answers waited for it as a copy of the log.
+        /// Whether answers waited for it as a replica of the log.
         fileprivate var isCounted = false
         /// Answers wait for it though the log does not name it yet: it is to be added once it has everything up to here,
         /// which clients may have seen before.
@@ -62,8 +62,8 @@ package struct SliceKeeper: Sendable {
         /// Answers have waited for it too long once: it is added if it catches up by itself.
         fileprivate var isSlow = false
 
-        init(copy: NodeSlot, stream: UInt64) {
-            self.copy = copy
+        init(replica: NodeSlot, stream: UInt64) {
+            self.replica = replica
             self.stream = stream
         }
     }
@@ -81,14 +81,14 @@ package struct SliceKeeper: Sendable {
     package enum Step: Hashable, Sendable {
         /// Offer a stream of the epoch to that node.
         case open(Follower, epoch: UInt32)
-        /// Tell that node, before anything else is answered, that the log's entry with that index dropped its copy. It
+        /// Tell that node, before anything else is answered, that the log's entry with that index dropped its replica. It
         /// may not have heard of it when this node and the voters are gone.
         case dismiss(Follower, index: UInt64)
         /// Send that node nothing more.
         case close(Follower)
         /// Answer clients from now on.
         case serve
-        /// Tell the next holder, at the end of its stream, that the slice is its own in that epoch.
+        /// Tell the next primary, at the end of its stream, that the slice is its own in that epoch.
         case release(to: NodeSlot, epoch: UInt32)
         /// Have this recorded. The same again after a while, as long as `proposal` stands.
         case propose(SliceTenure.Proposal)
@@ -99,14 +99,14 @@ package struct SliceKeeper: Sendable {
         /// Who should have the slice by the ring, whoever should serve it first.
         package var owners: SlotList
         package var hasLease: Bool
-        /// Whether answers wait for copies.
+        /// Whether answers wait for replicas.
         package var hasUnanswered: Bool
-        /// Whether an answer, or the beginning, has waited for copies for too long: those that lack something are dropped.
+        /// Whether an answer, or the beginning, has waited for replicas for too long: those that lack something are dropped.
         package var isLate: Bool
         /// Nodes for which answers of any slice have waited for too long: from now on answers wait for them a moment only.
         ///
-        /// They stay copies of what nobody writes to. Were they dropped from all at once, a node that stood still for a tenth
-        /// of a second would leave the holder alone with everything, and a crash right then would lose it.
+        /// They stay replicas of what nobody writes to. Were they dropped from all at once, a node that stood still for
+        /// a tenth of a second would leave the primary alone with everything, and a crash right then would lose it.
         package var late: SlotList
         /// Replicas that are busy, not silent. Replies go on waiting for them as long as their streams work.
         package var progressing: SlotList
@@ -116,7 +116,7 @@ package struct SliceKeeper: Sendable {
         package var appliedIndex: UInt64
         /// Nodes to which a stream can be opened.
         package var reachable: SlotList
-        /// Nodes that are about to stop: they are given nothing. A copy that one has counts until its life has ended.
+        /// Nodes that are about to stop: they are given nothing. A replica that one has counts until its life has ended.
         package var stopping: SlotList
 
         package init(
@@ -157,14 +157,14 @@ package struct SliceKeeper: Sendable {
     package private(set) var mark = SliceMark()
     package private(set) var followers: [Follower] = []
     private var leader: Leader?
-    /// A copy may have answered clients by itself up to here, though it has not said so.
-    private var answeredByCopy: UInt64 = 0
+    /// A replica may have answered clients by itself up to here, though it has not said so.
+    private var answeredByReplica: UInt64 = 0
     /// The epoch of the streams to the followers.
     private var streamEpoch: UInt32 = 0
     private var lastStream: UInt64 = 0
     /// The stream that this node followed broke then.
     private var brokenAt: Instant?
-    /// The log's entry that dropped this copy, by the holder's word.
+    /// The log's entry that dropped this replica, by the primary's word.
     private var dismissedIndex: UInt64 = 0
 
     package init() {}
@@ -186,13 +186,13 @@ package struct SliceKeeper: Sendable {
     /// What this node wants recorded and is not decided.
     package var proposal: SliceTenure.Proposal? { tenure.proposal }
 
-    /// Whether the slice is this node's to serve as soon as the other copies are equal, or have been dropped.
-    package func awaitsCopies(_ view: SliceView) -> Bool { tenure.isNext(view) && !tenure.mayBegin(view) }
+    /// Whether the slice is this node's to serve as soon as the other replicas are equal, or have been dropped.
+    package func awaitsReplicas(_ view: SliceView) -> Bool { tenure.isNext(view) && !tenure.mayBegin(view) }
 
-    /// Whom an answer waits for: the copies that the log names, and who is about to be one.
-    package func awaitedCopies(_ view: SliceView) -> CopySet {
-        var result = tenure.awaitedCopies(view)
-        for follower in followers where follower.awaitedFrom != nil { result.insert(follower.copy) }
+    /// Whom an answer waits for: the replicas that the log names, and who is about to be one.
+    package func awaitedReplicas(_ view: SliceView) -> SlotSet {
+        var result = tenure.awaitedReplicas(view)
+        for follower in followers where follower.awaitedFrom != nil { result.insert(follower.replica) }
         return result
     }
 
@@ -201,28 +201,28 @@ package struct SliceKeeper: Sendable {
         withUnsafePointer(to: &followers, body)
     }
 
-    private func follower(_ copy: NodeSlot) -> Follower? { followers.first { $0.copy == copy } }
+    private func follower(_ replica: NodeSlot) -> Follower? { followers.first { $0.replica == replica } }
 
-    /// Answers up to this position need not wait: every copy that counts has it.
+    /// Answers up to this position need not wait: every replica that counts has it.
     package func acknowledgedPosition(_ view: SliceView) -> UInt64 {
         var least = mark.position
-        for copy in awaitedCopies(view) {
-            least = min(least, follower(copy)?.acknowledged ?? 0)
+        for replica in awaitedReplicas(view) {
+            least = min(least, follower(replica)?.acknowledged ?? 0)
         }
         return least
     }
 
     /// Clients may have seen all up to here.
     ///
-    /// A copy whose stream begins anew has acknowledged nothing, though answers have waited for it before.
+    /// A replica whose stream begins anew has acknowledged nothing, though answers have waited for it before.
     private func answeredPosition(_ view: SliceView) -> UInt64 {
-        let areAllKnown = awaitedCopies(view).allSatisfy { follower($0)?.acknowledged != nil }
-        return areAllKnown ? max(acknowledgedPosition(view), answeredByCopy) : mark.position
+        let areAllKnown = awaitedReplicas(view).allSatisfy { follower($0)?.acknowledged != nil }
+        return areAllKnown ? max(acknowledgedPosition(view), answeredByReplica) : mark.position
     }
 
-    /// Whether a copy has said that it has everything up to a position.
-    package func has(_ copy: NodeSlot, upTo position: UInt64) -> Bool {
-        follower(copy)?.acknowledged.map { $0 >= position } ?? false
+    /// Whether a replica has said that it has everything up to a position.
+    package func has(_ replica: NodeSlot, upTo position: UInt64) -> Bool {
+        follower(replica)?.acknowledged.map { $0 >= position } ?? false
     }
 
     // MARK: The log
@@ -247,34 +247,34 @@ package struct SliceKeeper: Sendable {
             return propose(.settle, view.own ?? 0, view, situation)
         }
         guard tenure.servingEpoch > 0, let own = view.own else { return nil }
-        let awaited = tenure.awaitedCopies(view)
-        for index in followers.indices where followers[index].isCounted != awaited.contains(followers[index].copy) {
+        let awaited = tenure.awaitedReplicas(view)
+        for index in followers.indices where followers[index].isCounted != awaited.contains(followers[index].replica) {
             followers[index].isCounted.toggle()
             if !followers[index].isCounted { return .dismiss(followers[index], index: view.row.revision) }
         }
         if let surplus = followers.firstIndex(where: { follower in
-            !awaited.contains(follower.copy) && !situation.owners.contains(follower.copy)
+            !awaited.contains(follower.replica) && !situation.owners.contains(follower.replica)
         }) {
             return .close(followers.remove(at: surplus))
         }
-        for copy in awaited { if let step = open(copy, situation) { return step } }
+        for replica in awaited { if let step = open(replica, situation) { return step } }
         for owner in situation.owners where owner != own && !awaited.contains(owner) {
             if let step = open(owner, situation) { return step }
         }
-        func isLate(_ copy: NodeSlot) -> Bool {
+        func isLate(_ replica: NodeSlot) -> Bool {
             // Where its stream broke, what it knows counts on the whole time (`isDoubtful`).
-            guard let acknowledged = follower(copy)?.acknowledged else { return situation.isLate }
-            let isOverdue = situation.isLate || (situation.hasWaited && situation.late.contains(copy))
-            return isOverdue && acknowledged < mark.position && !situation.progressing.contains(copy)
+            guard let acknowledged = follower(replica)?.acknowledged else { return situation.isLate }
+            let isOverdue = situation.isLate || (situation.hasWaited && situation.late.contains(replica))
+            return isOverdue && acknowledged < mark.position && !situation.progressing.contains(replica)
         }
         for index in followers.indices where followers[index].awaitedFrom != nil {
-            guard !view.isHolder || isLate(followers[index].copy) else { continue }
+            guard !view.isPrimary || isLate(followers[index].replica) else { continue }
             followers[index].awaitedFrom = nil
             followers[index].isSlow = true
         }
         if let late = awaited.first(where: isLate) { return propose(.drop, late, view, situation) }
-        guard view.isHolder else {
-            guard let heir = view.row.holder, !situation.hasUnanswered, tenure.mayRelease(view),
+        guard view.isPrimary else {
+            guard let heir = view.row.primary, !situation.hasUnanswered, tenure.mayRelease(view),
                 acknowledgedPosition(view) == mark.position
             else { return nil }
             return .release(to: heir, epoch: release(view))
@@ -291,11 +291,13 @@ package struct SliceKeeper: Sendable {
         if !tenure.mayBegin(view) {
             tenure.prepare(view)
             beginStreams(view)
-            func isLacking(_ copy: NodeSlot) -> Bool { copy != view.own && !tenure.equalCopies.contains(copy) }
-            for copy in view.row.copies where isLacking(copy) {
-                if let step = open(copy, situation) { return step }
+            func isLacking(_ replica: NodeSlot) -> Bool {
+                replica != view.own && !tenure.equalReplicas.contains(replica)
             }
-            let late = view.row.copies.first { isLacking($0) && (situation.isLate || situation.late.contains($0)) }
+            for replica in view.row.inSync where isLacking(replica) {
+                if let step = open(replica, situation) { return step }
+            }
+            let late = view.row.inSync.first { isLacking($0) && (situation.isLate || situation.late.contains($0)) }
             return late.flatMap { propose(.drop, $0, view, situation) }
         }
         guard situation.hasLease else { return nil }
@@ -308,31 +310,31 @@ package struct SliceKeeper: Sendable {
     private mutating func beginStreams(_ view: SliceView) {
         guard streamEpoch != view.row.epoch else { return }
         streamEpoch = view.row.epoch
-        answeredByCopy = 0
+        answeredByReplica = 0
         followers = []
         leader = nil
     }
 
-    private mutating func open(_ copy: NodeSlot, _ situation: Situation) -> Step? {
-        guard follower(copy) == nil, situation.reachable.contains(copy) else { return nil }
+    private mutating func open(_ replica: NodeSlot, _ situation: Situation) -> Step? {
+        guard follower(replica) == nil, situation.reachable.contains(replica) else { return nil }
         lastStream += 1
-        let new = Follower(copy: copy, stream: lastStream)
+        let new = Follower(replica: replica, stream: lastStream)
         followers.append(new)
         return .open(new, epoch: streamEpoch)
     }
 
-    /// Brings the slice nearer to the ring's wish: new copies, then another holder, then no copies beyond.
+    /// Brings the slice nearer to the ring's wish: new replicas, then another primary, then no replicas beyond.
     ///
     /// An owner that is away is not waited for where this node is to go: the next one takes over.
     private mutating func walk(_ own: NodeSlot, _ view: SliceView, _ situation: Situation) -> Step? {
-        let copies = view.row.copies
+        let inSync = view.row.inSync
         func isThere(_ owner: NodeSlot) -> Bool {
             if owner == own { return true }
             return situation.reachable.contains(owner) && !situation.late.contains(owner)
                 && !situation.stopping.contains(owner)
         }
-        for owner in situation.owners where !copies.contains(owner) && isThere(owner) {
-            guard let index = followers.firstIndex(where: { $0.copy == owner }),
+        for owner in situation.owners where !inSync.contains(owner) && isThere(owner) {
+            guard let index = followers.firstIndex(where: { $0.replica == owner }),
                 let acknowledged = followers[index].acknowledged, tenure.mayPropose(.add, owner, view)
             else { return nil }
             // Where a slice is written to without pause, a follower is always a little behind.
@@ -347,29 +349,29 @@ package struct SliceKeeper: Sendable {
         let isWanted = situation.owners.contains(own)
         guard let first = isWanted ? situation.owners.first : situation.owners.first(where: isThere) else { return nil }
         if first != own { return isThere(first) ? propose(.transfer, first, view, situation) : nil }
-        guard situation.owners.allSatisfy(copies.contains) else { return nil }
-        return copies.first { !situation.owners.contains($0) }.flatMap { propose(.drop, $0, view, situation) }
+        guard situation.owners.allSatisfy(inSync.contains) else { return nil }
+        return inSync.first { !situation.owners.contains($0) }.flatMap { propose(.drop, $0, view, situation) }
     }
 
     private mutating func propose(
         _ kind: SliceTenure.Proposal.Kind,
-        _ copy: NodeSlot,
+        _ replica: NodeSlot,
         _ view: SliceView,
         _ situation: Situation
     ) -> Step? {
-        guard tenure.mayPropose(kind, copy, view) else { return nil }
-        let proposal = SliceTenure.Proposal(kind, copy, knownIndex: situation.appliedIndex)
+        guard tenure.mayPropose(kind, replica, view) else { return nil }
+        let proposal = SliceTenure.Proposal(kind, replica, knownIndex: situation.appliedIndex)
         tenure.propose(proposal, view)
         return .propose(proposal)
     }
 
     // MARK: Streams to others
 
-    /// A write took effect here, and goes to all followers. `isAnsweredByCopy`: a replica may tell a client of it.
-    package mutating func write(_ hash: UInt64, isAnsweredByCopy: Bool = false) {
+    /// A write took effect here, and goes to all followers. `isAnsweredByReplica`: a replica may tell a client of it.
+    package mutating func write(_ hash: UInt64, isAnsweredByReplica: Bool = false) {
         precondition(tenure.servingEpoch > 0, "a write where the slice is not served")
         mark.add(hash)
-        if isAnsweredByCopy { answeredByCopy = mark.position }
+        if isAnsweredByReplica { answeredByReplica = mark.position }
     }
 
     /// Writes are not counted until the next stream is opened: nobody follows, and none is waited for.
@@ -380,21 +382,23 @@ package struct SliceKeeper: Sendable {
     /// - Returns: whether it is the first time.
     @discardableResult
     package mutating func acknowledge(
-        _ copy: NodeSlot,
+        _ replica: NodeSlot,
         stream: UInt64,
         position: UInt64,
         _ view: SliceView
     ) -> Bool {
-        guard let index = followers.firstIndex(where: { $0.copy == copy && $0.stream == stream }) else { return false }
+        guard let index = followers.firstIndex(where: { $0.replica == replica && $0.stream == stream }) else {
+            return false
+        }
         let isFirst = followers[index].acknowledged == nil
         followers[index].acknowledged = max(followers[index].acknowledged ?? 0, min(position, mark.position))
-        if position == mark.position { tenure.noteEqual(copy, view) }
+        if position == mark.position { tenure.noteEqual(replica, view) }
         return isFirst
     }
 
     /// The stream broke, or the follower refuses it: it must begin anew.
-    package mutating func interrupt(_ copy: NodeSlot, stream: UInt64? = nil) {
-        followers.removeAll { $0.copy == copy && (stream == nil || $0.stream == stream) }
+    package mutating func interrupt(_ replica: NodeSlot, stream: UInt64? = nil) {
+        followers.removeAll { $0.replica == replica && (stream == nil || $0.stream == stream) }
     }
 
     // MARK: Streams from others
@@ -410,9 +414,9 @@ package struct SliceKeeper: Sendable {
         _ view: SliceView
     ) -> OfferAnswer {
         guard view.own != nil, tenure.servingEpoch == 0, tenure.takesStream(of: epoch, view) else { return .refused }
-        // Another than the epoch's holder offers what it has in a branch of the log that this node left. To follow that one
-        // would be to refuse the holder as long as the epoch lasts.
-        guard epoch != view.row.epoch || (slot != nil && slot == view.row.holder) else { return .refused }
+        // Another than the epoch's primary offers what it has in a branch of the log that this node left. To follow that one
+        // would be to refuse the primary as long as the epoch lasts.
+        guard epoch != view.row.epoch || (slot != nil && slot == view.row.primary) else { return .refused }
         if let leader {
             let isLater =
                 epoch > leader.epoch || (epoch == leader.epoch && life == leader.life && stream > leader.stream)
@@ -461,15 +465,15 @@ package struct SliceKeeper: Sendable {
         if leader?.life.node == node { brokenAt = brokenAt ?? now }
     }
 
-    /// The holder said that the log has dropped this copy.
+    /// The primary said that the log has dropped this replica.
     package mutating func noteDismissal(_ index: UInt64) { dismissedIndex = max(dismissedIndex, index) }
 
-    /// Whether this copy, which counts by all that the node knows of the log, may lack writes that clients have seen: the
-    /// holder dropped it, or could have without its word coming here.
+    /// Whether this replica, which counts by all that the node knows of the log, may lack writes that clients have seen: the
+    /// primary dropped it, or could have without its word coming here.
     ///
     /// - Parameters:
-    ///   - milliseconds: how long the holder lives on, at least, before it goes on without this copy.
-    ///   - heard: when the holder gave a sign of life last.
+    ///   - milliseconds: how long the primary lives on, at least, before it goes on without this replica.
+    ///   - heard: when the primary gave a sign of life last.
     package func isDoubtful(
         _ view: SliceView,
         after milliseconds: UInt64,
@@ -481,6 +485,6 @@ package struct SliceKeeper: Sendable {
         return heard(leader.life.node) > brokenAt.advanced(byMilliseconds: milliseconds)
     }
 
-    /// The last holder has let go to this node.
+    /// The last primary has let go to this node.
     package mutating func grant(epoch: UInt32) { tenure.grant(epoch: epoch) }
 }

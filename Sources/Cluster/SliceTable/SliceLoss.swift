@@ -51,17 +51,17 @@ extension SliceTable {
             guard isLost(row) else { return nil }
             // Where that was not the first time, the last who had it does not know what there was before.
             let isFirst = row.emptyIndex <= index || row.emptyIndex > row.lostIndex
-            return isFirst ? CopySet([row.lostSlot]) : CopySet()
+            return isFirst ? SlotSet([row.lostSlot]) : SlotSet()
         }
         losses.unreachable = groupSlices { row in
-            isLost(row) || row.copies.isEmpty || row.copies.contains { areThere[Int($0)] } ? nil : row.copies
+            isLost(row) || row.inSync.isEmpty || row.inSync.contains { areThere[Int($0)] } ? nil : row.inSync
         }
         return losses
     }
 
     /// Groups the slices by their result of `owners`, and leaves out those for which it is nil.
-    private func groupSlices(by owners: (SliceRow) -> CopySet?) -> [SliceLoss] {
-        var groups: [(owners: CopySet, slices: [Range<Int>])] = []
+    private func groupSlices(by owners: (SliceRow) -> SlotSet?) -> [SliceLoss] {
+        var groups: [(owners: SlotSet, slices: [Range<Int>])] = []
         for slice in 0..<sliceCount {
             guard let owners = owners(self[slice]) else { continue }
             let place = groups.firstIndex { $0.owners == owners } ?? groups.count

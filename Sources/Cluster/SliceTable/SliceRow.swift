@@ -4,7 +4,7 @@ import ClusterCore
 package struct SliceRow: Hashable, Sendable {
     /// Index of the last entry that was current for the slice.
     package internal(set) var revision: UInt64 = 0
-    /// Rises with every change of holder; 0: the slice has never had one.
+    /// Rises with every change of primary; 0: the slice has never had one.
     package internal(set) var epoch: UInt32 = 0
     /// The newest epoch that began with nothing: what a node has from before it is worthless.
     package internal(set) var emptyEpoch: UInt32 = 0
@@ -12,16 +12,16 @@ package struct SliceRow: Hashable, Sendable {
     package internal(set) var emptyIndex: UInt64 = 0
     /// The last end of a life that may have served the slice then, by number; 0 where there was none.
     package internal(set) var endNumber: UInt32 = 0
-    /// Who is to serve. Where there are no copies, the slice waits for this node's next life, or for an empty start.
-    package internal(set) var holder: NodeSlot?
+    /// Who is to serve. Where there are no replicas, the slice waits for this node's next life, or for an empty start.
+    package internal(set) var primary: NodeSlot?
     /// Who served before and may not have let go.
     package internal(set) var previous: NodeSlot?
-    /// Whose end took the last copy.
+    /// Whose end took the last replica.
     package internal(set) var lostSlot: NodeSlot = 0
     /// Index of the entry with which that was; 0: it never was.
     package internal(set) var lostIndex: UInt64 = 0
-    /// Who has every acknowledged write, the holder included.
-    package internal(set) var copies = CopySet()
+    /// Who has every acknowledged write, the primary included.
+    package internal(set) var inSync = SlotSet()
 
     package init() {}
 
@@ -33,40 +33,40 @@ package struct SliceRow: Hashable, Sendable {
     /// The row's part of the table's digest; 0 for a row that no entry has changed.
     func digest(slice: Int) -> UInt64 {
         if revision == 0 { return 0 }
-        let primaries = UInt64(holder ?? .max) << 16 | UInt64(previous ?? .max)
+        let primaries = UInt64(primary ?? .max) << 16 | UInt64(previous ?? .max)
         var digest = KeyHash.mix(KeyHash.mix(revision << 16 ^ UInt64(slice)) ^ (UInt64(epoch) << 32 | primaries))
-        for copy in copies { digest = KeyHash.mix(digest &+ UInt64(copy) &+ 1) }
+        for replica in inSync { digest = KeyHash.mix(digest &+ UInt64(replica) &+ 1) }
         return digest
     }
 
     private mutating func hand(to next: NodeSlot, from last: NodeSlot? = nil) {
-        holder = next
+        primary = next
         previous = last
         epoch += 1
     }
 
     // MARK: What those who serve may change
 
-    /// From the holder, or from who served before and has not let go. Where that one drops who was to take over, the
+    /// From the primary, or from who served before and has not let go. Where that one drops who was to take over, the
     /// hand over is called off.
-    mutating func drop(_ copy: NodeSlot, by sender: NodeSlot) {
-        guard copy != sender, copies.contains(copy) else { return }
-        copies.remove(copy)
-        if sender == holder {
+    mutating func drop(_ replica: NodeSlot, by sender: NodeSlot) {
+        guard replica != sender, inSync.contains(replica) else { return }
+        inSync.remove(replica)
+        if sender == primary {
             previous = nil
-        } else if copy == holder {
+        } else if replica == primary {
             hand(to: sender)
         }
     }
 
-    mutating func add(_ copy: NodeSlot, by sender: NodeSlot) {
-        guard sender == holder, copies.insert(copy) else { return }
+    mutating func add(_ replica: NodeSlot, by sender: NodeSlot) {
+        guard sender == primary, inSync.insert(replica) else { return }
         previous = nil
     }
 
-    mutating func transfer(to copy: NodeSlot, by sender: NodeSlot) {
-        guard sender == holder, copy != sender, copies.contains(copy) else { return }
-        hand(to: copy, from: sender)
+    mutating func transfer(to replica: NodeSlot, by sender: NodeSlot) {
+        guard sender == primary, replica != sender, inSync.contains(replica) else { return }
+        hand(to: replica, from: sender)
     }
 
     mutating func settle(by sender: NodeSlot) {
@@ -76,7 +76,7 @@ package struct SliceRow: Hashable, Sendable {
     // MARK: What befalls it
 
     /// A life is over, or will be. Its slice goes back to who served before, since that one may be serving still; else
-    /// to a copy.
+    /// to a replica.
     mutating func end(
         _ slot: NodeSlot,
         number: UInt32,
@@ -84,32 +84,32 @@ package struct SliceRow: Hashable, Sendable {
         at index: UInt64,
         rules: SliceRules
     ) {
-        if copies == CopySet([slot]) { (lostSlot, lostIndex) = (slot, index) }
-        copies.remove(slot)
+        if inSync == SlotSet([slot]) { (lostSlot, lostIndex) = (slot, index) }
+        inSync.remove(slot)
         if previous == slot {
             previous = nil
             endNumber = number
         }
-        guard holder == slot else { return }
+        guard primary == slot else { return }
         endNumber = number
         if let previous, rules.returnsToPrevious {
             hand(to: previous)
-        } else if let next = heir.flatMap({ copies.contains($0) ? $0 : nil }) ?? copies.first {
+        } else if let next = heir.flatMap({ inSync.contains($0) ? $0 : nil }) ?? inSync.first {
             hand(to: next)
         }
     }
 
-    /// No copy is left: the owners begin with nothing.
-    mutating func startEmpty(holder: NodeSlot, copies owners: CopySet, at index: UInt64) {
-        copies = owners
-        hand(to: holder)
+    /// No replica is left: the owners begin with nothing.
+    mutating func startEmpty(primary: NodeSlot, inSync owners: SlotSet, at index: UInt64) {
+        inSync = owners
+        hand(to: primary)
         emptyEpoch = epoch
         emptyIndex = index
     }
 
-    /// Newer writes were made elsewhere and are lost: whoever has a copy throws it away.
+    /// Newer writes were made elsewhere and are lost: whoever has a replica throws it away.
     mutating func empty(at index: UInt64) {
-        guard !copies.isEmpty else { return }
+        guard !inSync.isEmpty else { return }
         epoch += 1
         emptyEpoch = epoch
         emptyIndex = index
@@ -117,12 +117,12 @@ package struct SliceRow: Hashable, Sendable {
 
     /// Nobody has the slice, and it waits for nobody.
     mutating func abandon() {
-        (holder, previous, copies) = (nil, nil, CopySet())
+        (primary, previous, inSync) = (nil, nil, SlotSet())
     }
 
-    /// No copy is left, and the node that had the last one has it still, in its next life.
+    /// No replica is left, and the node that had the last one has it still, in its next life.
     mutating func resume(_ slot: NodeSlot) {
-        copies.insert(slot)
+        inSync.insert(slot)
         hand(to: slot)
     }
 }

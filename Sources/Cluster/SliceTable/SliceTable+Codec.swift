@@ -37,13 +37,13 @@ extension SliceTable {
             buffer.appendInteger(row.emptyEpoch)
             buffer.appendInteger(row.emptyIndex)
             buffer.appendInteger(row.endNumber)
-            buffer.appendInteger(row.holder ?? Self.nobody)
+            buffer.appendInteger(row.primary ?? Self.nobody)
             buffer.appendInteger(row.previous ?? Self.nobody)
             buffer.appendInteger(row.lostSlot)
             buffer.appendInteger(row.lostIndex)
-            let copies = row.copies.slots
-            buffer.append(UInt8(copies.count))
-            for copy in copies { buffer.appendInteger(copy) }
+            let inSync = row.inSync.slots
+            buffer.append(UInt8(inSync.count))
+            for replica in inSync { buffer.appendInteger(replica) }
         }
     }
 
@@ -99,16 +99,16 @@ extension SliceTable {
         row.emptyEpoch = try reader.integer()
         row.emptyIndex = try reader.integer()
         row.endNumber = try reader.integer()
-        let holder: NodeSlot = try reader.integer()
-        if holder != nobody { row.holder = try known(holder) }
+        let primary: NodeSlot = try reader.integer()
+        if primary != nobody { row.primary = try known(primary) }
         let previous: NodeSlot = try reader.integer()
         if previous != nobody { row.previous = try known(previous) }
         row.lostSlot = try reader.integer()
         row.lostIndex = try reader.integer()
         if row.lostIndex > 0 { _ = try known(row.lostSlot) }
         let count = Int(try reader.integer(UInt8.self))
-        for _ in 0..<count { row.copies.insert(try known(try reader.integer())) }
-        guard row.epoch <= epochMax, row.emptyEpoch <= row.epoch, row.copies.count == count else {
+        for _ in 0..<count { row.inSync.insert(try known(try reader.integer())) }
+        guard row.epoch <= epochMax, row.emptyEpoch <= row.epoch, row.inSync.count == count else {
             throw MalformedBytes()
         }
         return row

@@ -1,11 +1,11 @@
 // Who has which slice, and who has served it.
 //
-// The problem: a write is acknowledged when all copies have it, so all must agree who the copies are; one node may
+// The problem: a write is acknowledged when all replicas have it, so all must agree who the replicas are; one node may
 // serve a slice at a time, so all must agree who that is; and nodes that pause, restart or are cut off must neither
 // serve on nor take over with less than everything. Gossip cannot tell: it differs between nodes for seconds.
 //
 // The idea is a configuration that is kept apart from the data (Lin et al., "PacificA", 2008): a log in which all nodes
-// read the same entries in the same order. This table is what they add up to. It names the copies that answers wait
+// read the same entries in the same order. This table is what they add up to. It names the replicas that answers wait
 // for, so any of them has every acknowledged write and can take over; and it knows which lives of nodes have ended and
 // which of those may still have a lease, so that two never serve at once.
 //
@@ -109,9 +109,9 @@ package struct SliceTable: Hashable, Sendable {
     }
 
     /// How many slices a life serves, or has not let go yet.
-    package func heldCount(by life: Life) -> Int {
+    package func primaryCount(by life: Life) -> Int {
         guard let slot = slot(of: life) else { return 0 }
-        return blocks.reduce(0) { $0 + $1.count { $0.holder == slot || $0.previous == slot } }
+        return blocks.reduce(0) { $0 + $1.count { $0.primary == slot || $0.previous == slot } }
     }
 
     /// The life in a row; where that has ended, the latest one that did.
@@ -154,7 +154,7 @@ package struct SliceTable: Hashable, Sendable {
     ///   - founder: who begins it, and votes alone at first.
     ///   - sharedIndex: up to here the log is the one before.
     ///   - present: lives that are there too. All others are over: they serve in another branch, if at all.
-    ///   - emptied: slices whose copies among them may lack writes.
+    ///   - emptied: slices whose replicas among them may lack writes.
     package func branched(
         by founder: Life,
         at sharedIndex: UInt64,
@@ -235,7 +235,7 @@ package struct SliceTable: Hashable, Sendable {
     private mutating func stopWaiting(for life: Life, at index: UInt64, changed: inout [Int]) {
         let slot = lives.slot(of: life.node)
         update(0..<sliceCount, at: index, changed: &changed) { row in
-            if row.copies.isEmpty, row.holder == slot { row.holder = nil }
+            if row.inSync.isEmpty, row.primary == slot { row.primary = nil }
         }
     }
 
@@ -267,24 +267,24 @@ package struct SliceTable: Hashable, Sendable {
         var subject: NodeSlot?
         var room = Int.max
         switch change.action {
-        case .drop(let copy): subject = lives.slot(of: copy)
-        case .add(let copy): subject = admit(copy, at: index, changed: &changed)
-        case .transfer(let copy):
-            subject = lives.slot(of: copy)
+        case .drop(let replica): subject = lives.slot(of: replica)
+        case .add(let replica): subject = admit(replica, at: index, changed: &changed)
+        case .transfer(let replica):
+            subject = lives.slot(of: replica)
             room = Self.transfersMax - movingCount(from: change.sender)
         case .settle: break
         }
         for slices in change.slices {
             update(slices, at: index, changed: &changed) { [rules] row in
-                guard row.holder == sender || row.previous == sender else { return }
+                guard row.primary == sender || row.previous == sender else { return }
                 guard row.isUnchanged(since: change.knownIndex, rules) else { return }
                 // Refused or not, this was the sender's entry: it is decided, and a second one of it does nothing.
                 row.revision = index
                 switch (change.action, subject) {
-                case (.drop, let copy?): row.drop(copy, by: sender)
-                case (.add, let copy?): row.add(copy, by: sender)
-                case (.transfer, let copy?):
-                    if room > 0 { row.transfer(to: copy, by: sender) }
+                case (.drop, let replica?): row.drop(replica, by: sender)
+                case (.add, let replica?): row.add(replica, by: sender)
+                case (.transfer, let replica?):
+                    if room > 0 { row.transfer(to: replica, by: sender) }
                     if row.previous == sender { room -= 1 }
                 case (.settle, _): row.settle(by: sender)
                 default: break
@@ -326,8 +326,8 @@ package struct SliceTable: Hashable, Sendable {
         let owners = gift.owners.compactMap { admit($0, at: index, changed: &changed) }
         guard let first = owners.first else { return }
         update(gift.slices, at: index, changed: &changed) { [rules] row in
-            guard row.copies.isEmpty, row.isUnchanged(since: knownIndex, rules) else { return }
-            row.startEmpty(holder: first, copies: CopySet(owners), at: index)
+            guard row.inSync.isEmpty, row.isUnchanged(since: knownIndex, rules) else { return }
+            row.startEmpty(primary: first, inSync: SlotSet(owners), at: index)
         }
     }
 
@@ -336,7 +336,7 @@ package struct SliceTable: Hashable, Sendable {
             !lives.hasEnded(Life(node: life.node, generation: last + 1)), let slot = lives.admit(life)
         else { return }
         update(0..<sliceCount, at: index, changed: &changed) { row in
-            if row.copies.isEmpty, row.holder == slot { row.resume(slot) }
+            if row.inSync.isEmpty, row.primary == slot { row.resume(slot) }
         }
     }
 }

@@ -19,9 +19,9 @@ package struct SliceView: Hashable, Sendable {
     /// Of a node that has applied nothing.
     package init() { self.init(row: SliceRow(), own: nil, areEarlierOver: false, rules: .all) }
 
-    /// Whether it is to serve the slice. A row without copies names who had the last one: that node's next life has
+    /// Whether it is to serve the slice. A row without replicas names who had the last one: that node's next life has
     /// nothing, unless it goes on with what the last one had, by an entry of its own.
-    package var isHolder: Bool { own.map { row.holder == $0 && row.copies.contains($0) } ?? false }
+    package var isPrimary: Bool { own.map { row.primary == $0 && row.inSync.contains($0) } ?? false }
     package var isPrevious: Bool { own != nil && row.previous == own }
 }
 
@@ -41,27 +41,27 @@ package struct SliceTenure: Hashable, Sendable {
 
         package var kind: Kind
         /// Whom it is about; the node itself where it settles.
-        package var copy: NodeSlot
+        package var replica: NodeSlot
         /// The node had applied the log up to here. The proposal is decided when the slice has changed since.
         package var knownIndex: UInt64
 
-        package init(_ kind: Kind, _ copy: NodeSlot, knownIndex: UInt64) {
+        package init(_ kind: Kind, _ replica: NodeSlot, knownIndex: UInt64) {
             self.kind = kind
-            self.copy = copy
+            self.replica = replica
             self.knownIndex = knownIndex
         }
     }
 
     /// The epoch in which the node serves; 0 where it does not.
     package private(set) var servingEpoch: UInt32 = 0
-    /// The epoch to whose holder the node has let go, the last time.
+    /// The epoch to whose primary the node has let go, the last time.
     package private(set) var releasedEpoch: UInt32 = 0
-    /// The epoch for which the last holder said that it has let go to this node.
+    /// The epoch for which the last primary said that it has let go to this node.
     package private(set) var grantedEpoch: UInt32 = 0
     /// The newest epoch that the node has prepared to serve, or has served.
     private var ownEpoch: UInt32 = 0
-    /// The copies that were made equal for it.
-    package private(set) var equalCopies = CopySet()
+    /// The replicas that were made equal for it.
+    package private(set) var equalReplicas = SlotSet()
     /// Its content is from this empty start or a later epoch.
     package private(set) var emptyEpoch: UInt32 = 0
     package private(set) var proposal: Proposal?
@@ -76,8 +76,8 @@ package struct SliceTenure: Hashable, Sendable {
         if let proposal, row.revision > proposal.knownIndex { self.proposal = nil }
         if view.own == nil { proposal = nil }
         // Who gets the slice back before it has let go has served all the time, and serves on.
-        if servingEpoch > 0 { servingEpoch = view.isHolder ? row.epoch : view.isPrevious ? servingEpoch : 0 }
-        if ownEpoch != row.epoch || !view.isHolder { equalCopies = CopySet() }
+        if servingEpoch > 0 { servingEpoch = view.isPrimary ? row.epoch : view.isPrevious ? servingEpoch : 0 }
+        if ownEpoch != row.epoch || !view.isPrimary { equalReplicas = SlotSet() }
         guard row.emptyEpoch > emptyEpoch else { return false }
         emptyEpoch = row.emptyEpoch
         // Whoever served what is thrown away has let go with that.
@@ -90,34 +90,34 @@ package struct SliceTenure: Hashable, Sendable {
 
     /// Whether the slice is this node's to prepare: all who served it have let go, or are over.
     ///
-    /// The old holder's word is enough, for it had begun only when all before it were.
+    /// The old primary's word is enough, for it had begun only when all before it were.
     package func isNext(_ view: SliceView) -> Bool {
-        guard view.isHolder, servingEpoch == 0, releasedEpoch < view.row.epoch else { return false }
+        guard view.isPrimary, servingEpoch == 0, releasedEpoch < view.row.epoch else { return false }
         return isGranted(view) || (view.row.previous == nil && view.areEarlierOver)
     }
 
     private func isGranted(_ view: SliceView) -> Bool { grantedEpoch == view.row.epoch }
 
-    /// The last holder has let go to this node, in that epoch.
+    /// The last primary has let go to this node, in that epoch.
     package mutating func grant(epoch: UInt32) { grantedEpoch = max(grantedEpoch, epoch) }
 
-    /// From now on the node's content is what the others are made equal to: it takes no earlier holder's writes any more.
+    /// From now on the node's content is what the others are made equal to: it takes no earlier primary's writes any more.
     /// One that has ended and does not know it may still send some.
     package mutating func prepare(_ view: SliceView) {
         precondition(isNext(view), "epoch \(view.row.epoch) is not this node's to prepare")
         ownEpoch = view.row.epoch
     }
 
-    /// A copy has exactly what this node has had since it began to prepare, and follows its stream.
-    package mutating func noteEqual(_ copy: NodeSlot, _ view: SliceView) {
-        if isNext(view), ownEpoch == view.row.epoch { equalCopies.insert(copy) }
+    /// A replica has exactly what this node has had since it began to prepare, and follows its stream.
+    package mutating func noteEqual(_ replica: NodeSlot, _ view: SliceView) {
+        if isNext(view), ownEpoch == view.row.epoch { equalReplicas.insert(replica) }
     }
 
-    /// Whether the node may answer clients, given a lease. After a hand over all copies are equal: the old holder had no
+    /// Whether the node may answer clients, given a lease. After a hand over all replicas are equal: the old primary had no
     /// write under way when it let go.
     package func mayBegin(_ view: SliceView) -> Bool {
         guard isNext(view), let own = view.own else { return false }
-        return isGranted(view) || view.row.copies.removing(own).isSubset(of: equalCopies)
+        return isGranted(view) || view.row.inSync.removing(own).isSubset(of: equalReplicas)
             || !view.rules.resyncsBeforeServing
     }
 
@@ -129,14 +129,14 @@ package struct SliceTenure: Hashable, Sendable {
 
     // MARK: Serving
 
-    /// Whom an answer waits for: every copy of the table, and one whose `add` may be recorded. Who is to be dropped
+    /// Whom an answer waits for: every replica in the table, and one whose `add` may be recorded. Who is to be dropped
     /// counts until that is applied.
-    package func awaitedCopies(_ view: SliceView) -> CopySet {
-        var result = view.row.copies
+    package func awaitedReplicas(_ view: SliceView) -> SlotSet {
+        var result = view.row.inSync
         if let own = view.own { result.remove(own) }
         if let proposal {
-            if proposal.kind == .add, view.rules.awaitsProposedReplica { result.insert(proposal.copy) }
-            if proposal.kind == .drop, !view.rules.awaitsRecordedDrop { result.remove(proposal.copy) }
+            if proposal.kind == .add, view.rules.awaitsProposedReplica { result.insert(proposal.replica) }
+            if proposal.kind == .drop, !view.rules.awaitsRecordedDrop { result.remove(proposal.replica) }
         }
         return result
     }
@@ -152,36 +152,36 @@ package struct SliceTenure: Hashable, Sendable {
     // MARK: Proposals
 
     /// Whether the node may propose this now. One thing at a time: the last must be decided.
-    package func mayPropose(_ kind: Proposal.Kind, _ copy: NodeSlot, _ view: SliceView) -> Bool {
+    package func mayPropose(_ kind: Proposal.Kind, _ replica: NodeSlot, _ view: SliceView) -> Bool {
         guard proposal == nil, let own = view.own else { return false }
         let serves = servingEpoch > 0
-        let hasCopy = view.row.copies.contains(copy)
+        let isInSync = view.row.inSync.contains(replica)
         switch kind {
-        case .drop: return (serves || isNext(view)) && hasCopy && copy != own
-        case .add: return serves && view.isHolder && !hasCopy
-        case .transfer: return serves && view.isHolder && hasCopy && copy != own
+        case .drop: return (serves || isNext(view)) && isInSync && replica != own
+        case .add: return serves && view.isPrimary && !isInSync
+        case .transfer: return serves && view.isPrimary && isInSync && replica != own
         case .settle: return view.isPrevious && releasedEpoch == view.row.epoch
         }
     }
 
     /// Notes a proposal. Until it is decided it may be sent again, as it was.
     package mutating func propose(_ proposal: Proposal, _ view: SliceView) {
-        precondition(mayPropose(proposal.kind, proposal.copy, view), "\(proposal.kind) is not to be proposed now")
+        precondition(mayPropose(proposal.kind, proposal.replica, view), "\(proposal.kind) is not to be proposed now")
         self.proposal = proposal
     }
 
     // MARK: Letting go
 
-    /// Whether the node may stop serving and say so to the next holder, once no write is under way. Not while a proposal
+    /// Whether the node may stop serving and say so to the next primary, once no write is under way. Not while a proposal
     /// is: a drop that is recorded then could bring the slice back to a node that has let go.
     package func mayRelease(_ view: SliceView) -> Bool {
-        guard servingEpoch > 0, view.isPrevious, !view.isHolder else { return false }
+        guard servingEpoch > 0, view.isPrevious, !view.isPrimary else { return false }
         return proposal == nil || !view.rules.decidesBeforeRelease
     }
 
     /// Stops serving.
     ///
-    /// - Returns: the epoch that the next holder is told is its own.
+    /// - Returns: the epoch that the next primary is told is its own.
     package mutating func release(_ view: SliceView) -> UInt32 {
         precondition(mayRelease(view), "epoch \(view.row.epoch) is not to be let go")
         servingEpoch = 0

@@ -1,7 +1,7 @@
 /// Some nodes of a slice in an order, without memory of its own: whoever looks at thousands of slices makes one for each.
 package struct SlotList: RandomAccessCollection, Sendable {
-    /// The copies that a slice can have, and as many that are to get one.
-    package static let countMax = 2 * CopySet.countMax
+    /// The replicas that a slice can have, and as many that are to get one.
+    package static let countMax = 2 * SlotSet.countMax
 
     private var slots = InlineArray<16, NodeSlot>(repeating: 0)
     package private(set) var endIndex = 0
@@ -15,7 +15,7 @@ package struct SlotList: RandomAccessCollection, Sendable {
     }
 
     /// One, and whoever else is in a set.
-    package init(first: NodeSlot, _ others: CopySet) {
+    package init(first: NodeSlot, _ others: SlotSet) {
         append(first)
         for slot in others where slot != first { append(slot) }
     }

@@ -94,7 +94,7 @@ extension ByteBuffer {
         append(change.sender)
         appendInteger(change.knownIndex)
         switch change.action {
-        case .drop(let copy), .add(let copy), .transfer(let copy): append(copy)
+        case .drop(let replica), .add(let replica), .transfer(let replica): append(replica)
         case .settle: break
         }
         append(change.slices)

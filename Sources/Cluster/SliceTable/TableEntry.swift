@@ -2,17 +2,17 @@ package import ClusterCore
 
 /// An entry of the log about slices and lives. What it does follows from the table and the entry alone.
 package enum TableEntry: Hashable, Sendable {
-    /// A life takes part from now on: it has a slot, by which holders name it before they add it. The earlier ones of its
+    /// A life takes part from now on: it has a slot, by which primaries name it before they add it. The earlier ones of its
     /// node are over; where the last one has not ended yet, nothing happens.
     case begin(Life)
     /// Who serves slices changes who has them.
     case change(SliceChange)
     /// The leader ends a life, or a life itself once it serves nothing: then `isOver`, and nobody waits for its lease.
-    /// Its slices go to the heirs, where these have a copy; elsewhere to any copy.
+    /// Its slices go to the heirs, where these have a replica; elsewhere to any replica.
     case end(Life, isOver: Bool, heirs: [SliceGift])
     /// The leader knows that the last lease of an ended life has run out.
     case over(Life)
-    /// Slices of which no copy is left, or that nobody had yet, begin with nothing.
+    /// Slices of which no replica is left, or that nobody had yet, begin with nothing.
     case startEmpty([SliceGift], knownIndex: UInt64)
     /// Another branch of the log was met, which is named by its mark; so many slices this one has. The first such entry
     /// counts, so that both sides compare the same numbers whenever they look.
@@ -22,21 +22,21 @@ package enum TableEntry: Hashable, Sendable {
     /// a life that had them is here.
     case comeBack(Life, emptied: [Range<Int>], lost: [SliceLoss])
     /// The next life of a node, which still has its items, goes on with the slices of which the one that ended had the
-    /// last copy.
+    /// last replica.
     case resume(Life, after: UInt64)
     /// Raises the cluster version or changes the cluster's settings. The version never falls, and the id never changes.
     /// Programs of cluster version 1 skip this entry, so it is proposed only when all members support it.
     case configure(ClusterProfile)
 }
 
-/// What the holder of slices wants, or the one before that has not let go.
+/// What the primary of slices wants, or the one before that has not let go.
 package struct SliceChange: Hashable, Sendable {
     package enum Action: Hashable, Sendable {
-        /// That copy is waited for no more.
+        /// That replica is waited for no more.
         case drop(Life)
         /// That life has everything and is waited for from now on.
         case add(Life)
-        /// That copy is to serve.
+        /// That replica is to serve.
         case transfer(to: Life)
         /// The sender has let go of what it transferred.
         case settle

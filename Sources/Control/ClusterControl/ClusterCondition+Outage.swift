@@ -33,12 +33,14 @@ extension ClusterCondition {
                 advice: isYoung ? nil : advice
             )
         }
-        if let awaitedSlices, hasLease ? unheld > 0 : quorumTrouble.map(Self.isSilence) ?? true {
+        if let awaitedSlices, hasLease ? withoutPrimary > 0 : quorumTrouble.map(Self.isSilence) ?? true {
             return awaiting(awaitedSlices)
         }
-        if isYoung, !hasLease || unheld > 0 { return Verdict(level: .changing, sentence: "the cluster is starting") }
+        if isYoung, !hasLease || withoutPrimary > 0 {
+            return Verdict(level: .changing, sentence: "the cluster is starting")
+        }
         if !hasLease { return withoutLease }
-        if unheld > 0 { return withoutPrimaries }
+        if withoutPrimary > 0 { return withoutPrimaries }
         if failsRequests {
             return Verdict(
                 level: .degraded,
@@ -158,7 +160,7 @@ extension ClusterCondition {
         let who = Self.list(names: awaited.names)
         let (sentence, outcome) =
             hasLease
-            ? ("\(Readable.count(unheld)) slices have no primary", "the slices start empty")
+            ? ("\(Readable.count(withoutPrimary)) slices have no primary", "the slices start empty")
             : ("no quorum", "this node continues alone, with an empty cache")
         return Verdict(
             level: isYoung ? .changing : hasLease ? .degraded : .down,
@@ -187,9 +189,9 @@ extension ClusterCondition {
             }
         return Verdict(
             level: .degraded,
-            sentence: "\(Readable.count(unheld)) slices have no primary\(duration)",
+            sentence: "\(Readable.count(withoutPrimary)) slices have no primary\(duration)",
             reason:
-                "\(cause): requests for \(max(1, Readable.percent(unheld, of: Slice.count))) % of the keys are waiting",
+                "\(cause): requests for \(max(1, Readable.percent(withoutPrimary, of: Slice.count))) % of the keys are waiting",
             advice: remedy
         )
     }

@@ -9,10 +9,10 @@ package struct MemberView: Sendable {
     package var number: PeerNumber
     package var isOwn: Bool
     package var wantedPrimaries: Int
-    package var wantedCopies: Int
+    package var desiredSlices: Int
     /// It is down since it was stopped on purpose, and the fill delay is not over.
     package var isExpectedBack = false
-    /// How often writes went on without its copy.
+    /// How often writes went on without its replica.
     package var lateCount: UInt64 = 0
 }
 
@@ -56,8 +56,8 @@ package struct ClusterSnapshot: Sendable {
     package var lifecycle: Lifecycle
     package var isReady: Bool
     package var notReadyBecause: [String]
-    /// Whether clients may be sent here: it is ready, or lacks only holders that every other node lacks too. A balancer that
-    /// took all nodes out for that would turn the loss of some keys into the loss of all.
+    /// Whether clients may be sent here: it is ready, or lacks only primaries that every other node lacks too. A
+    /// balancer that took all nodes out for that would turn the loss of some keys into the loss of all.
     package var takesClients: Bool
     package var outcomes: ControlPlane.Outcomes
     /// The brake on removals from the ring, while it is on.
@@ -77,11 +77,11 @@ package struct KeyPlacement: Sendable {
     package var hash: UInt64
     package var slice: Int
     package var epoch: UInt32
-    /// Names; the holder is nil while there is none.
-    package var holder: String?
+    /// Names; the primary is nil while there is none.
+    package var primary: String?
     package var successors: [String]
-    /// Copies that have every acknowledged write, the holder's own included.
+    /// Replicas that have every acknowledged write, the primary's own included.
     package var inSync: Int
-    /// Who is to have a copy by the ring, and has none that counts.
+    /// Who is to have a replica by the ring, and has none that counts.
     package var learners: [String]
 }

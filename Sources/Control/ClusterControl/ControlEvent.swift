@@ -14,7 +14,7 @@ package enum ControlEvent: Sendable {
     case leaseGained
     case leaseLost
     case ringChanged(hash: UInt64, members: Int)
-    /// A copy at that member was late: writes go on without.
+    /// A replica at that member was late: writes go on without.
     case late(name: String)
     /// This node had been given up, and begins again with what it has.
     case lifeEnded
@@ -43,7 +43,7 @@ package enum ControlEvent: Sendable {
     case drainBlocked(String)
     case drained
     case handingOver(slices: Int)
-    /// It stops although it still holds so many slices: nobody could take them in time.
+    /// It stops although it is still the primary of so many slices: nobody could take them in time.
     case leftBehind(slices: Int)
     case stalled(milliseconds: UInt64)
     /// The items of the previous process cannot be used.

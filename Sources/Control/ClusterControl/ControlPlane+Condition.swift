@@ -40,7 +40,7 @@ extension ControlPlane {
             member.differingGroups = differingGroups(index, record)
             member.hasGatewayTimeouts = peer.report.diagnostics?.hasGatewayTimeouts ?? false
             member.isStuckJoining =
-                record.lifecycle == .joining && !member.isStopping && peer.report.copies == 0
+                record.lifecycle == .joining && !member.isStopping && peer.report.storedSlices == 0
                 && now.instant.milliseconds(since: peers.changedAt) >= Self.joinMilliseconds
             if member.isLiving {
                 isThere[index] = true
@@ -55,17 +55,17 @@ extension ControlPlane {
             }
             condition.members.append(member)
         }
-        var known: Set<CopySet> = []
+        var known: Set<SlotSet> = []
         // A small cluster has only a few placements, and comparing with those is much faster than hashing.
-        var first: [CopySet] = []
+        var first: [SlotSet] = []
         for slice in 0..<Slice.count {
-            let copies = log.table[slice].copies
-            guard !first.contains(copies), known.insert(copies).inserted else { continue }
-            if first.count < 6 { first.append(copies) }
-            condition.placements.append(Set(copies.compactMap { places[$0] }))
+            let inSync = log.table[slice].inSync
+            guard !first.contains(inSync), known.insert(inSync).inserted else { continue }
+            if first.count < 6 { first.append(inSync) }
+            condition.placements.append(Set(inSync.compactMap { places[$0] }))
         }
         condition.placements.removeAll(where: \.isEmpty)
-        condition.unheld = publisher.holders.count { !isThere[Int($0.value)] }
+        condition.withoutPrimary = publisher.primaries.count { !isThere[Int($0.value)] }
         condition.unheldMilliseconds = now.instant.milliseconds(since: lostAt ?? now.instant)
         condition.failsRequests =
             gaveUpAt.map { now.instant.milliseconds(since: $0) < Self.failureMilliseconds } ?? false

@@ -51,8 +51,8 @@ extension ControlPlane {
                 seconds = Int(reported.savedSliceWaitSeconds)
             }
             guard seconds > 0 else { return nil }
-            for slice in 0..<Slice.count where log.table[slice].copies.isEmpty {
-                if let slot = log.table[slice].holder { nodes.insert(log.table.life(in: slot).node) }
+            for slice in 0..<Slice.count where log.table[slice].inSync.isEmpty {
+                if let slot = log.table[slice].primary { nodes.insert(log.table.life(in: slot).node) }
             }
         } else if seconds > 0, !isSafe {
             nodes = Set(log.appliedVoters.all)

@@ -100,7 +100,7 @@ extension ControlPlane {
         guard !peers[index].isGone, peers[index].supported ?? clusterVersion >= clusterVersion else { return }
         switch message {
         case .report(let report):
-            let isNews = peers[index].report.readsCopies != report.readsCopies
+            let isNews = peers[index].report.readsReplicas != report.readsReplicas
             peers.note(report, of: index)
             if configuration.newestVersion > .first { adopt(report.hold, &call) }
             drains.hear(report, from: peers[index].name)

@@ -61,7 +61,7 @@ extension ControlPlane {
             let number = result.members[place].number
             if let record = peers[number].record { result.members[place].record = record }
             if let ring = keys.ring {
-                result.members[place].hasKeyInUse = keys.keys(of: number)?.contains(ring.primary)
+                result.members[place].hasKeyInUse = keys.keys(of: number)?.contains(ring.active)
             }
         }
         requests.finishExamination(result)

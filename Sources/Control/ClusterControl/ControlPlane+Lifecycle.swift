@@ -56,7 +56,7 @@ extension ControlPlane {
         return [.reportStopping]
     }
 
-    /// Begins an orderly end: slices go to in-sync copies, and copies are made of those that have none.
+    /// Begins an orderly end: slices go to in-sync replicas, and replicas are made of those that have none.
     package mutating func stop(_ call: inout ControlCall) {
         let action = lifecycle.stop(
             now: call.now.instant,
@@ -76,24 +76,24 @@ extension ControlPlane {
     mutating func advanceLifecycle(_ call: inout ControlCall) {
         if !lifecycle.isStopping {
             if membership.ownRecord.lifecycle == .joining { advanceJoining(&call) }
-            if !lifecycle.hadReplicas { awaitCopies(call.now) }
+            if !lifecycle.hadReplicas { awaitReplicas(call.now) }
             if drains.isRunning { advanceDrain(&call) }
             guard lifecycle.isAnnouncing else { return }
         }
-        var held = 0
+        var primaryCount = 0
         var progress = NodeLifecycle.Progress(
             hasLifeEnded: log.table.hasEnded(peers.own.life),
             isLogWriting: log.isWriting
         )
         if lifecycle.isHandingOver, lifecycle.isDeparting {
-            held = log.table.heldCount(by: peers.own.life)
-            progress.isHandOverDone = (held == 0 && !log.hasVoteToPassOn) || !peers.isAnyoneLeft
-            progress.canOnlyForward = held == 0 && peers.isAnyoneLeft
+            primaryCount = log.table.primaryCount(by: peers.own.life)
+            progress.isHandOverDone = (primaryCount == 0 && !log.hasVoteToPassOn) || !peers.isAnyoneLeft
+            progress.canOnlyForward = primaryCount == 0 && peers.isAnyoneLeft
         } else if lifecycle.isHandingOver {
             progress.isHandOverDone = (log.leader != log.id || log.appliedVoters.all == [log.id]) && !log.isWriting
         }
         guard let action = lifecycle.advance(to: call.now.instant, progress) else { return }
-        if held > 0 { call.effects.append(.log(.leftBehind(slices: held))) }
+        if primaryCount > 0 { call.effects.append(.log(.leftBehind(slices: primaryCount))) }
         carryOut(action, &call)
     }
 
@@ -101,7 +101,7 @@ extension ControlPlane {
         switch action {
         case nil: break
         case .handOver:
-            call.effects.append(.log(.handingOver(slices: replication.summary.census.held)))
+            call.effects.append(.log(.handingOver(slices: replication.summary.census.primaries)))
             for index in peers.others where peers[index].isControlConnected && !peers[index].isGone {
                 call.turn.send(.stopping, to: PeerNumber(UInt32(index)))
             }
@@ -147,31 +147,32 @@ extension ControlPlane {
         else { return }
         for slice in 0..<Slice.count where ring.owners(of: slice).contains(Self.own) {
             let row = log.table[slice]
-            // One that nobody has is begun by somebody soon, or waits for its last copy.
-            guard row.copies.contains(own) || (row.copies.isEmpty && row.holder != nil) else { return }
+            // One that nobody has is begun by somebody soon, or waits for its last replica.
+            guard row.inSync.contains(own) || (row.inSync.isEmpty && row.primary != nil) else { return }
         }
         withMembership(&call) { $0.setLifecycle(.up, now: $1, effects: &$2) }
         call.effects.append(.log(.up))
     }
 
-    /// A node takes clients, and calls itself ready, once all slices are served and have their copies, and all voters are
+    /// A node takes clients, and calls itself ready, once all slices are served and have their replicas, and all voters are
     /// there: what is acknowledged in a cluster's first second would else be lost with one node, or nobody could serve it.
-    /// Later on, a missing copy is no reason to turn clients away.
+    /// Later on, a missing replica is no reason to turn clients away.
     ///
-    /// Who formed the cluster looks at all slices; who comes to it, at what it holds: others may be short of copies for
-    /// reasons that do not concern it. Owners that are away are not waited for, and nobody for longer than absent copies are
-    /// before they are made elsewhere.
-    private mutating func awaitCopies(_ now: Now) {
-        guard membership.ownRecord.lifecycle != .joining, leaseUntil > now.instant, !publisher.holders.contains(.none),
-            replication.summary.census.held == publisher.holders.count(where: { $0 == Self.own })
+    /// Who formed the cluster looks at all slices; who comes to it, at what it serves: others may be short of replicas for
+    /// reasons that do not concern it. Owners that are away are not waited for, and nobody for longer than absent
+    /// replicas are before they are made elsewhere.
+    private mutating func awaitReplicas(_ now: Now) {
+        guard membership.ownRecord.lifecycle != .joining, leaseUntil > now.instant,
+            !publisher.primaries.contains(.none),
+            replication.summary.census.primaries == publisher.primaries.count(where: { $0 == Self.own })
         else { return }
         if lifecycle.awaitReplicas(now: now.instant) < configuration.changeable.fillDelayMilliseconds {
             guard log.hasItsVoters, ring.isCurrent || !recovery.hasFormed else { return }
-            for slice in 0..<Slice.count where recovery.hasFormed || publisher.holders[slice] == Self.own {
-                let copies = log.table[slice].copies
+            for slice in 0..<Slice.count where recovery.hasFormed || publisher.primaries[slice] == Self.own {
+                let inSync = log.table[slice].inSync
                 for owner in ring.owners(of: slice)
-                where owner != publisher.holders[slice] && peers.isOwnerExpected(owner) {
-                    guard let slot = log.table.slot(of: peers[owner].life), copies.contains(slot) else {
+                where owner != publisher.primaries[slice] && peers.isOwnerExpected(owner) {
+                    guard let slot = log.table.slot(of: peers[owner].life), inSync.contains(slot) else {
                         return
                     }
                 }
@@ -186,18 +187,19 @@ extension ControlPlane {
             recovery.memory.members != nil || log.hasItsVoters
         else { return false }
         var checked = PeerNumber.none
-        for primary in publisher.holders where primary != checked || primary == .none {
+        for primary in publisher.primaries where primary != checked || primary == .none {
             guard let index = peers.index(ofOther: primary), peers.isReachable(index) else { return false }
             checked = primary
         }
         return true
     }
 
-    /// Whether clients may come: to a settled member with a lease, which had its copies, in a cluster whose slices are held.
+    /// Whether clients may come: to a settled member with a lease, which had its replicas, in a cluster whose slices
+    /// have primaries.
     private func mayOpen(now: Now) -> Bool {
         guard case .joined = membership.phase, leaseUntil > now.instant,
             membership.ownRecord.lifecycle != .joining, !membership.ownRecord.isWitness, lifecycle.hadReplicas
         else { return false }
-        return !publisher.holders.contains(.none)
+        return !publisher.primaries.contains(.none)
     }
 }

@@ -47,7 +47,7 @@ extension ControlPlane {
         }
     }
 
-    /// Goes on without the voters, with the slices that have a copy here or with those who come along, once the
+    /// Goes on without the voters, with the slices that have a replica here or with those who come along, once the
     /// shards have answered.
     func separate(_ call: inout ControlCall) { call.send(.ask(.doubtful, logNumber: localLog.number)) }
 
@@ -172,9 +172,9 @@ extension ControlPlane {
         for slice in slices {
             let row = table[slice]
             var primary = PeerNumber.none
-            if !row.copies.isEmpty, let slot = row.holder.map(Int.init) {
+            if !row.inSync.isEmpty, let slot = row.primary.map(Int.init) {
                 while numbers.count <= slot { numbers.append(nil) }
-                primary = numbers[slot] ?? number(in: row.holder)
+                primary = numbers[slot] ?? number(in: row.primary)
                 numbers[slot] = primary
             }
             publisher.setPrimary(primary, epoch: row.epoch, of: slice)

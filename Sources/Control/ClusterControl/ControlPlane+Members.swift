@@ -77,7 +77,7 @@ extension ControlPlane {
             slot: log.table.slot(of: peer.life),
             isReachable: isThere,
             isStopping: peer.isStopping,
-            readsCopies: peer.report.readsCopies
+            readsReplicas: peer.report.readsReplicas
         )
         call.send(.peer(status))
     }

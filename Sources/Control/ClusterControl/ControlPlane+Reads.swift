@@ -4,7 +4,7 @@ import ClusterLog
 import PeerProtocol
 import SliceTable
 
-// Reads at copies: requests and permits travel on the control lane, and the replication plane makes and takes them.
+// Reads at replicas: requests and permits travel on the control lane, and the replication plane makes and takes them.
 
 extension ControlPlane {
     func send(_ request: ReadRequest, to slot: NodeSlot, _ turn: inout Turn) {
@@ -24,7 +24,7 @@ extension ControlPlane {
     }
 
     func receive(_ permit: ReadPermit, from index: Int, _ call: inout ControlCall) {
-        guard permit.askedAt <= call.now.instant, let holder = log.table.slot(of: peers[index].life) else { return }
-        call.send(.readPermit(permit, from: holder))
+        guard permit.askedAt <= call.now.instant, let primary = log.table.slot(of: peers[index].life) else { return }
+        call.send(.readPermit(permit, from: primary))
     }
 }

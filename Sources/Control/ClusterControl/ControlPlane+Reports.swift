@@ -16,7 +16,7 @@ extension ControlPlane {
     /// Reports the end of a rebalance at once, because restarts and `status --wait` wait for it.
     mutating func reportIfSettled(_ turn: inout Turn) {
         let census = replication.summary.census
-        if peers.hasReportedUnsettled, census.settled == census.held { tellNews(&turn) }
+        if peers.hasReportedUnsettled, census.settled == census.primaries { tellNews(&turn) }
     }
 
     func tellReport(to index: Int, _ turn: inout Turn) {
@@ -28,8 +28,8 @@ extension ControlPlane {
     mutating func refreshReport() {
         let (summary, census) = (replication.summary, replication.summary.census)
         var report = NodeReport()
-        report.primaries = UInt32(census.held)
-        report.copies = UInt32(census.copies)
+        report.primaries = UInt32(census.primaries)
+        report.storedSlices = UInt32(census.storedSlices)
         report.settled = UInt32(census.settled)
         report.moving = UInt32(census.moving)
         report.short = UInt32(census.short)
@@ -44,7 +44,7 @@ extension ControlPlane {
             report.syncMilliseconds = UInt16(clamping: log.syncMilliseconds)
             report.diagnostics = diagnostics(now: clock.wall.instant)
         }
-        report.readsCopies = configuration.replication.reads == .nearest
+        report.readsReplicas = configuration.replication.reads == .nearest
         if let drain = drains.own {
             report.drainTotal = UInt32(drain.total)
             report.drainLeft = UInt32(drain.left)

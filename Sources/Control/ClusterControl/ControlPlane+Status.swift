@@ -15,16 +15,16 @@ extension ControlPlane {
         let hash = KeyHash.hash(key)
         let slice = Slice.index(of: hash)
         let row = log.table[slice]
-        let holder = publisher.holders[slice]
-        let others = row.copies.compactMap { peers.number(of: log.table.life(in: $0)) }.filter { $0 != holder }
+        let primary = publisher.primaries[slice]
+        let others = row.inSync.compactMap { peers.number(of: log.table.life(in: $0)) }.filter { $0 != primary }
         return KeyPlacement(
             hash: hash,
             slice: slice,
             epoch: row.epoch,
-            holder: holder == .none ? nil : peers[holder].name,
+            primary: primary == .none ? nil : peers[primary].name,
             successors: others.map { peers[$0].name },
-            inSync: row.copies.count,
-            learners: ring.owners(of: slice).filter { $0 != .none && $0 != holder && !others.contains($0) }
+            inSync: row.inSync.count,
+            learners: ring.owners(of: slice).filter { $0 != .none && $0 != primary && !others.contains($0) }
                 .map { peers[$0].name }
         )
     }
@@ -41,7 +41,7 @@ extension ControlPlane {
                 number: number,
                 isOwn: number == Self.own,
                 wantedPrimaries: share.primaries,
-                wantedCopies: share.copies,
+                desiredSlices: share.ownedSlices,
                 isExpectedBack: !record.isLiving && expectedMilliseconds(index, now.instant) != nil,
                 lateCount: peers[index].lateCount
             )
@@ -59,9 +59,9 @@ extension ControlPlane {
             totals.short += Int(member.report.short)
         }
         let away = peers.indices.map { peers.isAway($0) }
-        let unavailable = publisher.holders.count { away[Int($0.value)] }
+        let unavailable = publisher.primaries.count { away[Int($0.value)] }
         var reasons: [String] = []
-        let unheld = "\(unavailable) slices have no primary"
+        let withoutPrimary = "\(unavailable) slices have no primary"
         if case .seeking(let seeking) = membership.phase {
             reasons.append(Self.text(of: seeking))
         } else {
@@ -72,7 +72,7 @@ extension ControlPlane {
             case .up: break
             }
             if !hasQuorum(now: now.instant) { reasons.append("no serving lease: no quorum") }
-            if unavailable > 0 { reasons.append(unheld) }
+            if unavailable > 0 { reasons.append(withoutPrimary) }
             if reasons.isEmpty, !lifecycle.hadReplicas { reasons.append("replicas are resyncing") }
         }
         if lifecycle.isStopping || lifecycle.isAnnouncing {
@@ -109,7 +109,8 @@ extension ControlPlane {
             lifecycle: membership.ownRecord.lifecycle,
             isReady: reasons.isEmpty,
             notReadyBecause: reasons,
-            takesClients: reasons.isEmpty || isBetweenPrograms || (lifecycle.hadReplicas && reasons == [unheld]),
+            takesClients: reasons.isEmpty || isBetweenPrograms
+                || (lifecycle.hadReplicas && reasons == [withoutPrimary]),
             outcomes: outcomes,
             brake: ring.brake.engagement,
             brakeLeftMilliseconds: ring.brake.engagement?.until?.milliseconds(since: now.instant),

@@ -57,7 +57,7 @@ extension ControlPlane {
         }
         let (reports, digest) = (members.map { peers[$0.index].report }, CommonSettings.digest(of: own.text))
         let isFollowed = reports.allSatisfy { $0.diagnostics.map { $0.followedDigest == digest } ?? true }
-        let stored = reports.reduce(0) { $0 + Int($1.copies) }
+        let stored = reports.reduce(0) { $0 + Int($1.storedSlices) }
         return isFollowed && stored == Slice.count * min(replicas + 1, ring.members.count) ? nil : own
     }
 

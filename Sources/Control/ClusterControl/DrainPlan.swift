@@ -19,8 +19,8 @@ package struct DrainPlan: Sendable {
     /// Slices that change their owner in a second where they are empty: each is offered, learned and recorded.
     private static let slicesPerSecond = 4000
 
-    /// Copies of slices that others have to learn, and their bytes.
-    package var copies = 0
+    /// Replicas of slices that others have to learn, and their bytes.
+    package var resyncCount = 0
     package var bytes = 0
     package var seconds: Int
     package var takers: [Taker] = []
@@ -36,18 +36,18 @@ package struct DrainPlan: Sendable {
             replicas: replicas
         )
         let places = ring.members.compactMap { owner in others.firstIndex { $0.record.id == owner.id } }
-        let sliceBytes = Int(clamping: member.report.bytes) / max(1, Int(member.report.copies))
+        let sliceBytes = Int(clamping: member.report.bytes) / max(1, Int(member.report.storedSlices))
         for (index, place) in places.enumerated() {
             let (record, report) = (others[place].record, others[place].report)
-            let learned = max(0, ring.copies(of: index) - Int(report.copies))
+            let learned = max(0, ring.ownedSlices(of: index) - Int(report.storedSlices))
             let memory = Int(clamping: record.memoryBytes)
             let free = memory - Int(clamping: report.bytes) - learned * sliceBytes
             takers.append(Taker(name: record.name, freeBytes: free, memoryBytes: memory))
-            copies += learned
+            resyncCount += learned
         }
         takers.sort { $0.name < $1.name }
-        bytes = copies * sliceBytes
-        seconds = 1 + copies / Self.slicesPerSecond + bytes / Self.bytesPerSecond
+        bytes = resyncCount * sliceBytes
+        seconds = 1 + resyncCount / Self.slicesPerSecond + bytes / Self.bytesPerSecond
         var condition = Self.condition(of: others.map(\.record), snapshot)
         condition.replicas = replicas
         var known: Set<ArraySlice<UInt16>> = []

@@ -22,7 +22,7 @@ package struct KeptRoutes: Hashable, Sendable {
         for slice in 0..<table.sliceCount {
             let row = table[slice]
             var route = Route(primary: .max, epoch: row.epoch)
-            if !row.copies.isEmpty, let slot = row.holder {
+            if !row.inSync.isEmpty, let slot = row.primary {
                 route.primary = UInt16(slots.firstIndex(of: slot) ?? slots.count)
                 if Int(route.primary) == lives.count {
                     slots.append(slot)

@@ -84,9 +84,9 @@ struct KeyExchange: Sendable {
             if ring[id] == nil || lacking.isEmpty { return nil }
             return .keyNotInstalled(id, on: lacking)
         case .remove(let id, _):
-            let lacking = view.members.filter { $0.keys?.first != ring.primary }
-            if id == ring.primary || ring[id] == nil || lacking.isEmpty { return nil }
-            return .keyNotInUse(ring.primary, on: lacking)
+            let lacking = view.members.filter { $0.keys?.first != ring.active }
+            if id == ring.active || ring[id] == nil || lacking.isEmpty { return nil }
+            return .keyNotInUse(ring.active, on: lacking)
         }
     }
 

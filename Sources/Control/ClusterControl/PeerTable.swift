@@ -24,7 +24,7 @@ struct PeerTable: RandomAccessCollection, Sendable {
         var isReplicationConnected = false
         var report = NodeReport()
         var downSince: Instant?
-        /// When it was told last that a copy there is late.
+        /// When it was told last that a replica there is late.
         var lateAt: Instant?
         /// How often: once a second at most, and again for as long as it goes on.
         var lateCount: UInt64 = 0
@@ -82,7 +82,7 @@ struct PeerTable: RandomAccessCollection, Sendable {
         return peers[index].isGone || peers[index].downSince != nil || peers[index].record == nil
     }
 
-    /// Whether a member can have copies, as far as gossip tells.
+    /// Whether a member can have replicas, as far as gossip tells.
     func isOwnerExpected(_ owner: PeerNumber) -> Bool {
         guard let record = peers[Int(owner.value)].record, record.liveness == .alive, !record.isWitness else {
             return false

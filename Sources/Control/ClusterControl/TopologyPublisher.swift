@@ -10,8 +10,8 @@ struct TopologyPublisher: Sendable {
 
     /// The last one that was published.
     private(set) var topology: Topology
-    /// By the log, who holds each slice, and in which epoch.
-    private(set) var holders: [PeerNumber] = Array(repeating: .none, count: Slice.count)
+    /// By the log, who is the primary of each slice, and in which epoch.
+    private(set) var primaries: [PeerNumber] = Array(repeating: .none, count: Slice.count)
     private var epochs: [UInt32] = Array(repeating: 0, count: Slice.count)
     private var isOutdated = true
     /// The applied index of the `KeptRoutes` in use; nil once the primaries come from this process's log.
@@ -24,9 +24,9 @@ struct TopologyPublisher: Sendable {
             own: own,
             ringHash: 0,
             peers: [],
-            holders: holders,
+            primaries: primaries,
             epochs: epochs,
-            copies: 1,
+            ownerCount: 1,
             wanted: Array(repeating: .none, count: Slice.count),
             clusterVersion: version,
             replicas: replicas
@@ -38,7 +38,7 @@ struct TopologyPublisher: Sendable {
     /// Call `invalidate` after the last slice of a change.
     mutating func setPrimary(_ primary: PeerNumber, epoch: UInt32, of slice: Int) {
         epochs[slice] = epoch
-        holders[slice] = primary
+        primaries[slice] = primary
     }
 
     /// Something has changed that may wait for the end of the interval.
@@ -69,7 +69,7 @@ struct TopologyPublisher: Sendable {
                     name: record.name,
                     cluster: record.cluster,
                     zone: record.zone,
-                    readsReplicas: peers[index].report.readsCopies && !peers[index].isStopping
+                    readsReplicas: peers[index].report.readsReplicas && !peers[index].isStopping
                 )
             )
         }
@@ -83,9 +83,9 @@ struct TopologyPublisher: Sendable {
             own: topology.own,
             ringHash: ring.hash,
             peers: shown,
-            holders: holders,
+            primaries: primaries,
             epochs: epochs,
-            copies: ring.copies,
+            ownerCount: ring.ownerCount,
             wanted: ring.owners,
             clients: clients,
             clusterVersion: clusterVersion,

@@ -4,12 +4,12 @@ package import Membership
 // How the cluster stands, judged once: whatever shows it shows this.
 //
 // Two questions are behind it: are all requests served, and would they be after the next loss? The second one is answered by
-// where the copies lie, who votes, and what a side without a majority may do; the number of replicas alone tells neither.
+// where the replicas lie, who votes, and what a side without a majority may do; the number of replicas alone tells neither.
 // What somebody has planned is no reason to wake anybody: a drain, a restart, a cluster that has just been started.
 
 /// How bad it is.
 package enum HealthLevel: String, CaseIterable, Comparable, Hashable, Sendable {
-    /// Every slice is served and has all its copies.
+    /// Every slice is served and has all its replicas.
     case ok
     /// Planned movement only.
     case changing
@@ -80,10 +80,10 @@ package struct ClusterCondition: Hashable, Sendable {
     package var placements: [Set<Int>] = []
     /// Votes of which a majority is needed.
     package var votes: Int
-    /// Slices without a holder that lives, and for how long.
-    package var unheld = 0
+    /// Slices without a primary that lives, and for how long.
+    package var withoutPrimary = 0
     package var unheldMilliseconds: UInt64 = 0
-    /// Slices on their way, or with fewer copies than wanted.
+    /// Slices on their way, or with fewer replicas than wanted.
     package var unsettled = 0
     package var replicas = 1
     package var hasLease = true
@@ -118,7 +118,7 @@ package struct ClusterCondition: Hashable, Sendable {
     var absent: [Member] { members.filter { !$0.isLiving } }
 
     /// Slices whose keys this node's clients ask for in vain.
-    package var unserved: Int { hasLease || isEnding ? unheld : Slice.count }
+    package var unserved: Int { hasLease || isEnding ? withoutPrimary : Slice.count }
 
     /// Whether all is served, with all items, once these members are lost at the same time.
     func survives(loss lost: Set<Int>) -> Bool {
@@ -130,11 +130,11 @@ package struct ClusterCondition: Hashable, Sendable {
 
     /// So many members may be lost at the same time, whichever they are.
     package var survivableLosses: Int {
-        guard hasLease, unheld == 0 else { return 0 }
+        guard hasLease, withoutPrimary == 0 else { return 0 }
         let servers = living.count { !members[$0].isWitness } - 1
-        let copies = (placements.map(\.count).min() ?? 1) - 1
+        let spareReplicas = (placements.map(\.count).min() ?? 1) - 1
         let votesLeft = mayGoOnAlone ? .max : living.count { members[$0].isVoter } - votes / 2 - 1
-        return max(0, min(servers, copies, votesLeft))
+        return max(0, min(servers, spareReplicas, votesLeft))
     }
 
     /// The failure domains, where each living member names one and there are several.

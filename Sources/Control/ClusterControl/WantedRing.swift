@@ -15,7 +15,7 @@ struct WantedRing: Sendable {
     private var ring = Ring(members: [], replicas: 0)
     /// Of the ring's members, in their order.
     private(set) var numbers: [PeerNumber] = []
-    /// `copies` owners a slice, primary first; nobody where a member is missing.
+    /// `ownerCount` owners a slice, primary first; nobody where a member is missing.
     private(set) var owners: [PeerNumber] = Array(repeating: .none, count: Slice.count)
     private var pace: RingPace<[RingMember]>
     /// The ring as the log reads it; nil if it has to be made anew.
@@ -41,16 +41,16 @@ struct WantedRing: Sendable {
     /// Whether there ever was a member.
     var isMade: Bool { changes > 0 }
     /// How many owners a slice has.
-    var copies: Int { max(ring.copies, 1) }
+    var ownerCount: Int { max(ring.ownerCount, 1) }
     /// Changes of the members that became one with a later change.
     var coalesced: UInt64 { pace.coalesced }
 
-    func owners(of slice: Int) -> ArraySlice<PeerNumber> { owners[(slice * copies)..<((slice + 1) * copies)] }
+    func owners(of slice: Int) -> ArraySlice<PeerNumber> { owners[(slice * ownerCount)..<((slice + 1) * ownerCount)] }
 
     /// The same for the cluster log, which names lives.
     func wish(_ life: (PeerNumber) -> Life) -> SliceWish {
         if numbers.isEmpty || numbers.contains(.none) { return .none }
-        return SliceWish(owners: numbers.map(life), width: copies, places: ring.ownerTable)
+        return SliceWish(owners: numbers.map(life), width: ownerCount, places: ring.ownerTable)
     }
 
     /// `wish`, made anew only after a change of the ring or `invalidateWish`.
@@ -64,10 +64,10 @@ struct WantedRing: Sendable {
     /// A member has a new generation under the same number.
     mutating func invalidateWish() { cachedWish = nil }
 
-    /// How many slices a member should hold, and of how many it should have a copy, those included.
-    func share(of number: PeerNumber) -> (primaries: Int, copies: Int) {
+    /// How many slices a member should be the primary of, and of how many it should have a replica, those included.
+    func share(of number: PeerNumber) -> (primaries: Int, ownedSlices: Int) {
         guard let place = numbers.firstIndex(of: number) else { return (0, 0) }
-        return (ring.primaries(of: place), ring.copies(of: place))
+        return (ring.preferredPrimaries(of: place), ring.ownedSlices(of: place))
     }
 
     func contains(_ id: NodeID) -> Bool {

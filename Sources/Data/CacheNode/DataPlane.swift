@@ -66,7 +66,7 @@ package struct DataPlane: ~Copyable {
     /// Executes what was gathered, in that order; the sessions' outputs have the answers that are ready.
     package mutating func executeGathered(_ turn: inout Turn) { sessions.executeGathered(&router, &turn) }
 
-    /// Requests that wait for copies, other nodes or a holder.
+    /// Requests that wait for replicas, other nodes or a primary.
     package var requestCount: Int { router.pendingCount }
 
     /// Sessions that have new output, or input that can be taken again; the shell takes them after each turn.
@@ -227,7 +227,7 @@ package struct DataPlane: ~Copyable {
 
     package var topology: Topology { router.topology }
 
-    /// A new topology: whoever waits for a node that holds the slice no longer is sent on.
+    /// A new topology: whoever waits for a node that is no longer the primary is sent on.
     package mutating func adopt(_ topology: Topology, _ turn: inout Turn) {
         guard topology.version != router.topology.version else { return }
         executeGathered(&turn)
@@ -281,7 +281,7 @@ package struct DataPlane: ~Copyable {
         router.receive(response, from: peer, &sessions.responder, &turn)
     }
 
-    /// A write that waited for its copies is through, or lost.
+    /// A write that waited for its replicas is through, or lost.
     package mutating func complete(_ completion: Turn.Completion, _ turn: inout Turn) {
         router.complete(completion, &sessions.responder, &turn)
     }

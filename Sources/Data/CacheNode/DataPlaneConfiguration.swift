@@ -4,7 +4,7 @@ package import ClusterCore
 /// Bounds of a worker.
 package struct DataPlaneConfiguration: Sendable {
     package var itemBytesMax = 1024 * 1024
-    /// How long a request may wait for a holder before it is given up.
+    /// How long a request may wait for a primary before it is given up.
     package var requestMilliseconds: UInt64 = 5000
     /// The same for a read that changes nothing, which then is a miss.
     package var readMilliseconds: UInt64 = 5000

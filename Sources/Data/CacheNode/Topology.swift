@@ -1,9 +1,10 @@
 package import ClusterCore
 import PeerProtocol
 
-/// What the control plane publishes and every worker reads: who is there, who holds each slice, who should have it.
+/// What the control plane publishes and every worker reads: who is there, who is the primary of each slice, who should
+/// have it.
 ///
-/// Immutable: a change is a new value. Being outdated costs a hop, never a wrong answer, since the holder itself
+/// Immutable: a change is a new value. Being outdated costs a hop, never a wrong answer, since the primary itself
 /// checks every request.
 package final class Topology: Sendable {
     package struct Peer: Hashable, Sendable {
@@ -73,17 +74,17 @@ package final class Topology: Sendable {
     package let ringHash: UInt64
     /// Members that can be asked, own included, by number.
     package let peers: [Peer]
-    /// The holder of each slice; nobody where unknown.
-    package let holders: [PeerNumber]
+    /// The primary of each slice; nobody where unknown.
+    package let primaries: [PeerNumber]
     package let epochs: [UInt32]
     /// How many owners each slice should have.
-    package let copies: Int
-    /// The owners that each slice should have, `copies` a slice, primary first; nobody where a member is missing.
+    package let ownerCount: Int
+    /// The owners that each slice should have, `ownerCount` a slice, primary first; nobody where a member is missing.
     package let wanted: [PeerNumber]
     package let clients: Clients
     /// Links to programs that do not support it are refused.
     package let clusterVersion: ClusterVersion
-    /// The cluster's setting; `copies` is lower if there are too few nodes.
+    /// The cluster's setting; `ownerCount` is lower if there are too few nodes.
     package let replicas: Int
     /// Whether a replica might fail to respond in the primary's place, so that a write would wait until it is repeated. A
     /// member that stops may be gone by then. While this node joins, a replica may not know its generation yet.
@@ -96,9 +97,9 @@ package final class Topology: Sendable {
         own: PeerNumber,
         ringHash: UInt64,
         peers: [Peer],
-        holders: [PeerNumber],
+        primaries: [PeerNumber],
         epochs: [UInt32],
-        copies: Int,
+        ownerCount: Int,
         wanted: [PeerNumber],
         clients: Clients = Clients(),
         clusterVersion: ClusterVersion = .first,
@@ -110,9 +111,9 @@ package final class Topology: Sendable {
         self.own = own
         self.ringHash = ringHash
         self.peers = peers
-        self.holders = holders
+        self.primaries = primaries
         self.epochs = epochs
-        self.copies = copies
+        self.ownerCount = ownerCount
         self.wanted = wanted
         self.clients = clients
         self.clusterVersion = clusterVersion
@@ -140,6 +141,6 @@ package final class Topology: Sendable {
 
     /// The owners that the slice should have, primary first.
     package func wantedOwners(of slice: Int) -> ArraySlice<PeerNumber> {
-        wanted[(slice * copies)..<((slice + 1) * copies)]
+        wanted[(slice * ownerCount)..<((slice + 1) * ownerCount)]
     }
 }

@@ -92,7 +92,7 @@ extension Outcome {
         }
     }
 
-    /// The value as it goes to another node or waits for copies: none where the client did not ask for it, or has it.
+    /// The value as it goes to another node or waits for replicas: none where the client did not ask for it, or has it.
     func value(for frame: RequestFrame) -> ItemValue {
         if case .told(_, let facts) = self, facts.isKnown || frame.terms.options.contains(.omitsValue) {
             return ItemValue(UnsafeRawBufferPointer(start: nil, count: 0))

@@ -14,7 +14,7 @@ extension Administration {
         guard let place = await node.placement(of: key.stored) else { throw .unavailable("the node has stopped") }
         if reach == .cluster, !nodeSettings.isWitness { try check(tenant: key.tenant) }
         let own = nodeSettings.name
-        let inSync = (place.holder.map { [$0] } ?? []) + place.successors
+        let inSync = (place.primary.map { [$0] } ?? []) + place.successors
         let names = reach == .node ? [own] : inSync + place.learners.filter { !inSync.contains($0) }
         let reports: [String: KeyReport] = await others.ask("/v1/key?" + key.query, of: names.filter { $0 != own })
         let owners = names.map { name in
@@ -25,7 +25,7 @@ extension Administration {
                 item: name == own ? peek(key, at: place) : reports[name]?.owners.first?.item
             )
         }
-        return KeyReport(key, slice: place.slice, epoch: UInt64(place.epoch), holder: place.holder, owners: owners)
+        return KeyReport(key, slice: place.slice, epoch: UInt64(place.epoch), holder: place.primary, owners: owners)
     }
 
     /// What this node's store has, whether or not it may be served.
@@ -51,7 +51,7 @@ extension Administration {
         case .get(let key), .set(let key, _, _, _), .delete(let key):
             try await checkService(tenant: key.tenant)
             // A client is told of a miss then, which is safe; an operator wants the truth.
-            guard await node.placement(of: key.stored)?.holder != nil else {
+            guard await node.placement(of: key.stored)?.primary != nil else {
                 throw .unavailable("the key's slice has no primary: run 'henge status'")
             }
             return try await ItemClient(node: node, tenant: key.tenant).run(request)

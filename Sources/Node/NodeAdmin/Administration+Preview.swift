@@ -69,7 +69,7 @@ extension Administration {
             .init(
                 "moves",
                 """
-                \(Readable.count(plan.copies)) slices (primary or replica), \(Readable.bytes(plan.bytes)); then \
+                \(Readable.count(plan.resyncCount)) slices (primary or replica), \(Readable.bytes(plan.bytes)); then \
                 \(name) exits
                 """
             ),
@@ -117,9 +117,9 @@ extension Administration {
     private func previewFlush(tenant: String?, _ snapshot: ClusterSnapshot) async throws(AdministrationError) -> Preview
     {
         try await checkService(tenant: tenant)
-        // Each member counts its copies too.
+        // Each member counts its replicas too.
         let items = snapshot.members.filter(\.record.isLiving).map(\.report).reduce(0) {
-            $0 &+ $1.items &* UInt64($1.primaries) / UInt64(max(1, $1.copies))
+            $0 &+ $1.items &* UInt64($1.primaries) / UInt64(max(1, $1.storedSlices))
         }
         let all = "all items\(tenants.isEmpty ? "" : " of all tenants"), about \(Readable.count(Int(clamping: items)))"
         let lines: [Preview.Line] = [

@@ -158,7 +158,7 @@ package final class Administration: NodeAdministration {
                 hash: HexHash(found.hash),
                 slice: found.slice,
                 epoch: UInt64(found.epoch),
-                holder: found.holder,
+                holder: found.primary,
                 successors: found.successors,
                 inSync: found.inSync
             )
@@ -169,7 +169,7 @@ package final class Administration: NodeAdministration {
                 RingReport.Member(
                     name: $0.record.name,
                     primaries: RingReport.Share(now: Int($0.report.primaries), wanted: $0.wantedPrimaries),
-                    copies: RingReport.Share(now: Int($0.report.copies), wanted: $0.wantedCopies)
+                    copies: RingReport.Share(now: Int($0.report.storedSlices), wanted: $0.desiredSlices)
                 )
             },
             placement: placement

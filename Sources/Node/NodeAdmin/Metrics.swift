@@ -428,7 +428,7 @@ enum Metrics {
             "Slices on this node, by role. 'holder' counts primaries; 'copy' counts primaries and replicas."
         )
         page.sample("henge_slices_owned", [("role", "holder")], UInt64(own?.report.primaries ?? 0))
-        page.sample("henge_slices_owned", [("role", "copy")], UInt64(own?.report.copies ?? 0))
+        page.sample("henge_slices_owned", [("role", "copy")], UInt64(own?.report.storedSlices ?? 0))
         page.gauge(
             "henge_serving_lease",
             "1 while this node has the lease that it needs to serve requests, otherwise 0.",
@@ -488,7 +488,7 @@ enum Metrics {
         page.counter(
             "henge_copy_reads_total",
             "Reads that this node served from its own replicas (--reads nearest).",
-            counters.copyReads
+            counters.replicaReads
         )
         page.family(
             "henge_access_hints_total",

@@ -89,7 +89,7 @@ extension MemberStatus {
             zone: record.zone,
             weight: Double(record.weight) / 1000,
             primaries: Int(member.report.primaries),
-            copies: Int(member.report.copies),
+            copies: Int(member.report.storedSlices),
             items: Int(member.report.items),
             bytes: Int(member.report.bytes),
             memory: Int(record.memoryBytes),

@@ -30,7 +30,7 @@ package struct NodeFigures: Sendable {
     package var crossZoneBytes: UInt64
     /// A gateway's connections that nodes closed during the handshake.
     package var refusalsByNodes: UInt64
-    /// The longest that an answer has waited for copies.
+    /// The longest that an answer has waited for replicas.
     package var longestPauseNanoseconds: UInt64
     /// The resync data that the node may have requested at a time, and how often slow clients have reduced that.
     package var resyncWindowBytes: Int

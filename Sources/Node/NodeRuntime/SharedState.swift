@@ -197,7 +197,7 @@ package final class SharedState: Sendable {
     // MARK: - Keys
 
     /// The key that this node encrypts with; nil if the cluster has none.
-    package var activeKey: ClusterKey? { sealing.withLock { $0.ring?.primaryKey } }
+    package var activeKey: ClusterKey? { sealing.withLock { $0.ring?.activeKey } }
 
     /// One side of a new sealed connection; nil where the node has no key.
     func sealer(_ role: LinkSealer.Role) -> LinkSealer? {

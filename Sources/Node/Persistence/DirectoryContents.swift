@@ -81,7 +81,7 @@ package struct DirectoryContents {
         let fromSettings = configured.map { KeyRing($0) }
         guard let keyRing else { return fromSettings }
         let hasJoined = identity.memory.members != nil || !identity.peers.isEmpty
-        guard !hasJoined, keyRing == KeyRing(keyRing.primaryKey) else { return keyRing }
+        guard !hasJoined, keyRing == KeyRing(keyRing.activeKey) else { return keyRing }
         // A keyring that no start of this node has left may be the only key that it has.
         return fromSettings ?? (stored?.hasLog == true ? nil : keyRing)
     }

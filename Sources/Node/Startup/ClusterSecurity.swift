@@ -27,7 +27,7 @@ enum ClusterSecurity {
         if let stored = directory.keyRing, keyRing != stored {
             logger.notice(
                 "this node has never joined a cluster, so --cluster-key-file takes precedence over its keyring",
-                metadata: ["old-key": "\(stored.primary)", "file-key": "\(configured?.description ?? "none")"]
+                metadata: ["old-key": "\(stored.active)", "file-key": "\(configured?.description ?? "none")"]
             )
         } else if let keyRing, let configured, keyRing[configured.id] == nil {
             logger.warning(

@@ -53,7 +53,7 @@ public enum BinaryResponse {
     /// An error. What memcached has no status for says in its text what it is.
     public static func error(_ style: ReplyStyle, _ error: ErrorReply, to buffer: inout ByteBuffer) {
         switch error {
-        case .noHolder, .nodeLost, .abandoned, .busy, .flushFailed, .gatewayDenied:
+        case .noPrimary, .nodeLost, .abandoned, .busy, .flushFailed, .gatewayDenied:
             let line = UnsafeRawBufferPointer(start: error.line.utf8Start, count: error.line.utf8CodeUnitCount)
             let text = UnsafeRawBufferPointer(rebasing: line.dropFirst("SERVER_ERROR ".utf8.count).dropLast(2))
             front(style, status: error.binaryStatus, valueLength: text.count, to: &buffer)

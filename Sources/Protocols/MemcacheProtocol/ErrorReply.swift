@@ -88,12 +88,12 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
     /// The opaque token of a meta request has over 32 bytes.
     case opaqueTooLong
     /// Nobody served the key for as long as a request waits.
-    case noHolder
+    case noPrimary
     /// The node that was asked is gone: nobody knows what it did.
     case nodeLost
     /// The client closed its side of the connection while the write was overdue.
     case abandoned
-    /// Too many writes wait for copies.
+    /// Too many writes wait for replicas.
     case busy
     /// Not every slice could be flushed.
     case flushFailed
@@ -164,7 +164,7 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
         // Worded unlike memcached's, which clients match.
         case .flushDelayNotAllowed: "CLIENT_ERROR flush_all takes no delay where several share the cache\r\n"
         case .certificatesKept: "SERVER_ERROR the certificate stays as it was; the log says why\r\n"
-        case .noHolder: "SERVER_ERROR no node holds this key now; try again\r\n"
+        case .noPrimary: "SERVER_ERROR no node holds this key now; try again\r\n"
         case .nodeLost: "SERVER_ERROR a node was lost; the command may have taken effect\r\n"
         case .abandoned: "SERVER_ERROR write was overdue when the client closed; the key may have been deleted\r\n"
         case .gatewayDenied: "SERVER_ERROR the gateway's key does not allow this; check the nodes' gateways file\r\n"
@@ -183,7 +183,7 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
         case .flushNotAllowed, .unauthenticated, .authenticationFailure, .loginTooLong, .gatewayDenied:
             .authenticationFailed
         case .outOfMemoryStoring, .outOfMemoryIncrementing, .crawlerBusy, .crawlerLocked, .tooManyConnections,
-            .noHolder, .nodeLost, .abandoned, .busy, .flushFailed, .listingFailed, .certificatesKept, .tooManyWatchers:
+            .noPrimary, .nodeLost, .abandoned, .busy, .flushFailed, .listingFailed, .certificatesKept, .tooManyWatchers:
             .outOfMemory
         case .badCommandLine, .badDataChunk, .invalidDelta, .invalidExptime, .shutdownNotEnabled, .invalidShutdownMode,
             .memoryLimitTooSmall, .memoryLimitInBytes, .memoryLimitOutOfBounds, .watchNotAllowed, .statsDetailUsage,

@@ -1,9 +1,9 @@
 package import ClusterCore
 
-/// Hashes of keys that were read at their holder, told to a node that has copies of their slices: access hints.
+/// Hashes of keys that were read at their primary, told to a node that has replicas of their slices: access hints.
 ///
-/// A copy sees writes only; told of the reads, it evicts what the holder evicts. One-way: nothing answers a hint and
-/// nothing waits for one, so a lost one costs nothing but a little of the copy's judgement.
+/// A replica sees writes only; told of the reads, it evicts what the primary evicts. One-way: nothing answers a hint and
+/// nothing waits for one, so a lost one costs nothing but a little of the replica's judgement.
 package struct AccessesFrame {
     /// Hashes in one frame, at most: 8 KiB, so that nothing behind it on the connection waits long.
     package static let countMax = 1024

@@ -19,7 +19,8 @@ package enum ControlMessage: Hashable, Sendable {
     /// an examination.
     case examine(number: UInt64, round: UInt8)
     case examined(ExaminationReply)
-    /// Asks the holder of slices that the sender has copies of to let it answer reads, and tells how far it knows the log.
+    /// Asks the primary of slices that the sender has replicas of to let it answer reads, and tells how far it knows
+    /// the log.
     case readRequest(ReadRequest)
     case readPermit(ReadPermit)
     /// What somebody asks of the receiver's admin port by way of the sender: path and query of a GET. Nodes of protocol version
@@ -43,7 +44,7 @@ package struct PeerAnswer: Hashable, Sendable {
     }
 }
 
-/// A copy's request to answer reads for a while.
+/// A replica's request to answer reads for a while.
 package struct ReadRequest: Hashable, Sendable {
     /// The sender's clock, from which on the permit lasts; nil where it wants none, and only tells how far it knows the log.
     package var askedAt: Instant?
@@ -69,13 +70,13 @@ package struct ReadRequest: Hashable, Sendable {
     }
 }
 
-/// A holder's word that a copy may answer reads in its place.
+/// A primary's word that a replica may answer reads in its place.
 package struct ReadPermit: Hashable, Sendable {
-    /// As the copy said it.
+    /// As the replica said it.
     package var askedAt: Instant
-    /// All copies have what the holder wrote with an earlier version.
+    /// All replicas have what the primary wrote with an earlier version.
     package var settledVersion: UInt64
-    /// The holder's wall clock, in milliseconds since 1970: what had expired there was seen to.
+    /// The primary's wall clock, in milliseconds since 1970: what had expired there was seen to.
     package var unixMilliseconds: UInt64
 
     package init(askedAt: Instant, settledVersion: UInt64, unixMilliseconds: UInt64) {
@@ -98,7 +99,7 @@ package struct ReadPermit: Hashable, Sendable {
 /// What an operator can ask of one node.
 package enum NodeOrder: UInt8, Hashable, Sendable {
     case drain = 1
-    /// Also where too few nodes remain for all copies.
+    /// Also where too few nodes remain for all replicas.
     case drainByForce = 2
     case undrain = 3
     /// Removals from the ring wait no longer.
@@ -163,10 +164,10 @@ extension String {
 
 /// What a node tells the others about itself, so that any of them can answer an operator.
 package struct NodeReport: Hashable, Sendable {
-    /// Slices that it holds, and slices of which it has an in-sync copy, held ones included.
+    /// Slices that it is the primary of, and slices of which it has an in-sync replica, those included.
     package var primaries: UInt32 = 0
-    package var copies: UInt32 = 0
-    /// Of the slices that it holds: as the ring wants them, on their way there, short of copies.
+    package var storedSlices: UInt32 = 0
+    /// Of the slices that it is the primary of: as the ring wants them, on their way there, short of replicas.
     package var settled: UInt32 = 0
     package var moving: UInt32 = 0
     package var short: UInt32 = 0
@@ -178,8 +179,8 @@ package struct NodeReport: Hashable, Sendable {
     package var sentBytes: UInt64 = 0
     /// The node's disk does not keep the cluster log any more.
     package var hasDiskFailed = false
-    /// It may answer reads from its copies. Of a node that has said nothing yet that is assumed.
-    package var readsCopies = true
+    /// It may answer reads from its replicas. Of a node that has said nothing yet that is assumed.
+    package var readsReplicas = true
     /// Why a drain does not go on; empty where it does.
     package var blocked = ""
     /// Its last drain; nil where it has had none, and from earlier programs.
@@ -203,9 +204,11 @@ package struct NodeReport: Hashable, Sendable {
     package init() {}
 
     func appendFields(to buffer: inout ByteBuffer) {
-        for count in [primaries, copies, settled, moving, short, drainTotal, drainLeft] { buffer.appendInteger(count) }
+        for count in [primaries, storedSlices, settled, moving, short, drainTotal, drainLeft] {
+            buffer.appendInteger(count)
+        }
         for count in [items, bytes, sentBytes] { buffer.appendInteger(count) }
-        buffer.append((hasDiskFailed ? 1 : 0) | (readsCopies ? 2 : 0))
+        buffer.append((hasDiskFailed ? 1 : 0) | (readsReplicas ? 2 : 0))
         buffer.append(drain == nil ? 0 : 1)
         drain?.appendFields(to: &buffer)
         buffer.append(settings == nil ? 0 : settingsLayout.rawValue)
@@ -224,7 +227,7 @@ package struct NodeReport: Hashable, Sendable {
 
     init(_ fields: inout ByteReader, text: inout ByteReader) throws(MalformedBytes) {
         primaries = try fields.integer()
-        copies = try fields.integer()
+        storedSlices = try fields.integer()
         settled = try fields.integer()
         moving = try fields.integer()
         short = try fields.integer()
@@ -236,7 +239,7 @@ package struct NodeReport: Hashable, Sendable {
         let flags = try fields.integer(UInt8.self)
         guard flags < 4 else { throw MalformedBytes() }
         hasDiskFailed = flags & 1 != 0
-        readsCopies = flags & 2 != 0
+        readsReplicas = flags & 2 != 0
         if fields.remaining > 0, try fields.integer(UInt8.self) != 0 { drain = try DrainStamp(&fields) }
         if fields.remaining > 0, case let code = try fields.integer(UInt8.self), code != 0 {
             guard let layout = ClusterSettings.Layout(rawValue: code) else { throw MalformedBytes() }

@@ -1,7 +1,7 @@
 public import ClusterCore
 package import SliceTable
 
-/// An item as it travels: everything that a copy must know of it.
+/// An item as it travels: everything that a replica must know of it.
 public struct WireItem {
     public var version: UInt64
     /// The CAS unique: any number, since clients may choose it; mostly the version of the last change of the value.
@@ -71,7 +71,7 @@ public struct WireItem {
     }
 }
 
-/// What became of a write, or of a read that named a winner, that another node had asked for: whoever holds the slice when it
+/// What became of a write, or of a read that named a winner, that another node had asked for: whoever is the primary when it
 /// is asked for again must know.
 public struct CarriedOut: Hashable, Sendable {
     /// See `RequestFrame`; not 0.
@@ -110,7 +110,7 @@ public struct CarriedOut: Hashable, Sendable {
     }
 }
 
-/// Who waits for a write that a copy may answer in the holder's place.
+/// Who waits for a write that a replica may answer in the primary's place.
 package struct Asker: Hashable, Sendable {
     /// Where the cluster log's table has the node that asked.
     package var slot: NodeSlot
@@ -147,15 +147,15 @@ package struct Asker: Hashable, Sendable {
         slot = try reader.integer()
         tag = try reader.integer()
         id = try reader.integer()
-        // No copy answers a flush.
+        // No replica answers a flush.
         guard slot < .max, id & RequestFrame.flushBit == 0 else { throw MalformedBytes() }
     }
 }
 
-/// One step of a slice's stream from its holder to one copy.
+/// One step of a slice's stream from its primary to one replica.
 ///
-/// A stream is numbered from 1 without gaps, for each slice and each copy; entries travel over several connections and
-/// are applied in the order of their numbers. So a copy's content is a function of a prefix of its stream, whatever
+/// A stream is numbered from 1 without gaps, for each slice and each replica; entries travel over several connections and
+/// are applied in the order of their numbers. So a replica's content is a function of a prefix of its stream, whatever
 /// was lost, delayed or evicted in between.
 package struct EntryFrame {
     package enum Kind: UInt8, Sendable {
@@ -167,20 +167,20 @@ package struct EntryFrame {
         case flush = 3
         /// A flush that comes due later.
         case flushAt = 4
-        /// A part of the holder's content: items, and hashes of items that the copy has already.
+        /// A part of the primary's content: items, and hashes of items that the replica has already.
         case snapshot = 5
-        /// The end of the content: what the copy holds beyond it is dropped.
+        /// The end of the content: what the replica holds beyond it is dropped.
         case snapshotEnd = 6
-        /// The last entry of the stream: its sender has let go of the slice to the copy, in an epoch. From cluster
+        /// The last entry of the stream: its sender has let go of the slice to the replica, in an epoch. From cluster
         /// version 3 on it ends with the slice's recent writes.
         case handOver = 8
-        /// The log has dropped the copy, with an entry.
+        /// The log has dropped the replica, with an entry.
         case dismiss = 9
         /// A write that left an item its value: the version before it, then the item without value.
         case altered = 10
         /// What one tenant had at a version is gone: the version, then the tenant's number.
         case flushTenant = 12
-        /// Nothing. Somebody waits to hear what the copy has.
+        /// Nothing. Somebody waits to hear what the replica has.
         case inquiry = 11
         /// The reply to a `pull`: a `ResyncPart`. From cluster version 2 on.
         case part = 13
@@ -189,11 +189,11 @@ package struct EntryFrame {
     package var slice: Int
     package var stream: UInt64
     package var sequence: UInt64
-    /// What the holder had before this entry.
+    /// What the primary had before this entry.
     package var mark: SliceMark
     /// Of a write that another node had asked for.
     package var request: CarriedOut?
-    /// Whom the copy answers as soon as it has the write.
+    /// Whom the replica answers as soon as it has the write.
     package var asker: Asker?
     package var kind: Kind
     /// The primary is adding a replica, which may lack this entry when the log adds it. From cluster version 2 on.
@@ -253,12 +253,12 @@ package struct EntryFrame {
     }
 }
 
-/// What a copy has applied: every entry of a stream up to `sequence`.
+/// What a replica has applied: every entry of a stream up to `sequence`.
 public struct AcknowledgementFrame {
     public var slice: Int
     public var stream: UInt64
     public var sequence: UInt64
-    /// It has all of the holder's writes up to here; nil while it lacks what was there before the stream.
+    /// It has all of the primary's writes up to here; nil while it lacks what was there before the stream.
     public var position: UInt64?
 
     @inlinable

@@ -1,6 +1,6 @@
 package import ClusterCore
 
-/// A slice and one of its epochs. An epoch rises with each change of holder.
+/// A slice and one of its epochs. An epoch rises with each change of primary.
 package struct SliceEpoch: Hashable, Sendable {
     package var slice: Int
     package var epoch: UInt32

@@ -10,9 +10,9 @@ public import ClusterCore
 // protocol that its sender speaks: two nodes understand each other where they have one in common, the later one if there are
 // several.
 //
-// Four families share the connections: requests and responses (a coordinator and a holder), streams of slices with their
-// offers, entries and acknowledgements (a holder and its copies, in order), control (the cluster log, reports, orders), and
-// access hints (a holder to its copies, and back, which may be lost).
+// Four families share the connections: requests and responses (a coordinator and a primary), streams of slices with their
+// offers, entries and acknowledgements (a primary and its replicas, in order), control (the cluster log, reports,
+// orders), and access hints (a primary to its replicas, and back, which may be lost).
 //
 // What every forwarded request passes is public and inlinable: of a `package` type, even comparing two cases is a call through
 // a witness table in another module.

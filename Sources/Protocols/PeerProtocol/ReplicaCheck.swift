@@ -39,7 +39,7 @@ package struct ReplicaCheck: Hashable, Sendable {
         round = try reader.integer()
         revision = try reader.integer()
         let count = Int(try reader.integer(UInt8.self))
-        guard count <= CopySet.countMax else { throw MalformedBytes() }
+        guard count <= SlotSet.countMax else { throw MalformedBytes() }
         for _ in 0..<count { versions.append(Version(slot: try reader.integer(), version: try reader.integer())) }
     }
 }

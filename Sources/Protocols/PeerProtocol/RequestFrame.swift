@@ -1,10 +1,10 @@
 public import ClusterCore
 
-/// A request that one node forwards to another: a coordinator to the slice's holder.
+/// A request that one node forwards to another: a coordinator to the slice's primary.
 ///
-/// `exptime` travels as the client gave it, so that the holder's clock alone turns it into a moment.
+/// `exptime` travels as the client gave it, so that the primary's clock alone turns it into a moment.
 public struct RequestFrame {
-    /// What the holder shall do. The values of stores and reads are those of the store's operations.
+    /// What the primary shall do. The values of stores and reads are those of the store's operations.
     public enum Verb: UInt8, Sendable, CaseIterable {
         case get = 1
         case getAndTouch = 2
@@ -33,12 +33,12 @@ public struct RequestFrame {
 
     /// The coordinator's number for it, echoed in the response.
     public var id: UInt64
-    /// Which of the coordinator's workers asks, counted from 1, where a copy may answer it in the holder's place; 0: only
-    /// the holder may.
+    /// Which of the coordinator's workers asks, counted from 1, where a replica may answer it in the primary's place;
+    /// 0: only the primary may.
     public var answerableTo: UInt8 = 0
     /// The epoch of the slice that the coordinator knows.
     public var epoch: UInt32
-    /// Names a request that holders must know again, in all nodes and however often it is asked for; 0: none needs to.
+    /// Names a request that primaries must know again, in all nodes and however often it is asked for; 0: none needs to.
     public var ticket: UInt64 = 0
     /// Where it may have been carried out already, how long ago it was asked for the first time, in milliseconds; else 0.
     public var ageMilliseconds: UInt32 = 0
@@ -96,11 +96,11 @@ public struct RequestFrame {
         }
     }
 
-    /// Whether a holder must know it again: it takes effect once, or who asks may have won, and must hear so.
+    /// Whether a primary must know it again: it takes effect once, or who asks may have won, and must hear so.
     @inlinable
     public var isRemembered: Bool { isCarriedOutOnce || verb == .metaGet }
 
-    /// Whether it changes nothing that a client could tell, but for a win; without a holder it is a miss.
+    /// Whether it changes nothing that a client could tell, but for a win; without a primary it is a miss.
     @inlinable
     public var isRead: Bool {
         switch verb {
@@ -237,7 +237,7 @@ public struct RequestFrame {
     }
 }
 
-/// What a holder answers.
+/// What a primary answers.
 public enum ReplyStatus: UInt8, Sendable {
     case hit = 1
     case miss = 2
@@ -253,14 +253,14 @@ public enum ReplyStatus: UInt8, Sendable {
     case outOfMemory = 12
     /// A command that concerns no single key is carried out.
     case done = 13
-    /// The asked node does not hold the slice; `number` is the epoch that it knows, the value names the holder (an id
+    /// The asked node is not the primary; `number` is the epoch that it knows, the value names the primary (an id
     /// and a generation), or is empty.
-    case notHolder = 14
-    /// The holder lost the slice, or its lease, before it could answer: whether the request took effect is unknown.
+    case notPrimary = 14
+    /// The primary lost the slice, or its lease, before it could answer: whether the request took effect is unknown.
     case unknown = 15
-    /// A bound of the holder was reached; nothing took effect.
+    /// A bound of the primary was reached; nothing took effect.
     case busy = 16
-    /// The request may have been carried out, so long ago that no holder knows.
+    /// The request may have been carried out, so long ago that no primary knows.
     case forgotten = 17
     /// The value exceeds the request's allowance while the link has a backlog; `number` is its length. Nothing took effect.
     case deferred = 18
@@ -275,7 +275,7 @@ public enum ReplyStatus: UInt8, Sendable {
     case superseded = 22
 }
 
-/// What a holder answers, but for the value: the same between nodes, while copies are waited for, and for the client.
+/// What a primary answers, but for the value: the same between nodes, while replicas are waited for, and for the client.
 public struct ReplyHead: Sendable {
     public var status: ReplyStatus
     /// The counter's number, the length of what was stored, or an epoch, by `status`.

@@ -1,7 +1,7 @@
 package import ClusterCore
 package import SliceTable
 
-/// A key's hash and version: what a returning copy has, so that only differences travel.
+/// A key's hash and version: what a returning replica has, so that only differences travel.
 package struct InventoryEntry: Hashable, Sendable {
     package var hash: UInt64
     package var version: UInt64

@@ -53,7 +53,7 @@ package struct TopologyUpdate: Hashable, Sendable {
         }
     }
 
-    private static let copiesMax = 8
+    private static let ownerCountMax = 8
 
     /// 0 if the sender has no lease, so that its topology may be outdated. The update is empty then.
     package var version: UInt64 = 0
@@ -61,12 +61,12 @@ package struct TopologyUpdate: Hashable, Sendable {
     package var clusterMilliseconds: UInt64 = 0
     package var clusterVersion = ClusterVersion.first
     /// How many owners each slice should have.
-    package var copies = 1
+    package var ownerCount = 1
     /// All of them; none if the version is the known one.
     package var nodes: [Node] = []
     /// The slices that have changed, in order.
     package var routes: [Route] = []
-    /// The desired owners of those slices, `copies` for each.
+    /// The desired owners of those slices, `ownerCount` for each.
     package var owners: [PeerNumber] = []
 
     package init() {}
@@ -76,7 +76,7 @@ package struct TopologyUpdate: Hashable, Sendable {
         buffer.appendInteger(version)
         buffer.appendInteger(clusterMilliseconds)
         buffer.appendInteger(clusterVersion.number)
-        buffer.append(UInt8(copies))
+        buffer.append(UInt8(ownerCount))
         buffer.appendInteger(UInt16(nodes.count))
         Frame.endFields(start, in: &buffer)
         for node in nodes {
@@ -91,7 +91,7 @@ package struct TopologyUpdate: Hashable, Sendable {
             next = route.slice + 1
             buffer.appendVarint(route.primary.value)
             buffer.appendVarint(route.epoch)
-            for place in index * copies..<(index + 1) * copies { buffer.appendVarint(owners[place].value) }
+            for place in index * ownerCount..<(index + 1) * ownerCount { buffer.appendVarint(owners[place].value) }
         }
         Frame.end(start, in: &buffer)
     }
@@ -102,8 +102,8 @@ package struct TopologyUpdate: Hashable, Sendable {
         version = try fields.integer()
         clusterMilliseconds = try fields.version()
         clusterVersion = ClusterVersion(try fields.integer())
-        copies = Int(try fields.integer(UInt8.self))
-        guard (1...Self.copiesMax).contains(copies) else { throw MalformedBytes() }
+        ownerCount = Int(try fields.integer(UInt8.self))
+        guard (1...Self.ownerCountMax).contains(ownerCount) else { throw MalformedBytes() }
         for _ in 0..<(try fields.integer(UInt16.self)) {
             let (number, life, name) = (PeerNumber(try reader.varint()), try reader.life(), try reader.shortText())
             guard let cluster = Endpoint(try reader.shortText()) else { throw MalformedBytes() }
@@ -116,7 +116,7 @@ package struct TopologyUpdate: Hashable, Sendable {
             let slice = (routes.last.map { $0.slice + 1 } ?? 0) + Int(try reader.varint())
             guard slice < Slice.count else { throw MalformedBytes() }
             routes.append(Route(slice: slice, primary: PeerNumber(try reader.varint()), epoch: try reader.varint()))
-            for _ in 0..<copies { owners.append(PeerNumber(try reader.varint())) }
+            for _ in 0..<ownerCount { owners.append(PeerNumber(try reader.varint())) }
         }
     }
 }

@@ -67,8 +67,8 @@ package struct GossipSealer: Sendable {
         let peer: GossipDatagram.Origin
         /// It has a session with this start too, and so needs no long headers.
         var knowsUs: Bool
-        /// It seals with this node's primary key, or is about to.
-        var hasPrimary = true
+        /// It seals with this node's active key, or is about to.
+        var hasActiveKey = true
         /// The key under which it said hello.
         var introducedWith: ClusterKeyID
         var sent: UInt64 = 0
@@ -131,13 +131,13 @@ package struct GossipSealer: Sendable {
 
     /// Seals with the keys of another ring from now on.
     package mutating func adopt(_ ring: KeyRing) {
-        let isRotated = ring.primary != self.ring.primary
+        let isRotated = ring.active != self.ring.active
         self.ring = ring
         helloKeys.removeAll { ring[$0.id] == nil }
         for startBits in order {
             sessions[startBits]?.incoming.removeAll { ring[$0.id] == nil }
             // A key is used once all that live have it; who was away says hello under an older one.
-            if isRotated { sessions[startBits]?.hasPrimary = true }
+            if isRotated { sessions[startBits]?.hasActiveKey = true }
         }
     }
 
@@ -180,7 +180,7 @@ package struct GossipSealer: Sendable {
     private mutating func sealed(_ body: [UInt8], _ flags: Flags, to startBits: UInt64) -> [UInt8] {
         guard var session = sessions[startBits] else { preconditionFailure("no session with that start") }
         let keyID =
-            session.hasPrimary || ring[session.introducedWith] == nil ? ring.primary : session.introducedWith
+            session.hasActiveKey || ring[session.introducedWith] == nil ? ring.active : session.introducedWith
         let key: DerivedKey
         if let known = session.outgoing, known.id == keyID {
             key = known
@@ -365,7 +365,7 @@ package struct GossipSealer: Sendable {
         sessions[header.sender]?.knowsUs = true
         sessions[header.sender]?.window.note(header.counter)
         if known == nil { sessions[header.sender]?.incoming.append(key) }
-        if keyID == ring.primary { sessions[header.sender]?.hasPrimary = true }
+        if keyID == ring.active { sessions[header.sender]?.hasActiveKey = true }
         map(endpoint, to: header.sender)
         return .datagram(datagram)
     }
@@ -399,7 +399,7 @@ package struct GossipSealer: Sendable {
         if sessions[header.sender] != nil {
             sessions[header.sender]?.lastHello = header.counter
             sessions[header.sender]?.introducedWith = keyID
-            if keyID != ring.primary { sessions[header.sender]?.hasPrimary = false }
+            if keyID != ring.active { sessions[header.sender]?.hasActiveKey = false }
             let packet = sealed(body.array(), .reply, to: header.sender)
             packets.append(GossipPacket(bytes: packet, endpoint: endpoint))
         } else {
@@ -431,7 +431,7 @@ package struct GossipSealer: Sendable {
         }
         if sessions[header.sender] == nil {
             begin(with: header, origin, introducedWith: keyID, knowsUs: false)
-            if keyID != ring.primary { sessions[header.sender]?.hasPrimary = false }
+            if keyID != ring.active { sessions[header.sender]?.hasActiveKey = false }
         }
         sessions[header.sender]?.window.note(header.counter)
         map(asked, to: header.sender)

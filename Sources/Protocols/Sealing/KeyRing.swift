@@ -21,9 +21,9 @@ package struct KeyRing: Hashable, Sendable {
     /// By id. Never empty, at most `keysMax`.
     package private(set) var keys: [ClusterKey]
     /// The key that seals. It is one of `keys`.
-    package private(set) var primary: ClusterKeyID
-    /// When the primary was chosen, in steps of this ring.
-    private(set) var primaryStamp: UInt64
+    package private(set) var active: ClusterKeyID
+    /// When the active key was chosen, in steps of this ring.
+    private(set) var activeStamp: UInt64
     /// Keys that were removed, by id. None of them is in `keys`.
     private(set) var removals: [Removal]
 
@@ -37,21 +37,21 @@ package struct KeyRing: Hashable, Sendable {
     /// A ring with one key.
     package init(_ key: ClusterKey) {
         keys = [key]
-        primary = key.id
-        primaryStamp = 0
+        active = key.id
+        activeStamp = 0
         removals = []
     }
 
     package subscript(id: ClusterKeyID) -> ClusterKey? { keys.first { $0.id == id } }
 
     /// The key that seals.
-    package var primaryKey: ClusterKey {
-        guard let key = self[primary] else { preconditionFailure("the primary key is not in the ring") }
+    package var activeKey: ClusterKey {
+        guard let key = self[active] else { preconditionFailure("the primary key is not in the ring") }
         return key
     }
 
     /// The names of the keys, the one that seals first, the others by id.
-    package var ids: [ClusterKeyID] { [primary] + keys.map(\.id).filter { $0 != primary } }
+    package var ids: [ClusterKeyID] { [active] + keys.map(\.id).filter { $0 != active } }
 
     /// Whether that key was here once and was removed.
     package func wasRemoved(_ id: ClusterKeyID) -> Bool { removals.contains { $0.id == id } }
@@ -70,30 +70,30 @@ package struct KeyRing: Hashable, Sendable {
     /// Seals with that key from now on.
     package mutating func use(_ id: ClusterKeyID) throws(KeyRingError) {
         guard self[id] != nil else { throw .isUnknown(id) }
-        guard primary != id else { return }
-        primaryStamp = nextStamp
-        primary = id
+        guard active != id else { return }
+        activeStamp = nextStamp
+        active = id
     }
 
     /// Trusts that key no more.
     package mutating func remove(_ id: ClusterKeyID) throws(KeyRingError) {
         guard self[id] != nil else { throw .isUnknown(id) }
-        guard id != primary else { throw .isPrimary(id) }
+        guard id != active else { throw .isActive(id) }
         removals.append(Removal(id: id, stamp: nextStamp))
         normalize()
     }
 
     private var nextStamp: UInt64 {
-        removals.reduce(primaryStamp) { max($0, $1.stamp) } + 1
+        removals.reduce(activeStamp) { max($0, $1.stamp) } + 1
     }
 
     // MARK: - Merging
 
     /// What this ring and another one say together. Commutes, associates, and is idempotent as long as no limit is hit.
     package mutating func merge(_ other: KeyRing) {
-        if (other.primaryStamp, other.primary) > (primaryStamp, primary) {
-            primaryStamp = other.primaryStamp
-            primary = other.primary
+        if (other.activeStamp, other.active) > (activeStamp, active) {
+            activeStamp = other.activeStamp
+            active = other.active
         }
         for key in other.keys where self[key.id] == nil { keys.append(key) }
         for removal in other.removals {
@@ -108,13 +108,13 @@ package struct KeyRing: Hashable, Sendable {
 
     /// A key that one side removed while the other began to use it stays: without it the sides would not meet again.
     private mutating func normalize() {
-        removals.removeAll { $0.id == primary }
+        removals.removeAll { $0.id == active }
         removals.sort { ($0.stamp, $0.id) > ($1.stamp, $1.id) }
         if removals.count > Self.removalsMax { removals.removeLast(removals.count - Self.removalsMax) }
         removals.sort { $0.id < $1.id }
         keys.removeAll { key in removals.contains { $0.id == key.id } }
         keys.sort { $0.id < $1.id }
-        while keys.count > Self.keysMax, let index = keys.lastIndex(where: { $0.id != primary }) {
+        while keys.count > Self.keysMax, let index = keys.lastIndex(where: { $0.id != active }) {
             keys.remove(at: index)
         }
     }
@@ -123,7 +123,7 @@ package struct KeyRing: Hashable, Sendable {
 /// Why a change of the key ring is refused.
 package enum KeyRingError: Error, Hashable {
     case isUnknown(ClusterKeyID)
-    case isPrimary(ClusterKeyID)
+    case isActive(ClusterKeyID)
     case wasRemoved(ClusterKeyID)
     case isFull
 }
@@ -132,7 +132,7 @@ extension KeyRingError: CustomStringConvertible {
     package var description: String {
         switch self {
         case .isUnknown(let id): "key \(id) is not in the keyring"
-        case .isPrimary(let id): "key \(id) is in use: switch to another key with 'henge keyring use' first"
+        case .isActive(let id): "key \(id) is in use: switch to another key with 'henge keyring use' first"
         case .wasRemoved(let id): "key \(id) was removed and cannot be installed again: generate a new key"
         case .isFull: "the keyring is full (\(KeyRing.keysMax) keys): remove a key first"
         }
@@ -147,12 +147,12 @@ extension KeyRing {
     /// The most bytes of `encoded`.
     package static let encodedBytesMax = 1 + 4 + 8 + 1 + keysMax * ClusterKey.bytes + 1 + removalsMax * 12
 
-    /// For the disk and for members: version, primary, stamp, keys, removals. It holds the secrets.
+    /// For the disk and for members: version, active key, stamp, keys, removals. It holds the secrets.
     package var encoded: [UInt8] {
         var buffer = ByteBuffer(capacity: 256)
         buffer.append(Self.version)
-        buffer.appendInteger(primary.value)
-        buffer.appendInteger(primaryStamp)
+        buffer.appendInteger(active.value)
+        buffer.appendInteger(activeStamp)
         buffer.append(UInt8(keys.count))
         for key in keys { buffer.append(key.material) }
         buffer.append(UInt8(removals.count))
@@ -167,8 +167,8 @@ extension KeyRing {
     package init(encoded bytes: UnsafeRawBufferPointer) throws(MalformedBytes) {
         var reader = ByteReader(bytes)
         guard try reader.integer(UInt8.self) == Self.version else { throw MalformedBytes() }
-        primary = ClusterKeyID(try reader.integer())
-        primaryStamp = try reader.integer()
+        active = ClusterKeyID(try reader.integer())
+        activeStamp = try reader.integer()
         keys = []
         let count = Int(try reader.integer(UInt8.self))
         guard (1...Self.keysMax).contains(count) else { throw MalformedBytes() }
@@ -185,10 +185,10 @@ extension KeyRing {
             removals.append(Removal(id: ClusterKeyID(try reader.integer()), stamp: try reader.integer()))
         }
         let ids = Set(keys.map(\.id))
-        guard reader.remaining == 0, ids.count == keys.count, ids.contains(primary),
+        guard reader.remaining == 0, ids.count == keys.count, ids.contains(active),
             Set(removals.map(\.id)).count == removals.count, removals.allSatisfy({ !ids.contains($0.id) }),
             // A stamp counts steps; one that leaves no room for another is nobody's.
-            removals.allSatisfy({ $0.stamp < 1 << 62 }), primaryStamp < 1 << 62
+            removals.allSatisfy({ $0.stamp < 1 << 62 }), activeStamp < 1 << 62
         else { throw MalformedBytes() }
         normalize()
     }

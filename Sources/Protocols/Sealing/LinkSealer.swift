@@ -5,7 +5,7 @@ internal import Membership
 //
 // Each side draws a key pair for the connection (X25519, RFC 7748) and sends its public half in the clear, with the
 // ids of the cluster keys that it has; whoever was called chooses one of them. What both then derive from the shared
-// secret, the chosen cluster key and all bytes of the handshake, only holders of that cluster key can derive, and later
+// secret, the chosen cluster key and all bytes of the handshake, only primaries of that cluster key can derive, and later
 // nobody, since the key pairs are gone with the connection. The first record of either side proves that it could.
 //
 // In the clear, little-endian: "HL", version, bit 1: the processor has instructions for AES (1 byte), cluster tag (4),
@@ -125,9 +125,9 @@ package struct LinkSealer: Sendable {
     package mutating func adopt(_ ring: KeyRing, into output: inout ByteBuffer) {
         guard gatewayKey == nil else { return }
         self.ring = ring
-        guard let keys, keys.sending.id != ring.primary else { return }
-        withUnsafeBytes(of: ring.primary.value.littleEndian) { appendRecord($0, mark: Self.changeMark, to: &output) }
-        self.keys?.sending.change(to: ring.primaryKey, clusterName)
+        guard let keys, keys.sending.id != ring.active else { return }
+        withUnsafeBytes(of: ring.active.value.littleEndian) { appendRecord($0, mark: Self.changeMark, to: &output) }
+        self.keys?.sending.change(to: ring.activeKey, clusterName)
     }
 
     private func makePreface(_ ids: [ClusterKeyID]) -> [UInt8] {

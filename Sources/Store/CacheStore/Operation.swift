@@ -1,6 +1,6 @@
 public import ClusterCore
 
-/// What a holder is asked to do with one key.
+/// What a primary is asked to do with one key.
 public struct Operation {
     /// The verbs of memcached.
     public enum Kind: UInt8, Sendable {
@@ -113,7 +113,7 @@ public enum Change: Hashable, Sendable {
     case stored
     /// The key is gone at the operation's version.
     case removed
-    /// The item is as `peek` returns it now, and its value and flags are those that it had at version `from`: a copy
+    /// The item is as `peek` returns it now, and its value and flags are those that it had at version `from`: a replica
     /// that has that version needs no value.
     case altered(from: UInt64)
 }

@@ -2,7 +2,7 @@ public import ClusterCore
 import Glibc
 
 extension Shard {
-    /// Runs one operation as the holder, by memcached's rules.
+    /// Runs one operation as the primary, by memcached's rules.
     ///
     /// `version` is the stamp to use if the operation changes anything; the caller guarantees that it is above the
     /// row's `newest` and `floor`. Where a delayed flush may be due, `settle` first and read `newest` then: the flush

@@ -128,7 +128,7 @@ extension Shard {
         }
     }
 
-    /// Puts a delayed flush into effect if it is due; a holder does so before it stamps a version.
+    /// Puts a delayed flush into effect if it is due; a primary does so before it stamps a version.
     public mutating func settle(slice: Int, now: Now) {
         settle(row(slice), now: now)
     }

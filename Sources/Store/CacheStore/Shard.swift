@@ -24,7 +24,7 @@ import Glibc
 //                                      index (`HashIndex`) ─▶ location of each item
 //
 // Death has four forms. Evicted, expired and flushed items leave no trace; deleted ones leave a tombstone, in segments
-// of their own, that carries the version, so that a copy elsewhere can be told. Expired and flushed items are dead at
+// of their own, that carries the version, so that a replica elsewhere can be told. Expired and flushed items are dead at
 // once for every reader; their memory comes back when a writer, a cleaning or the sweep of `advance` meets them.
 //
 // Work is in steps: while little is free, each write cleans a few records. A store waits for a whole segment's cleaning
@@ -83,7 +83,7 @@ public struct Shard: ~Copyable {
     /// Hashes of items whose frequency has changed since they were last taken.
     let accesses: UnsafeMutablePointer<UInt64>
     var accessCount = 0
-    /// Whether changes of frequency are recorded, for copies that see no reads.
+    /// Whether changes of frequency are recorded, for replicas that see no reads.
     public var recordsAccesses = false
     /// Evictions that the other nodes of their slices have not heard of.
     var evictionLog = EvictionLog()

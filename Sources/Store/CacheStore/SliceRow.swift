@@ -27,7 +27,7 @@ public struct SliceRow {
     public init() {}
 
     /// Whether a delayed flush is to take effect: its moment has come, or a version from after it shows that it has come for
-    /// an earlier holder, whose clock is ahead. What is written to an old item from then on would else outlive the flush.
+    /// an earlier primary, whose clock is ahead. What is written to an old item from then on would else outlive the flush.
     @inline(__always)
     func isFlushDue(now: Now) -> Bool {
         flushAt != 0 && (now.unixMilliseconds >= flushDeadline || newest >> 16 >= flushAt)

@@ -9,7 +9,7 @@ public struct StoreConfiguration: Sendable, Hashable {
     public var withheldBytes = 0
     /// The largest value in bytes; larger ones are refused. A greater limit lets one store push out more small items.
     public var itemBytesMax: Int
-    /// How long a tombstone stays at least, in seconds, unless a cap drops it. More protects copies that were away
+    /// How long a tombstone stays at least, in seconds, unless a cap drops it. More protects replicas that were away
     /// longer and costs memory per delete.
     public var tombstoneSeconds: UInt32
     /// How long a tombstone stays at most, in seconds, held or not; one that is dropped by this cap raises the floor.

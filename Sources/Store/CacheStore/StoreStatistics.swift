@@ -45,7 +45,7 @@ public struct StoreStatistics: Counts, Hashable {
 
     /// Bytes of items that cleaning has moved.
     public var movedBytes: UInt64 = 0
-    /// Reads that copies were not told of, since too many waited to be told.
+    /// Reads that replicas were not told of, since too many waited to be told.
     public var accessesDropped: UInt64 = 0
     /// Evictions that were not recorded for other nodes, because too many were waiting.
     public var evictionsUnreported: UInt64 = 0

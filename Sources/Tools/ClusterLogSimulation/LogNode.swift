@@ -13,9 +13,9 @@ enum SliceWord {
     case write(stream: UInt64, Int)
     case acknowledgement(stream: UInt64, position: UInt64)
     case refusal(stream: UInt64)
-    /// The log dropped the copy with an entry.
+    /// The log dropped the replica with an entry.
     case dismissal(index: UInt64)
-    /// `writtenAt`: the last entry that the holder knew when it answered a write.
+    /// `writtenAt`: the last entry that the primary knew when it answered a write.
     case yours(epoch: UInt32, writtenAt: UInt64)
 }
 
@@ -26,9 +26,9 @@ struct ModelSlice {
     var write = 0
     /// The position of a write that is not answered yet.
     var unanswered: UInt64?
-    /// The last entry that the node knew when it answered a write, or an earlier holder was; 0: it never did.
+    /// The last entry that the node knew when it answered a write, or an earlier primary was; 0: it never did.
     var writtenAt: UInt64 = 0
-    /// Since when an answer, or the beginning, waits for copies.
+    /// Since when an answer, or the beginning, waits for replicas.
     var waitingSince: Instant?
 }
 

@@ -52,13 +52,13 @@ extension LogWorld {
         switch step {
         case .open(let follower, let epoch):
             let mark = node.slices[slice].keeper.mark
-            say(.offer(stream: follower.stream, epoch: epoch, mark: mark), slice, from: node, toSlot: follower.copy)
+            say(.offer(stream: follower.stream, epoch: epoch, mark: mark), slice, from: node, toSlot: follower.replica)
             if node.slices[slice].keeper.servingEpoch == 0, node.slices[slice].waitingSince == nil {
                 node.slices[slice].waitingSince = now
             }
         case .close, .propose: break
         case .dismiss(let follower, let index):
-            say(.dismissal(index: index), slice, from: node, toSlot: follower.copy)
+            say(.dismissal(index: index), slice, from: node, toSlot: follower.replica)
         case .serve:
             node.slices[slice].waitingSince = nil
             tell("n\(node.index) serves \(slice) in epoch \(view.row.epoch), and has \(node.slices[slice].write)")
@@ -95,12 +95,12 @@ extension LogWorld {
             node.slices[slice].writtenAt = node.log?.appliedIndex ?? 0
         }
         answer(slice, at: node)
-        guard view.isHolder, chance(20) else { return }
+        guard view.isPrimary, chance(20) else { return }
         lastWrite[slice] += 1
         node.slices[slice].write = lastWrite[slice]
         node.slices[slice].keeper.write(UInt64(lastWrite[slice]))
         for follower in node.slices[slice].keeper.followers {
-            say(.write(stream: follower.stream, lastWrite[slice]), slice, from: node, toSlot: follower.copy)
+            say(.write(stream: follower.stream, lastWrite[slice]), slice, from: node, toSlot: follower.replica)
         }
         node.slices[slice].unanswered = node.slices[slice].keeper.mark.position
         node.slices[slice].waitingSince = now
@@ -189,17 +189,17 @@ extension LogWorld {
         guard isParted else { return }
         isParted = false
         for slice in 0..<sliceCount {
-            guard let holder = nodes.first(where: { $0.slices[slice].keeper.servingEpoch > 0 && hasLease($0) }) else {
+            guard let primary = nodes.first(where: { $0.slices[slice].keeper.servingEpoch > 0 && hasLease($0) }) else {
                 continue
             }
-            let write = holder.slices[slice].write
+            let write = primary.slices[slice].write
             gone[slice] = write == 0 ? lastWrite[slice] : 0
             if write != 0, write < seen[slice] { fail("write \(write) of slice \(slice) outlived \(seen[slice])") }
             seen[slice] = write
         }
     }
 
-    func checkHolders() {
+    func checkPrimaries() {
         if isParted { return }
         for slice in 0..<sliceCount {
             let serving = nodes.filter { node in
@@ -212,17 +212,17 @@ extension LogWorld {
     /// What is not as the ring wishes; nil where all is.
     func unrest() -> String? {
         for slice in 0..<sliceCount {
-            guard let holder = nodes.first(where: { $0.slices[slice].keeper.servingEpoch > 0 && hasLease($0) }) else {
+            guard let primary = nodes.first(where: { $0.slices[slice].keeper.servingEpoch > 0 && hasLease($0) }) else {
                 return "nobody serves slice \(slice)"
             }
-            guard let row = holder.log?.table[slice] else { return "n\(holder.index) is down" }
-            let wanted = holder.log?.wish.owners(of: slice) ?? []
-            let slots = wanted.compactMap { holder.log?.table.slot(of: $0) }
-            if slots.count < wanted.count || row.copies != CopySet(slots) || row.previous != nil {
+            guard let row = primary.log?.table[slice] else { return "n\(primary.index) is down" }
+            let wanted = primary.log?.wish.owners(of: slice) ?? []
+            let slots = wanted.compactMap { primary.log?.table.slot(of: $0) }
+            if slots.count < wanted.count || row.inSync != SlotSet(slots) || row.previous != nil {
                 let previous = row.previous.map { ", and was not let go by \($0)" } ?? ""
-                return "slice \(slice) has copies \(row.copies.slots), not \(slots)\(previous)"
+                return "slice \(slice) has copies \(row.inSync.slots), not \(slots)\(previous)"
             }
-            if row.holder != slots.first { return "slice \(slice) is held by \(String(describing: row.holder))" }
+            if row.primary != slots.first { return "slice \(slice) is held by \(String(describing: row.primary))" }
         }
         for node in nodes where node.log?.raft.isLeader == true {
             let voters = node.log?.raft.newestVoters ?? VoterLists([])

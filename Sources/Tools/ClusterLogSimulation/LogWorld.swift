@@ -20,7 +20,7 @@ package final class LogWorld {
     }
 
     let sliceCount = 6
-    let copies: Int
+    let ownerCount: Int
     var random: Xoshiro256
     var configuration = ClusterLogConfiguration()
     var nodes: [LogNode] = []
@@ -45,7 +45,7 @@ package final class LogWorld {
     var lastWrite: [Int]
     /// The newest write that a client heard of.
     var seen: [Int]
-    /// Writes up to this one are gone with the last copy.
+    /// Writes up to this one are gone with the last replica.
     var gone: [Int]
     /// The entries with which it began empty, by their branch and index.
     var emptyStarts: [Set<[UInt64]>]
@@ -59,7 +59,7 @@ package final class LogWorld {
     package init(
         seed: UInt64,
         nodeCount: Int? = nil,
-        copies: Int? = nil,
+        ownerCount: Int? = nil,
         lossPercent: Int? = nil,
         branches: Bool = false,
         splits: Bool = true,
@@ -70,7 +70,7 @@ package final class LogWorld {
         hasSplits = splits
         random = Xoshiro256(seed: seed)
         let count = nodeCount ?? Int.random(in: 3...7, using: &random)
-        self.copies = copies ?? Int.random(in: 2...3, using: &random)
+        self.ownerCount = ownerCount ?? Int.random(in: 2...3, using: &random)
         self.lossPercent = lossPercent ?? [0, 0, 5, 20].randomElement(using: &random) ?? 0
         diskMicroseconds = [200, 5000, 40_000].randomElement(using: &random) ?? 0
         lastWrite = Array(repeating: 0, count: sliceCount)
@@ -104,7 +104,7 @@ package final class LogWorld {
             LogWorld(
                 seed: seed,
                 nodeCount: 2,
-                copies: 2,
+                ownerCount: 2,
                 lossPercent: 0,
                 branches: true,
                 splits: false,
@@ -231,7 +231,7 @@ package final class LogWorld {
                 for slice in 0..<sliceCount { work(slice, at: node) }
                 propose(at: node)
             }
-            checkHolders()
+            checkPrimaries()
             queue.schedule(.turn, at: now.advanced(byMilliseconds: 7))
         case .fault:
             guard !isHealed else { return }
@@ -477,7 +477,7 @@ package final class LogWorld {
             )
         }
         let owners = nodes.filter { !isAway($0, milliseconds: 2500 + UInt64(node.index) * 10) }
-        let width = min(copies, owners.count)
+        let width = min(ownerCount, owners.count)
         var places: [UInt16] = []
         for slice in 0..<sliceCount {
             for offset in 0..<width { places.append(UInt16((slice + offset) % owners.count)) }

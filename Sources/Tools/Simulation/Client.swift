@@ -516,7 +516,7 @@ extension World {
         if !monitor.isLossAllowed { history.noteAbsence(of: key, command, at: time) }
     }
 
-    /// Whether some node has had to make room: a copy that did may have become the holder since.
+    /// Whether some node has had to make room: a replica that did may have become the primary since.
     var hasEvicted: Bool { processes.contains { $0.hadEvicted || $0.hasEvicted } }
 }
 

@@ -5,7 +5,7 @@ import ClusterCore
 import MemcacheProtocol
 import PeerProtocol
 
-/// Spoiled conversations of clients, in text, meta and binary, for the sessions of a node that holds everything: nothing
+/// Spoiled conversations of clients, in text, meta and binary, for the sessions of a node that serves everything: nothing
 /// may trap, hang, or keep more than its limit.
 package final class ClientFuzzer {
     /// What came of it so far.
@@ -60,9 +60,9 @@ package final class ClientFuzzer {
                 own: own,
                 ringHash: 1,
                 peers: [],
-                holders: Array(repeating: own, count: Slice.count),
+                primaries: Array(repeating: own, count: Slice.count),
                 epochs: Array(repeating: 1, count: Slice.count),
-                copies: 1,
+                ownerCount: 1,
                 wanted: Array(repeating: own, count: Slice.count)
             )
         )

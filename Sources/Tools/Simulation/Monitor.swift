@@ -18,14 +18,14 @@ struct Monitor {
     var refusals: [String] = []
     /// Nodes that were hurt since all was well last.
     var impaired: Set<Int> = []
-    /// Of those, nodes that are all there, but whose connections broke: a copy there may prove nothing for a while. Nothing
-    /// is lost by that alone.
+    /// Of those, nodes that are all there, but whose connections broke: a replica there may prove nothing for a while.
+    /// Nothing is lost by that alone.
     var doubted: Set<Int> = []
-    /// For each node that was late for others while nobody was hurt, until when its copies may not count: who is lost then
+    /// For each node that was late for others while nobody was hurt, until when its replicas may not count: who is lost then
     /// can take with it what no other has.
     var lateUntil: [Int: UInt64] = [:]
     var crashed: Set<Int> = []
-    /// Nodes that were told to stop since all was well last: they leave what they have to others, but fewer copies of it.
+    /// Nodes that were told to stop since all was well last: they leave what they have to others, but fewer replicas of it.
     var stopped: Set<Int> = []
     /// Of those, nodes that come back with their items.
     var keeping: Set<Int> = []
@@ -33,7 +33,7 @@ struct Monitor {
     var calmSince: UInt64 = 0
     /// What was written up to here may be missing.
     var excusedUntil: UInt64 = 0
-    /// More nodes are hurt than there are copies beside the holder.
+    /// More nodes are hurt than there are replicas beside the primary.
     var isLossAllowed = false
     /// The fewest replicas that the cluster may have been using since it last settled.
     var replicas = 0
@@ -77,23 +77,23 @@ extension World {
         }
     }
 
-    /// More nodes are hurt than a slice has copies beside its holder.
+    /// More nodes are hurt than a slice has replicas beside its primary.
     ///
-    /// Who stops leaves nothing behind without a copy, so stops alone lose nothing while anybody is left. What they leave
-    /// has a copy less until all is well again.
-    private var areCopiesExhausted: Bool {
+    /// Who stops leaves nothing behind without a replica, so stops alone lose nothing while anybody is left. What they leave
+    /// has a replica less until all is well again.
+    private var areReplicasExhausted: Bool {
         let hurt = monitor.impaired.subtracting(monitor.stopped).subtracting(monitor.doubted)
         if hurt.isEmpty, monitor.stopped.isEmpty || monitor.doubted.isEmpty {
             return monitor.stopped.count >= members.count && !monitor.stopped.isSubset(of: monitor.keeping)
         }
         let late = monitor.lateUntil.filter { $0.value > time }.keys
-        // Of few nodes, not all copies find a place.
+        // Of few nodes, not all replicas find a place.
         return monitor.impaired.union(monitor.stopped).union(late).count > min(monitor.replicas, members.count - 1)
     }
 
     /// Looks at all nodes at once.
     func checkInvariants() {
-        if areCopiesExhausted { monitor.isLossAllowed = true }
+        if areReplicasExhausted { monitor.isLossAllowed = true }
         if monitor.isLossAllowed { monitor.excusedUntil = time }
         monitor.looks += 1
         guard monitor.looks.isMultiple(of: 2) else { return }
@@ -101,12 +101,12 @@ extension World {
         if let problem = intruder(among: serving) { fail(problem) }
         guard isSafe else { return }
         if let problem = secondCluster(among: serving) ?? outdatedProgram(among: serving) { fail(problem) }
-        if let problem = doubleHolder() ?? unequalRing() { fail(problem) }
+        if let problem = doublePrimary() ?? unequalRing() { fail(problem) }
     }
 
     /// Slices that two nodes serve, epochs that fell, and streams that did not say the same at both ends.
-    private func doubleHolder() -> String? {
-        var holders: [Int32] = Array(repeating: -1, count: Slice.count)
+    private func doublePrimary() -> String? {
+        var primaries: [Int32] = Array(repeating: -1, count: Slice.count)
         var served: [UInt32] = []
         swap(&served, &monitor.served)
         var problem: String?
@@ -116,13 +116,13 @@ extension World {
                 if shard.counters.sumMismatches > 0, problem == nil {
                     problem = "STREAM SUM: \(node.name) applied other writes than it was sent"
                 }
-                shard.holdings { slice, epoch in
-                    if holders[slice] >= 0, problem == nil {
+                shard.servedSlices { slice, epoch in
+                    if primaries[slice] >= 0, problem == nil {
                         problem =
-                            "TWO HOLDERS: slice \(slice) is served by \(nodes[Int(holders[slice])].name)"
+                            "TWO HOLDERS: slice \(slice) is served by \(nodes[Int(primaries[slice])].name)"
                             + " and \(node.name) (epoch \(epoch))"
                     }
-                    holders[slice] = Int32(index)
+                    primaries[slice] = Int32(index)
                     if epoch < served[slice], !monitor.isLogLost, problem == nil {
                         problem =
                             "EPOCH FELL: \(node.name) serves slice \(slice) in epoch \(epoch) after \(served[slice])"
@@ -132,17 +132,17 @@ extension World {
             }
         }
         swap(&served, &monitor.served)
-        if isWorkloadRunning { noteBare(holders) }
+        if isWorkloadRunning { noteBare(primaries) }
         return problem
     }
 
     /// Keeps since when nobody serves each slice.
-    private func noteBare(_ holders: [Int32]) {
+    private func noteBare(_ primaries: [Int32]) {
         var bareSince: [UInt64] = []
         swap(&bareSince, &monitor.bareSince)
         var longest: UInt64 = 0
         for slice in 0..<Slice.count {
-            if holders[slice] < 0 {
+            if primaries[slice] < 0 {
                 if bareSince[slice] == 0 { bareSince[slice] = time }
             } else if bareSince[slice] != 0 {
                 longest = max(longest, time - bareSince[slice])
@@ -153,14 +153,14 @@ extension World {
         monitor.longestBareMilliseconds = max(monitor.longestBareMilliseconds, longest / 1_000_000)
     }
 
-    /// From here on, waiting and slices without a holder are timed anew.
+    /// From here on, waiting and slices without a primary are timed anew.
     func beginTimes() {
         monitor.longestBareMilliseconds = 0
         (monitor.longestWriteMilliseconds, monitor.longestReadMilliseconds) = (0, 0)
         for slice in 0..<Slice.count where monitor.bareSince[slice] != 0 { monitor.bareSince[slice] = time }
     }
 
-    /// Fails where clients waited longer, or slices were without a holder for longer, than `limit` milliseconds.
+    /// Fails where clients waited longer, or slices were without a primary for longer, than `limit` milliseconds.
     func checkTimes(_ limit: UInt64) {
         let bare = monitor.bareSince.filter { $0 != 0 }.min().map { (time - $0) / 1_000_000 } ?? 0
         let longest = max(bare, monitor.longestBareMilliseconds)
@@ -240,13 +240,13 @@ extension World {
         var lacking = 0
         let others = runningMembers.filter { $0.isAlive && $0 !== process }
         let wanted = min(monitor.replicas, others.count - 1)
-        process.shards.withEach { shard in shard.holdings { _, _ in lacking += 1 } }
+        process.shards.withEach { shard in shard.servedSlices { _, _ in lacking += 1 } }
         process.awaitedSlices = Set(0..<Slice.count)
         for other in others {
             other.shards.withEach { shard in
-                shard.holdings { slice, _ in
+                shard.servedSlices { slice, _ in
                     process.awaitedSlices.remove(slice)
-                    if (shard.copies(of: slice)?.count ?? 0) < wanted { lacking += 1 }
+                    if (shard.replicas(of: slice)?.count ?? 0) < wanted { lacking += 1 }
                 }
             }
         }
@@ -255,10 +255,10 @@ extension World {
         }
     }
 
-    /// The node has ended: what nobody served when its drain was done has a holder.
+    /// The node has ended: what nobody served when its drain was done has a primary.
     func checkArrivals(_ process: Process) {
         for other in runningMembers where other.isAlive && other !== process {
-            other.shards.withEach { shard in shard.holdings { slice, _ in process.awaitedSlices.remove(slice) } }
+            other.shards.withEach { shard in shard.servedSlices { slice, _ in process.awaitedSlices.remove(slice) } }
         }
         if !process.awaitedSlices.isEmpty, monitor.impaired.isEmpty {
             fail("A9: \(process.node.name) was drained, and nobody serves \(process.awaitedSlices.count) slices")
@@ -299,42 +299,42 @@ extension World {
             process.shards.withEach {
                 $0.count(
                     topology: process.control.topology,
-                    copiesWanted: process.control.topology.copies,
+                    desiredOwnerCount: process.control.topology.ownerCount,
                     into: &census
                 )
             }
-            if census.settled != census.held {
+            if census.settled != census.primaries {
                 return
-                    "\(process.node.name): of \(census.held) slices \(census.settled) settled, \(census.moving) moving,"
+                    "\(process.node.name): of \(census.primaries) slices \(census.settled) settled, \(census.moving) moving,"
                     + " \(census.short) short"
             }
-            held += census.held
+            held += census.primaries
         }
         if held != Slice.count { return "\(held) slices are held" }
-        return disagreement(alive) ?? missingCopy(alive) ?? alive.lazy.compactMap(pendingRemoval).first
+        return disagreement(alive) ?? missingReplica(alive) ?? alive.lazy.compactMap(pendingRemoval).first
     }
 
     /// The removal of a late replica that is proposed but not applied yet. Its slice is about to be under-replicated.
     private func pendingRemoval(at process: Process) -> String? {
-        let wanted = process.control.topology.copies
+        let wanted = process.control.topology.ownerCount
         var found: Int?
         process.shards.withEach { shard in
-            shard.holdings { slice, _ in
-                guard shard.proposal(of: slice)?.kind == .drop, let replicas = shard.copies(of: slice) else { return }
+            shard.servedSlices { slice, _ in
+                guard shard.proposal(of: slice)?.kind == .drop, let replicas = shard.replicas(of: slice) else { return }
                 if replicas.count < wanted { found = slice }
             }
         }
         return found.map { "\(process.node.name) is removing a replica that slice \($0) needs" }
     }
 
-    /// A copy that the log names and that lacks something.
-    private func missingCopy(_ alive: [Process]) -> String? {
+    /// A replica that the log names and that lacks something.
+    private func missingReplica(_ alive: [Process]) -> String? {
         for process in alive {
             let topology = process.control.topology
             var missing: (slice: Int, at: Process)?
             process.shards.withEach { shard in
-                shard.holdings { slice, _ in
-                    for peer in shard.copies(of: slice) ?? [] where missing == nil {
+                shard.servedSlices { slice, _ in
+                    for peer in shard.replicas(of: slice) ?? [] where missing == nil {
                         guard let life = topology.peer(peer)?.life,
                             let other = alive.first(where: { $0.node.id == life.node })
                         else { continue }
@@ -353,19 +353,19 @@ extension World {
         return nil
     }
 
-    /// Who believes in a wrong holder.
+    /// Who believes in a wrong primary.
     private func disagreement(_ alive: [Process]) -> String? {
-        var holders: [Life?] = Array(repeating: nil, count: Slice.count)
+        var primaries: [Life?] = Array(repeating: nil, count: Slice.count)
         for process in alive {
             let own = Life(node: process.node.id, generation: process.generation)
-            process.shards.withEach { $0.holdings { slice, _ in holders[slice] = own } }
+            process.shards.withEach { $0.servedSlices { slice, _ in primaries[slice] = own } }
         }
         for process in alive {
             let topology = process.control.topology
             var wrong = 0
             for slice in 0..<Slice.count {
-                let number = topology.holders[slice]
-                if topology.peer(number)?.life != holders[slice] { wrong += 1 }
+                let number = topology.primaries[slice]
+                if topology.peer(number)?.life != primaries[slice] { wrong += 1 }
             }
             if wrong > 0 { return "\(process.node.name) is wrong about the holders of \(wrong) slices" }
         }
@@ -376,12 +376,14 @@ extension World {
     private func describeBare() {
         let alive = runningMembers
         var held: [Bool] = Array(repeating: false, count: Slice.count)
-        for process in alive { process.shards.withEach { shard in shard.holdings { slice, _ in held[slice] = true } } }
+        for process in alive {
+            process.shards.withEach { shard in shard.servedSlices { slice, _ in held[slice] = true } }
+        }
         for process in alive {
             let topology = process.control.topology
             let unsettled = held.indices.first { slice in
                 process.shards.withShard(process.shards.index(of: slice)) { shard in
-                    shard.copies(of: slice).map { $0.count + 1 != topology.copies } ?? false
+                    shard.replicas(of: slice).map { $0.count + 1 != topology.ownerCount } ?? false
                         || (shard.serves(slice) && topology.wantedOwners(of: slice).first != topology.own)
                 }
             }
@@ -398,8 +400,8 @@ extension World {
         for process in alive {
             let topology = process.control.topology
             let role = process.shards.withShard(process.shards.index(of: slice)) { $0.describe(slice) }
-            let holder = topology.peer(topology.holders[slice])?.name ?? "\(topology.holders[slice].value)"
-            log("    \(process.node.name): \(role); recorded: \(topology.epochs[slice]) \(holder)")
+            let primary = topology.peer(topology.primaries[slice])?.name ?? "\(topology.primaries[slice].value)"
+            log("    \(process.node.name): \(role); recorded: \(topology.epochs[slice]) \(primary)")
         }
     }
 

@@ -1,6 +1,6 @@
 // Many clients miss one key at once, and one of them alone is told to make the value anew: `mg key v N60` creates the
 // item and answers `W` to its maker, `Z` to everybody else. Whoever serves the key next knows who has won, so that a second
-// one is named only where all copies are lost.
+// one is named only where all replicas are lost.
 
 /// What the askers for one key were told.
 struct Race {
@@ -18,7 +18,7 @@ extension World {
     /// What a client says that races.
     func nextRace(_ client: Client) -> (Command, String) {
         if Int.random(in: 0..<8, using: &client.random) == 0 {
-            // An item that is touched at every read: its copies hear of that without the value.
+            // An item that is touched at every read: its replicas hear of that without the value.
             let key = Int.random(in: 0..<options.load.registerKeys, using: &client.random)
             return (Command(kind: .metaGet(key), invoked: time), "mg r\(key) v T0\r\n")
         }

@@ -4,7 +4,7 @@ package import SliceTable
 
 /// What a run checks, told apart by the words that a failure has.
 package enum Invariant: String, Sendable {
-    /// What was acknowledged is there, as long as enough copies live.
+    /// What was acknowledged is there, as long as enough replicas live.
     case survival = "should have survived"
     case nothingLost = "LOST"
     case nothingStale = "STALE"

@@ -46,9 +46,9 @@ package struct Scenario: Sendable {
         /// From here on, every error or miss is a failure (promise P4).
         case beginStrict
         case endStrict
-        /// From here on, writes and slices without a holder are timed.
+        /// From here on, writes and slices without a primary are timed.
         case beginTimes
-        /// Since then no write took longer, and no slice had no holder for longer, than so many milliseconds.
+        /// Since then no write took longer, and no slice had no primary for longer, than so many milliseconds.
         case endTimes(UInt64)
         /// Since `beginTimes` no read took longer than so many milliseconds.
         case endReadTimes(UInt64)
@@ -388,7 +388,7 @@ extension Scenario {
         }
     }
 
-    /// How long a single loss may stop writes to a slice, and leave it without a holder, in milliseconds: what the present
+    /// How long a single loss may stop writes to a slice, and leave it without a primary, in milliseconds: what the present
     /// design reaches. The goal is 1,000.
     private static let takeoverMillisecondsMax: UInt64 = 2000
 
@@ -627,7 +627,7 @@ extension Scenario {
         /// One after the other, each fault ends before the next; else it may last into others.
         func mended() -> [Step] { isSequential || Bool.random(using: &random) ? [.heal] : [] }
         /// A single fault, which may stop writes for so long only (P6). Where several meet, their times add up; where two
-        /// are all there are, or nobody has a copy, nobody takes over.
+        /// are all there are, or nobody has a replica, nobody takes over.
         let isTimed = isSequential && nodes >= 3 && replicas > 0 && shape?.isSafe != false
         func timed(_ steps: [Step]) -> [Step] {
             isTimed && machineFaults.keepsTakeoverBound

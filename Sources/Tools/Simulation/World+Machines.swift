@@ -161,7 +161,7 @@ extension World {
         log("\(nodes[index].name) \(isPowerLoss ? "loses its power" : "crashes")")
         nodes[index].isPoweredOff = isPowerLoss
         hurt(index)
-        // Where both sides of a split go on, each has copies of its own.
+        // Where both sides of a split go on, each has replicas of its own.
         if !isSafe, network.isSplit { monitor.isLossAllowed = true }
         monitor.crashed.insert(index)
         if isPowerLoss {
@@ -271,7 +271,7 @@ extension World {
         log("of all packets \(thousandths) in a thousand are lost")
         network.lossThousandths = thousandths
         network.linkLossThousandths = thousandths
-        // Copies are late and left out everywhere, one after the other.
+        // Replicas are late and left out everywhere, one after the other.
         for node in members { hurt(node.index) }
     }
 
@@ -357,7 +357,7 @@ extension World {
         return isOn ? release : nil
     }
 
-    /// SIGTERM: hands over what it holds and ends.
+    /// SIGTERM: hands over what it serves and ends.
     package func stop(_ index: Int) {
         guard let process = nodes[index].process, process.isAlive else { return }
         log("\(nodes[index].name) is told to stop")

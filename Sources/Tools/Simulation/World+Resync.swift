@@ -35,7 +35,7 @@ extension World {
         for process in runningMembers {
             var served: [(slice: Int, replicas: [PeerNumber])] = []
             process.shards.withEach { shard in
-                shard.holdings { slice, _ in served.append((slice, shard.copies(of: slice) ?? [])) }
+                shard.servedSlices { slice, _ in served.append((slice, shard.replicas(of: slice) ?? [])) }
             }
             for (slice, replicas) in served {
                 let items = hashes(of: slice, at: process, frequencyMin: primaryFrequencyMin)

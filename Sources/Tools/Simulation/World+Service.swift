@@ -64,7 +64,7 @@ extension World {
         var isServed = [Bool](repeating: false, count: Slice.count)
         for process in runningMembers where !process.isPaused {
             guard isServing(process) else { return "\(process.node.name) has no lease" }
-            process.shards.withEach { shard in shard.holdings { slice, _ in isServed[slice] = true } }
+            process.shards.withEach { shard in shard.servedSlices { slice, _ in isServed[slice] = true } }
         }
         let unserved = isServed.count { !$0 }
         return unserved == 0 ? nil : "\(unserved) slices are not served"

@@ -1,7 +1,7 @@
 import ArgumentParser
 import LoadGenerator
 
-/// What a copy could serve of its holder's hits, were it promoted.
+/// What a replica could serve of its primary's hits, were it promoted.
 struct Promoted: ParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Replays a trace and measures how many of a primary's hits its replica could also serve.",
@@ -56,7 +56,7 @@ struct Promoted: ParsableCommand {
         object.put("memory_mib", UInt64(memoryMib))
         object.put("rate", UInt64(rate))
         for (name, hasHints) in [("hints", true), ("no_hints", false)] {
-            var pair = HolderAndCopy(
+            var pair = PrimaryAndReplica(
                 memoryBytes: memoryMib << 20,
                 shards: shards,
                 requestsPerTurn: rate / 100,

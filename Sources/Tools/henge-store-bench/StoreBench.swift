@@ -4,7 +4,7 @@ import ClusterCore
 import LoadGenerator
 
 // The store by itself: no sockets, no protocol. What an operation costs here is what is left to win or to lose once the
-// kernel has had its part; and what a copy has of its holder's items is what a takeover serves at once.
+// kernel has had its part; and what a replica has of its primary's items is what a takeover serves at once.
 
 @main
 struct StoreBench: ParsableCommand {

@@ -14,10 +14,10 @@ struct GatewayRoutes {
 
     // By the peer numbers of the node that is followed.
     private var nodes: [TopologyUpdate.Node] = []
-    private var holders = [PeerNumber](repeating: .none, count: Slice.count)
+    private var primaries = [PeerNumber](repeating: .none, count: Slice.count)
     private var epochs = [UInt32](repeating: 0, count: Slice.count)
     private var wanted = [PeerNumber](repeating: .none, count: Slice.count)
-    private var copies = 1
+    private var ownerCount = 1
     private var clusterVersion = ClusterVersion.first
 
     init(life: Life, name: String, zone: String, clients: Topology.Clients) {
@@ -33,13 +33,15 @@ struct GatewayRoutes {
 
     mutating func apply(_ update: TopologyUpdate) {
         (nodes, clusterVersion) = (update.nodes, update.clusterVersion)
-        if copies != update.copies {
-            copies = update.copies
-            wanted = Array(repeating: .none, count: Slice.count * copies)
+        if ownerCount != update.ownerCount {
+            ownerCount = update.ownerCount
+            wanted = Array(repeating: .none, count: Slice.count * ownerCount)
         }
         for (index, route) in update.routes.enumerated() {
-            (holders[route.slice], epochs[route.slice]) = (route.primary, route.epoch)
-            for place in 0..<copies { wanted[route.slice * copies + place] = update.owners[index * copies + place] }
+            (primaries[route.slice], epochs[route.slice]) = (route.primary, route.epoch)
+            for place in 0..<ownerCount {
+                wanted[route.slice * ownerCount + place] = update.owners[index * ownerCount + place]
+            }
         }
     }
 
@@ -47,7 +49,7 @@ struct GatewayRoutes {
     mutating func publish(isCutOff: Bool) -> Topology {
         var peers = [own]
         var translation: [(theirs: PeerNumber, ours: PeerNumber)] = []
-        for node in nodes where holders.contains(node.number) || wanted.contains(node.number) {
+        for node in nodes where primaries.contains(node.number) || wanted.contains(node.number) {
             let number = numbers[node.life] ?? PeerNumber(lastNumber.value + 1)
             lastNumber = max(lastNumber, number)
             translation.append((node.number, number))
@@ -70,13 +72,13 @@ struct GatewayRoutes {
             own: own.number,
             ringHash: 0,
             peers: peers.sorted { $0.number < $1.number },
-            holders: holders.map(translate),
+            primaries: primaries.map(translate),
             epochs: epochs,
-            copies: copies,
+            ownerCount: ownerCount,
             wanted: wanted.map(translate),
             clients: clients,
             clusterVersion: clusterVersion,
-            replicas: copies - 1,
+            replicas: ownerCount - 1,
             // A replica has no link on which it could respond to a gateway unasked.
             needsPrimaryResponses: true,
             isCutOff: isCutOff

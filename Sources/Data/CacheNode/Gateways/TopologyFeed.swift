@@ -45,7 +45,7 @@ package struct TopologyFeed: Sendable {
         if turn.mayServe {
             compare(topology)
             (update.version, update.clusterMilliseconds) = (topology.version, turn.now.unixMilliseconds)
-            (update.clusterVersion, update.copies) = (topology.clusterVersion, topology.copies)
+            (update.clusterVersion, update.ownerCount) = (topology.clusterVersion, topology.ownerCount)
             if known != topology.version {
                 addChanges(since: known < topology.version ? known : 0, topology, to: &update)
             }
@@ -65,7 +65,7 @@ package struct TopologyFeed: Sendable {
             )
         }
         for slice in changedIn.indices where changedIn[slice] > known {
-            update.routes.append(.init(slice: slice, primary: topology.holders[slice], epoch: topology.epochs[slice]))
+            update.routes.append(.init(slice: slice, primary: topology.primaries[slice], epoch: topology.epochs[slice]))
             update.owners += topology.wantedOwners(of: slice)
         }
     }
@@ -73,17 +73,17 @@ package struct TopologyFeed: Sendable {
     private mutating func compare(_ topology: Topology) {
         guard topology !== compared else { return }
         defer { compared = topology }
-        guard let old = compared, old.copies == topology.copies else {
+        guard let old = compared, old.ownerCount == topology.ownerCount else {
             changedIn = Array(repeating: topology.version, count: Slice.count)
             return
         }
         for slice in changedIn.indices
-        where old.holders[slice] != topology.holders[slice] || old.epochs[slice] != topology.epochs[slice] {
+        where old.primaries[slice] != topology.primaries[slice] || old.epochs[slice] != topology.epochs[slice] {
             changedIn[slice] = topology.version
         }
         guard old.wanted != topology.wanted else { return }
         for place in topology.wanted.indices where old.wanted[place] != topology.wanted[place] {
-            changedIn[place / topology.copies] = topology.version
+            changedIn[place / topology.ownerCount] = topology.version
         }
     }
 }

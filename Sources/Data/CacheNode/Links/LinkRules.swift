@@ -21,9 +21,9 @@ package struct LinkRules: Sendable {
     /// How long after the end of a connection, or of an attempt, a member is called again.
     package static let retryMilliseconds: UInt64 = 50
     static let announcementMilliseconds: UInt64 = 5
-    /// How long an attempt may take to reach the member's machine. A write waits a third of that for a copy, so nobody who
-    /// is further away could be one. The kernel by itself would call again after one second, three and seven, and find the
-    /// way open long after a cut was over.
+    /// How long an attempt may take to reach the member's machine. A write waits a third of that for a replica, so
+    /// nobody who is further away could be one. The kernel by itself would call again after one second, three and
+    /// seven, and find the way open long after a cut was over.
     package static let attemptMilliseconds: UInt64 = 300
     /// How long a member that is gone by gossip may still answer what it was asked: one that left in order has done with
     /// everything, and nobody need wonder whether a write took effect.

@@ -108,7 +108,7 @@ package struct Latencies: Sendable {
 
 /// What passed between this node and one life of a member.
 package struct PeerFigures: Sendable {
-    /// How long answers waited whose last copy was the member's.
+    /// How long answers waited whose last replica was the member's.
     package var waits = LatencyHistogram()
     /// Of slices that it learned from this node.
     package var sentBytes: UInt64 = 0

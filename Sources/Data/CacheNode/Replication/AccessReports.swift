@@ -2,25 +2,25 @@ import CacheStore
 import ClusterCore
 import PeerProtocol
 
-// Access hints, from a slice's holder to its copies, and back where copies answer reads.
+// Access hints, from a slice's primary to its replicas, and back where replicas answer reads.
 //
-// Problem. A copy sees writes and no reads. From writes alone it evicts what its holder keeps, and a takeover would
-// begin with a cold cache. The simple ideas fail: asking the copies to read as well doubles the work of every get, and
-// a list of what is hot, sent when the copy takes over, comes after the items have gone.
+// Problem. A replica sees writes and no reads. From writes alone it evicts what its primary keeps, and a takeover would
+// begin with a cold cache. The simple ideas fail: asking the replicas to read as well doubles the work of every get, and
+// a list of what is hot, sent when the replica takes over, comes after the items have gone.
 //
 // Idea. The store notes the hash of an item whenever a read raises its frequency, which has two bits and so changes on
-// a part of the reads only. The clock's turn takes what was noted and tells whoever copies the item's slice; there the
+// a part of the reads only. The clock's turn takes what was noted and tells whoever replicates the item's slice; there the
 // frequency rises in the same way. Nothing waits for a hint: one that is lost, late, repeated or for somebody else
-// changes what a copy evicts, never what it answers.
+// changes what a replica evicts, never what it answers.
 
 /// Sends a shard's reads to the other nodes that have its slices, and applies theirs.
 struct AccessReports: ~Copyable {
     /// Hashes after which they are told at once, and not only when `accessesMilliseconds` have passed. Each time
-    /// wakes the replication thread of every copy, while the longer a copy waits the more it evicts that is read.
+    /// wakes the replication thread of every replica, while the longer a replica waits the more it evicts that is read.
     static let accessesBatch = 128
-    /// For how many milliseconds fewer hashes may wait. Longer: fuller frames, and copies that lag more.
+    /// For how many milliseconds fewer hashes may wait. Longer: fuller frames, and replicas that lag more.
     static let accessesMilliseconds: UInt64 = 50
-    /// Hashes that a copy notes under one hold of its lock, at most.
+    /// Hashes that a replica notes under one hold of its lock, at most.
     static let accessesRunMax = 64
     /// A node for which more bytes than this are unsent gets no hints. It is twice the largest resync window, because a
     /// node evicts most while it resyncs.
@@ -34,7 +34,7 @@ struct AccessReports: ~Copyable {
     private var copiedCount = 0
     /// Whose stream is followed, by the member's number; 0: nobody's.
     private var sources: SliceColumn<UInt32>
-    /// When reads that copies were not told of yet are told, however few.
+    /// When reads that replicas were not told of yet are told, however few.
     private var accessesDueAt = Instant(nanoseconds: 0)
     private var recent: RecentReads
     private let firstSlice: Int
@@ -56,7 +56,7 @@ struct AccessReports: ~Copyable {
     /// Visits the nodes that hear of a slice's reads.
     @inline(__always)
     func forEachListener(_ local: Int, _ states: UnsafePointer<SliceState>, _ visit: (PeerNumber) -> Void) {
-        // Most slices have one copy: what else is known of them is not looked at.
+        // Most slices have one replica: what else is known of them is not looked at.
         switch listeners[local] {
         case .none: break
         case Self.severalPeers: for stream in states[local].streams.all where stream.isFlowing { visit(stream.peer) }
@@ -73,7 +73,7 @@ struct AccessReports: ~Copyable {
         return result
     }
 
-    /// Follows from a change of role or streams: whether copies elsewhere have to be told of the slice's reads.
+    /// Follows from a change of role or streams: whether replicas elsewhere have to be told of the slice's reads.
     ///
     /// - Parameters:
     ///   - source: the primary whose stream this node follows.
@@ -90,7 +90,7 @@ struct AccessReports: ~Copyable {
         listeners[local] = peer
         let records = copiedCount > 0 || expectsReplicas
         guard store.recordsAccesses != records else { return }
-        // A shard without copies elsewhere pays nothing for a read; and what it noted for copies that are gone is
+        // A shard without replicas elsewhere pays nothing for a read; and what it noted for replicas that are gone is
         // nobody's any more.
         store.recordsAccesses = records
         store.takeAccesses { _ in }
@@ -99,7 +99,7 @@ struct AccessReports: ~Copyable {
     /// Makes the next `send` report all reads.
     mutating func hurry() { accessesDueAt = Instant(nanoseconds: 0) }
 
-    /// Tells the copies of what was read since the last time, where that is enough or long enough ago.
+    /// Tells the replicas of what was read since the last time, where that is enough or long enough ago.
     mutating func send(
         from store: inout Shard,
         _ states: UnsafePointer<SliceState>,
@@ -159,8 +159,8 @@ struct AccessReports: ~Copyable {
         }
     }
 
-    /// Reads that a peer has told of, all of this shard's slices. They count where the peer is the holder that this
-    /// node copies, or a copy that answers reads; elsewhere they are late, and nothing follows.
+    /// Reads that a peer has told of, all of this shard's slices. They count where the peer is the primary that this
+    /// node replicates, or a replica that answers reads; elsewhere they are late, and nothing follows.
     func receive(
         _ accesses: AccessesFrame,
         _ range: Range<Int>,
@@ -177,9 +177,9 @@ struct AccessReports: ~Copyable {
         for index in range {
             let hash = accesses[index]
             let local = Slice.index(of: hash) - firstSlice
-            // From the slice's holder, or from a copy where clients read.
-            let isCopy = isReader && (listeners[local] == peer || listeners[local] == Self.severalPeers)
-            if sources[local] == peer.value || isCopy {
+            // From the slice's primary, or from a replica where clients read.
+            let isReplica = isReader && (listeners[local] == peer || listeners[local] == Self.severalPeers)
+            if sources[local] == peer.value || isReplica {
                 counters.accessesReceived += 1
                 store.noteAccess(hash: hash)
             } else {

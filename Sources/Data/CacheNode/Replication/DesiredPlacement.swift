@@ -5,7 +5,7 @@ import SliceTable
 /// take them.
 struct DesiredPlacement {
     /// Who should have the slices by the ring; nil where this node has heard of none.
-    private var wish: (own: PeerNumber, copies: Int, owners: [PeerNumber])?
+    private var wish: (own: PeerNumber, ownerCount: Int, owners: [PeerNumber])?
     /// The node is about to end, and gives away what it has.
     private var isStopping = false
     private let substitutesOwners: Bool
@@ -16,26 +16,28 @@ struct DesiredPlacement {
 
     /// Takes a new ring.
     ///
-    /// - Parameter owners: `copies` nodes for each slice of the cluster, the preferred primary first.
-    mutating func follow(own: PeerNumber, copies: Int, owners: [PeerNumber]) { wish = (own, copies, owners) }
+    /// - Parameter owners: `ownerCount` nodes for each slice of the cluster, the preferred primary first.
+    mutating func follow(own: PeerNumber, ownerCount: Int, owners: [PeerNumber]) { wish = (own, ownerCount, owners) }
 
     /// Hands off every slice from now on.
     mutating func stop() { isStopping = true }
 
     /// Whether the ring gives each slice more than one node.
-    var wantsReplicas: Bool { (wish?.copies ?? 1) > 1 }
+    var wantsReplicas: Bool { (wish?.ownerCount ?? 1) > 1 }
 
     /// Whether the ring puts the slice on this node; true while there is no ring.
     func isOwner(_ slice: Int) -> Bool {
         guard let wish else { return true }
-        return (0..<wish.copies).contains { wish.owners[slice * wish.copies + $0] == wish.own }
+        return (0..<wish.ownerCount).contains { wish.owners[slice * wish.ownerCount + $0] == wish.own }
     }
 
     /// Whether two rings differ in these slices at most by other members that the table does not name.
     func isEquivalent(to other: DesiredPlacement, in slices: Range<Int>, _ peers: PeerDirectory) -> Bool {
-        guard let new = wish, let old = other.wish, new.own == old.own, new.copies == old.copies else { return false }
+        guard let new = wish, let old = other.wish, new.own == old.own, new.ownerCount == old.ownerCount else {
+            return false
+        }
         func isUnnamed(_ peer: PeerNumber) -> Bool { peer != .none && peer != new.own && peers.slot(of: peer) == nil }
-        return ((slices.lowerBound * new.copies)..<(slices.upperBound * new.copies)).allSatisfy { place in
+        return ((slices.lowerBound * new.ownerCount)..<(slices.upperBound * new.ownerCount)).allSatisfy { place in
             new.owners[place] == old.owners[place] || (isUnnamed(new.owners[place]) && isUnnamed(old.owners[place]))
         }
     }
@@ -43,20 +45,20 @@ struct DesiredPlacement {
     /// Whether the log lists this node as an in-sync replica, and the node is not about to leave.
     func keepsReplica(_ view: SliceView) -> Bool {
         guard !isStopping, let own = view.own else { return false }
-        return view.row.copies.contains(own)
+        return view.row.inSync.contains(own)
     }
 
     /// Who should have the slice, whoever should serve it first, as the log names them; those who have it, where the log does
     /// not know all of them yet.
-    func owners(of slice: Int, _ own: NodeSlot, copies: CopySet, _ peers: PeerDirectory) -> SlotList {
+    func owners(of slice: Int, _ own: NodeSlot, inSync: SlotSet, _ peers: PeerDirectory) -> SlotList {
         // Who ends gives the slice to whoever has it already, if anybody does.
-        if isStopping, let heir = copies.first(where: { $0 != own && peers[slot: $0].canLearn }) {
-            return SlotList(first: heir, copies.removing(own))
+        if isStopping, let heir = inSync.first(where: { $0 != own && peers[slot: $0].canLearn }) {
+            return SlotList(first: heir, inSync.removing(own))
         }
-        guard let wish else { return SlotList(first: own, copies) }
+        guard let wish else { return SlotList(first: own, inSync) }
         let mayGo = !isOwner(slice)
         var owners = SlotList()
-        for place in (slice * wish.copies)..<((slice + 1) * wish.copies) {
+        for place in (slice * wish.ownerCount)..<((slice + 1) * wish.ownerCount) {
             let peer = wish.owners[place]
             if peer == .none { continue }
             if peer == wish.own {
@@ -64,21 +66,21 @@ struct DesiredPlacement {
             } else if let slot = peers.slot(of: peer) {
                 owners.append(slot)
             } else if !mayGo || peers[peer]?.canLearn == true {
-                return SlotList(first: own, copies)
+                return SlotList(first: own, inSync)
             }
         }
         let isTaken = owners.contains { $0 == own ? !isStopping : peers[slot: $0].canLearn }
         if !isTaken, mayGo, isStopping, let substitute = substitute(for: slice, peers) {
-            return SlotList(first: substitute, CopySet())
+            return SlotList(first: substitute, SlotSet())
         }
-        return owners.isEmpty ? SlotList(first: own, copies) : owners
+        return owners.isEmpty ? SlotList(first: own, inSync) : owners
     }
 
     /// The next live member of the ring, for a slice whose owners are all gone or stopping.
     private func substitute(for slice: Int, _ peers: PeerDirectory) -> NodeSlot? {
         guard let wish, substitutesOwners else { return nil }
         // The owners of the following slices are a sample of the ring, so the search is short and spreads the load.
-        let start = (slice + 1) * wish.copies
+        let start = (slice + 1) * wish.ownerCount
         for place in start..<(start + Self.substituteSearchMax) {
             guard let slot = peers.slot(of: wish.owners[place % wish.owners.count]) else { continue }
             if peers[slot: slot].canLearn { return slot }

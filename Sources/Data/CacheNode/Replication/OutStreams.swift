@@ -3,7 +3,7 @@ import ClusterCore
 import PeerProtocol
 import SliceTable
 
-/// A holder's stream to one copy, or to a node that is to be one.
+/// A primary's stream to one replica, or to a node that is to be one.
 struct OutStream {
     enum State {
         /// Nothing is sent before the other says what it has.
@@ -18,7 +18,7 @@ struct OutStream {
         case following
     }
 
-    let copy: NodeSlot
+    let replica: NodeSlot
     let peer: PeerNumber
     let id: UInt64
     fileprivate(set) var state: State
@@ -61,7 +61,7 @@ struct OutStreams {
     @inline(__always)
     func index(of id: UInt64, to peer: PeerNumber) -> Int? { all.firstIndex { $0.id == id && $0.peer == peer } }
 
-    func flowing(to copy: NodeSlot) -> Int? { all.firstIndex { $0.copy == copy && $0.isFlowing } }
+    func flowing(to replica: NodeSlot) -> Int? { all.firstIndex { $0.replica == replica && $0.isFlowing } }
 
     /// The index of the first offer that has been unanswered for at least `milliseconds`.
     func overdueOffer(after milliseconds: UInt64, now: Instant) -> Int? {
@@ -81,8 +81,8 @@ struct OutStreams {
     mutating func delayOffers(until instant: Instant) { retryAt = instant }
 
     /// Adds a stream that is offered at `mark`.
-    mutating func open(_ id: UInt64, to copy: NodeSlot, peer: PeerNumber, at mark: SliceMark, now: Instant) {
-        all.append(OutStream(copy: copy, peer: peer, id: id, state: .offered(mark, since: now)))
+    mutating func open(_ id: UInt64, to replica: NodeSlot, peer: PeerNumber, at mark: SliceMark, now: Instant) {
+        all.append(OutStream(replica: replica, peer: peer, id: id, state: .offered(mark, since: now)))
     }
 
     mutating func remove(at index: Int) -> OutStream { all.remove(at: index) }
@@ -91,7 +91,7 @@ struct OutStreams {
 
     /// Removes the streams that belong to none of `followers`.
     mutating func removeAll(except followers: [SliceKeeper.Follower]) {
-        all.removeAll { stream in !followers.contains { $0.copy == stream.copy && $0.stream == stream.id } }
+        all.removeAll { stream in !followers.contains { $0.replica == stream.replica && $0.stream == stream.id } }
     }
 
     // MARK: - Progress
@@ -159,7 +159,7 @@ struct OutStreams {
                     sequence: sequence,
                     mark: mark,
                     request: request,
-                    asker: all[index].copy + 1 == answerer ? asker : nil,
+                    asker: all[index].replica + 1 == answerer ? asker : nil,
                     kind: kind,
                     isTentative: areEntriesTentative,
                     in: &buffer

@@ -14,7 +14,7 @@ struct PeerDirectory: Sendable {
         var unreachableSince: Instant?
         /// It said that it stops: what it has counts until then, and it is given nothing new.
         var isStopping: Bool
-        /// When a copy there was late the last time.
+        /// When a replica there was late the last time.
         var lateAt: Instant?
         /// What the last turn of the clock found.
         var isLate = false
@@ -47,7 +47,7 @@ struct PeerDirectory: Sendable {
     private var streamed: Set<PeerNumber> = []
     /// By the slot of the member's life.
     private var figures: [PeerFigures] = []
-    /// Something is to go on without a copy, as soon as the voters have answered this node once more.
+    /// Something is to go on without a replica, as soon as the voters have answered this node once more.
     private var wantsLease = false
     private(set) var progress = ReplicaProgress()
     private let writeDeadlineMilliseconds: UInt64
@@ -180,8 +180,8 @@ struct PeerDirectory: Sendable {
         return isChanged
     }
 
-    /// Whether something has waited for a copy for too long, and it is not this node that is cut off: it has had its lease
-    /// renewed since. What it gives up alone could be lost with it, though the copy has all.
+    /// Whether something has waited for a replica for too long, and it is not this node that is cut off: it has had its
+    /// lease renewed since. What it gives up alone could be lost with it, though the replica has all.
     mutating func isOverdue(_ since: Instant, _ context: Context) -> Bool {
         guard context.now.instant.milliseconds(since: since) >= writeDeadlineMilliseconds else {
             return false

@@ -4,17 +4,17 @@ import DequeModule
 import PeerProtocol
 import SliceTable
 
-/// An answer that waits until the copies have a write: the client's own, which has taken effect here, or another that the
+/// An answer that waits until the replicas have a write: the client's own, which has taken effect here, or another that the
 /// answer shows.
 struct PendingAnswer {
-    /// Copies must be so far.
+    /// Replicas must be so far.
     var position: UInt64
-    /// Of a write that copies may lack until then.
+    /// Of a write that replicas may lack until then.
     var version: UInt64
     var origin: Origin
     var reply: Reply
     var since: Instant
-    /// The copy that tells who asked, as soon as it has the write.
+    /// The replica that tells who asked, as soon as it has the write.
     var answerer: NodeSlot?
 }
 
@@ -23,7 +23,7 @@ struct PendingReplies: ~Copyable {
     /// The replies of one slice, oldest first. It is stored in the `SliceState`, which a write has in the cache already.
     struct Queue {
         fileprivate var answers: Deque<PendingAnswer> = []
-        /// A copy that has answered by itself since it was asked last what it has.
+        /// A replica that has answered by itself since it was asked last what it has.
         fileprivate var taciturn: NodeSlot?
 
         var isEmpty: Bool { answers.isEmpty }
@@ -42,7 +42,7 @@ struct PendingReplies: ~Copyable {
     private(set) var count = 0
     /// The bytes of the values in those replies.
     private(set) var valueBytes = 0
-    /// For each slice the version of the oldest write that some copy may lack; `max` where there is none.
+    /// For each slice the version of the oldest write that some replica may lack; `max` where there is none.
     private var underWay: SliceColumn<UInt64>
     private let countMax: Int
     private let readsAwaitReplicas: Bool
@@ -76,7 +76,7 @@ struct PendingReplies: ~Copyable {
     @inline(__always)
     func prefetch(_ local: Int) { underWay.prefetch(local) }
 
-    /// An answer waits for all writes of the slice so far, of which `version` is one that no copy is known to have.
+    /// An answer waits for all writes of the slice so far, of which `version` is one that no replica is known to have.
     mutating func suspend(
         _ local: Int,
         _ state: inout SliceState,
@@ -106,12 +106,12 @@ struct PendingReplies: ~Copyable {
         count += 1
     }
 
-    /// Answers what every copy that counts has. Only under a valid lease: who has none may hear late that a copy has ended,
-    /// and would answer what nobody else has. `copy`: whose acknowledgement has come.
+    /// Answers what every replica that counts has. Only under a valid lease: who has none may hear late that a replica
+    /// has ended, and would answer what nobody else has. `replica`: whose acknowledgement has come.
     mutating func complete(
         _ local: Int,
         _ state: inout SliceState,
-        by copy: NodeSlot?,
+        by replica: NodeSlot?,
         _ peers: inout PeerDirectory,
         _ turn: inout Turn
     ) {
@@ -124,8 +124,8 @@ struct PendingReplies: ~Copyable {
             if valueBytes > 0 { valueBytes -= first.reply.valueBytes }
             let waited = turn.now.instant.nanoseconds(since: first.since)
             longestWaitNanoseconds = max(longestWaitNanoseconds, waited)
-            if let copy { peers.recordWait(nanoseconds: waited, for: copy) }
-            // Where the copy that was to answer is gone, it may have said nothing.
+            if let replica { peers.recordWait(nanoseconds: waited, for: replica) }
+            // Where the replica that was to answer is gone, it may have said nothing.
             if let answerer = first.answerer, state.has(answerer, upTo: first.position) { continue }
             turn.completions.append(Turn.Completion(origin: first.origin, reply: first.reply))
         }

@@ -1,14 +1,14 @@
 import ClusterCore
 import SliceTable
 
-/// The holder's part of reads at copies: which answers wait until somebody else can answer reads no more.
+/// The primary's part of reads at replicas: which answers wait until somebody else can answer reads no more.
 ///
-/// Every write waits for the copies that the log names, so these never show an older value. One that the log names no
+/// Every write waits for the replicas that the log names, so these never show an older value. One that the log names no
 /// more may not have heard of it, and answers on as long as a permit lasts.
 struct ReaderWatch: Sendable {
-    /// A copy that the log has removed from a slice.
+    /// A replica that the log has removed from a slice.
     private struct Loss {
-        var copy: NodeSlot
+        var replica: NodeSlot
         /// The entry that did it.
         var index: UInt64
         var at: Instant
@@ -16,7 +16,7 @@ struct ReaderWatch: Sendable {
         var until: Instant?
     }
 
-    /// How long after a copy was removed its holder may still have permitted it reads: no longer than its lease.
+    /// How long after a replica was removed its primary may still have permitted it reads: no longer than its lease.
     private let memoryMilliseconds: UInt64
     /// The longest that a permit lasts by this node's clock.
     private let permitMilliseconds: UInt64
@@ -25,7 +25,7 @@ struct ReaderWatch: Sendable {
     /// By slice, without empty lists. A fenced node can leave thousands at once.
     private var losses: [Int: [Loss]] = [:]
     private var changedIndex: UInt64 = 0
-    /// Nodes that answer no reads from copies, by their own word.
+    /// Nodes that answer no reads from replicas, by their own word.
     private var others: Set<NodeSlot> = []
 
     init(_ configuration: ReplicationConfiguration) {
@@ -35,53 +35,53 @@ struct ReaderWatch: Sendable {
 
     var isEmpty: Bool { losses.isEmpty }
 
-    /// A node says whether it may answer reads from copies.
-    mutating func note(_ copy: NodeSlot, isReader: Bool) {
-        if isReader { others.remove(copy) } else { others.insert(copy) }
+    /// A node says whether it may answer reads from replicas.
+    mutating func note(_ replica: NodeSlot, isReader: Bool) {
+        if isReader { others.remove(replica) } else { others.insert(replica) }
     }
 
-    func isReader(_ copy: NodeSlot) -> Bool { !others.contains(copy) }
+    func isReader(_ replica: NodeSlot) -> Bool { !others.contains(replica) }
 
     /// The log has changed a slice that this node served until then.
     mutating func noteChange(at index: UInt64) { changedIndex = max(changedIndex, index) }
 
-    /// Lets a copy answer reads of what this node serves.
+    /// Lets a replica answer reads of what this node serves.
     ///
     /// - Parameter appliedIndex: up to where that node knows the log.
-    /// - Returns: false where it may take itself for a copy that it is no more, or this node for a holder.
-    mutating func permit(_ copy: NodeSlot, appliedIndex: UInt64, now: Instant) -> Bool {
+    /// - Returns: false where it may take itself for a replica that it is no more, or this node for a primary.
+    mutating func permit(_ replica: NodeSlot, appliedIndex: UInt64, now: Instant) -> Bool {
         guard appliedIndex >= changedIndex else { return false }
-        permits[copy] = now.advanced(byMilliseconds: permitMilliseconds)
+        permits[replica] = now.advanced(byMilliseconds: permitMilliseconds)
         return true
     }
 
-    /// The log has removed a copy from a slice.
+    /// The log has removed a replica from a slice.
     ///
     /// - Parameter since: when this node began to serve the slice; nil where it does not. Whoever served it before may have
     ///   given a permit just then.
-    mutating func lose(_ copy: NodeSlot, of slice: Int, index: UInt64, servingSince since: Instant?, now: Instant) {
-        if others.contains(copy) { return }
-        var loss = Loss(copy: copy, index: index, at: now)
+    mutating func lose(_ replica: NodeSlot, of slice: Int, index: UInt64, servingSince since: Instant?, now: Instant) {
+        if others.contains(replica) { return }
+        var loss = Loss(replica: replica, index: index, at: now)
         if let since {
-            let until = max(permits[copy] ?? since, since.advanced(byMilliseconds: permitMilliseconds))
+            let until = max(permits[replica] ?? since, since.advanced(byMilliseconds: permitMilliseconds))
             guard until > now else { return }
             loss.until = until
         }
         losses[slice, default: []].append(loss)
     }
 
-    /// This node serves the slice from now on: without copies that it, or whoever served before, has lost just now.
+    /// This node serves the slice from now on: without replicas that it, or whoever served before, has lost just now.
     mutating func serve(_ slice: Int, now: Instant) {
         for index in losses[slice]?.indices ?? 0..<0 {
             losses[slice]?[index].until = now.advanced(byMilliseconds: permitMilliseconds)
         }
     }
 
-    /// A copy has applied the log up to an index, and answers nothing that it must not.
+    /// A replica has applied the log up to an index, and answers nothing that it must not.
     ///
     /// - Returns: slices that may have waited for it.
-    mutating func note(_ copy: NodeSlot, appliedIndex: UInt64) -> [Int] {
-        remove { $0.copy == copy && $0.index <= appliedIndex }.sorted()
+    mutating func note(_ replica: NodeSlot, appliedIndex: UInt64) -> [Int] {
+        remove { $0.replica == replica && $0.index <= appliedIndex }.sorted()
     }
 
     /// Returns the slices of the removed losses, in no particular order.

@@ -11,7 +11,7 @@ package enum ReplicationCommand: Sendable {
         var slot: NodeSlot?
         var isReachable: Bool
         var isStopping: Bool
-        var readsCopies: Bool
+        var readsReplicas: Bool
 
         package init(
             number: PeerNumber,
@@ -19,14 +19,14 @@ package enum ReplicationCommand: Sendable {
             slot: NodeSlot?,
             isReachable: Bool,
             isStopping: Bool,
-            readsCopies: Bool
+            readsReplicas: Bool
         ) {
             self.number = number
             self.life = life
             self.slot = slot
             self.isReachable = isReachable
             self.isStopping = isStopping
-            self.readsCopies = readsCopies
+            self.readsReplicas = readsReplicas
         }
     }
 

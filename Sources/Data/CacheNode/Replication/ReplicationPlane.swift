@@ -75,7 +75,7 @@ package struct ReplicationPlane: ~Copyable {
                     slot: peer.slot,
                     isReachable: peer.isReachable,
                     isStopping: peer.isStopping,
-                    readsCopies: peer.readsCopies,
+                    readsReplicas: peer.readsReplicas,
                     now: now
                 )
             }
@@ -146,7 +146,7 @@ package struct ReplicationPlane: ~Copyable {
                 shard.noteApplied(table.appliedIndex, logNumber: logNumber, below: boundary)
                 for slice in slices {
                     let view = table.view(of: slice, in: own)
-                    if shard.isLeaving(slice, view), let primary = view.row.holder { left.insert(primary) }
+                    if shard.isLeaving(slice, view), let primary = view.row.primary { left.insert(primary) }
                     shard.apply(view, to: slice, &turn)
                     // A new log knows none of the open proposals.
                     guard changed == nil, shard.roles.leads(slice - shard.slices.lowerBound),
@@ -257,7 +257,7 @@ package struct ReplicationPlane: ~Copyable {
         shards.withEach { shard in
             wantsLease = shard.takeWantsLease() || wantsLease
             isQuiet = isQuiet && shard.isQuiet
-            shard.count(topology: ring, copiesWanted: ring.copies, into: &fresh.census)
+            shard.count(topology: ring, desiredOwnerCount: ring.ownerCount, into: &fresh.census)
             let statistics = shard.store.statistics
             fresh.items += statistics.items
             fresh.bytes += statistics.bytes

@@ -5,9 +5,9 @@ import PeerProtocol
 
 /// What became of writes that other nodes asked for.
 ///
-/// Where an answer is lost with its connection or its holder, the write is asked for again, and must not take effect twice:
-/// others may have written in between. So the holder notes what it did, and its copies do the same, since one of them may
-/// be the next holder. What is not found was never carried out, unless it is older than all that is still known. A read
+/// Where an answer is lost with its connection or its primary, the write is asked for again, and must not take effect twice:
+/// others may have written in between. So the primary notes what it did, and its replicas do the same, since one of them may
+/// be the next primary. What is not found was never carried out, unless it is older than all that is still known. A read
 /// that named a winner is noted too, or nobody would make the value.
 struct RequestMemory: Sendable {
     /// Nobody asks again for so long, in milliseconds.

@@ -7,7 +7,7 @@ import PeerProtocol
 struct ResyncReceiver {
     /// Nil at cluster version 1, where the primary pushes the content.
     var progress: PullProgress?
-    /// Hashes of keys that the holder has, by what has come so far.
+    /// Hashes of keys that the primary has, by what has come so far.
     private var confirmed: Set<UInt64> = []
 
     init(progress: PullProgress? = nil) { self.progress = progress }
@@ -29,7 +29,7 @@ struct ResyncReceiver {
     /// Records that the primary has sent or confirmed a key.
     mutating func confirm(_ hash: UInt64) { if progress == nil { confirmed.insert(hash) } }
 
-    /// Drops what the holder does not have.
+    /// Drops what the primary does not have.
     func removeSurplus(of slice: Int, from store: inout Shard, now: Now) {
         guard progress == nil else { return }
         var surplus: [(hash: UInt64, key: [UInt8])] = []

@@ -15,11 +15,11 @@ extension ShardPlane {
         slot: NodeSlot?,
         isReachable: Bool,
         isStopping: Bool = false,
-        readsCopies: Bool = false,
+        readsReplicas: Bool = false,
         now: Instant
     ) {
         // Of one that has ended it counts what it was.
-        if let slot { readers.note(slot, isReader: readsCopies && !isStopping) }
+        if let slot { readers.note(slot, isReader: readsReplicas && !isStopping) }
         let isNamed = slot != nil || peers.slot(of: peer) != nil
         let isChanged = peers.update(peer, life, slot: slot, isReachable: isReachable, isStopping: isStopping, now: now)
         if isChanged, isStopping { notePlannedStop(now: now) }
@@ -61,7 +61,7 @@ extension ShardPlane {
             refreshService(slice - slices.lowerBound)
         }
         // Slots and indices are others there.
-        reading = CopyReading(slices: slices.count, configuration)
+        reading = ReplicaReading(slices: slices.count, configuration)
         readers = ReaderWatch(configuration)
     }
 
@@ -89,7 +89,7 @@ extension ShardPlane {
     /// A member was late for some slice of this node: for a while answers wait for it a moment only.
     package mutating func noteLate(_ peer: PeerNumber, now: Instant) { peers.noteLate(peer, now: now) }
 
-    /// Visits slices of which this node's copy may lack writes that clients have seen.
+    /// Visits slices of which this node's replica may lack writes that clients have seen.
     package func doubtful(_ now: Instant, _ visit: (Int) -> Void) {
         for local in 0..<slices.count {
             let state = states + local
@@ -106,8 +106,8 @@ extension ShardPlane {
 
     /// Counts of this shard's slices and items.
     package struct Census: Counts, Equatable {
-        package var held = 0
-        package var copies = 0
+        package var primaries = 0
+        package var storedSlices = 0
         package var settled = 0
         package var moving = 0
         package var short = 0
@@ -117,21 +117,21 @@ extension ShardPlane {
         package init() {}
     }
 
-    /// The longest that an answer has waited for copies.
+    /// The longest that an answer has waited for replicas.
     package var longestPauseNanoseconds: UInt64 { replies.longestWaitNanoseconds }
 
-    func takeCensus(_ topology: Topology, _ copiesWanted: Int) -> Census {
+    func takeCensus(_ topology: Topology, _ desiredOwnerCount: Int) -> Census {
         var census = Census()
         for local in 0..<slices.count {
             if roles.isEngaged(local) { census.engaged += 1 }
-            if roles.isReplica(local) { census.copies += 1 }
+            if roles.isReplica(local) { census.storedSlices += 1 }
             guard services.epoch(local) > 0 else { continue }
-            census.held += 1
-            if roles.copyCount(local) < copiesWanted { census.short += 1 }
-            let isFirst = topology.wanted[(slices.lowerBound + local) * topology.copies] == topology.own
+            census.primaries += 1
+            if roles.inSyncCount(local) < desiredOwnerCount { census.short += 1 }
+            let isFirst = topology.wanted[(slices.lowerBound + local) * topology.ownerCount] == topology.own
             if resyncs.isResyncing(local) || !isFirst || !roles.isPrimary(local) {
                 census.moving += 1
-            } else if roles.copyCount(local) >= copiesWanted {
+            } else if roles.inSyncCount(local) >= desiredOwnerCount {
                 census.settled += 1
             }
         }
@@ -143,16 +143,16 @@ extension ShardPlane {
         let state = states[slice - slices.lowerBound]
         let row = state.view.row
         return "own \(state.view.own.map { "\($0)" } ?? "-"), serves \(state.keeper.servingEpoch), row \(row.epoch): "
-            + "holder \(row.holder.map { "\($0)" } ?? "-"), previous \(row.previous.map { "\($0)" } ?? "-"), "
-            + "copies \(row.copies.slots)\(state.view.areEarlierOver ? "" : ", earlier ones not over"), streams \(state.streams.all.map { "\($0.copy):\($0.isLearning ? "l" : "f")" }), "
-            + "proposal \(state.keeper.proposal.map { "\($0.kind) \($0.copy)" } ?? "-"), "
+            + "holder \(row.primary.map { "\($0)" } ?? "-"), previous \(row.previous.map { "\($0)" } ?? "-"), "
+            + "copies \(row.inSync.slots)\(state.view.areEarlierOver ? "" : ", earlier ones not over"), streams \(state.streams.all.map { "\($0.replica):\($0.isLearning ? "l" : "f")" }), "
+            + "proposal \(state.keeper.proposal.map { "\($0.kind) \($0.replica)" } ?? "-"), "
             + "source \(state.source.map { "\($0.peer.value)\($0.resync == nil ? "" : " l")" } ?? "-"), "
             + "mark \(state.keeper.mark.position), answers \(state.answers.count), due \(schedule[slice - slices.lowerBound].rawValue), "
             + "peers \(peers.members.sorted { $0.key < $1.key }.map { "\($0.key.value):\($0.value.slot.map { "\($0)" } ?? "-")\($0.value.isReachable ? "" : " away")" })"
     }
 
     /// Visits every slice that this node serves, with its epoch.
-    package func holdings(_ visit: (Int, UInt32) -> Void) {
+    package func servedSlices(_ visit: (Int, UInt32) -> Void) {
         for local in 0..<slices.count where services.epoch(local) != 0 {
             visit(slices.lowerBound + local, services.epoch(local))
         }
@@ -161,14 +161,14 @@ extension ShardPlane {
     /// Whether this node serves the slice, given a lease.
     package func serves(_ slice: Int) -> Bool { services.epoch(slice - slices.lowerBound) > 0 }
 
-    /// The copies that the slice's writes wait for; nil where this node does not serve it.
-    package func copies(of slice: Int) -> [PeerNumber]? {
+    /// The replicas that the slice's writes wait for; nil where this node does not serve it.
+    package func replicas(of slice: Int) -> [PeerNumber]? {
         let local = slice - slices.lowerBound
         guard services.epoch(local) > 0 else { return nil }
-        return states[local].keeper.awaitedCopies(states[local].view).map { peers[slot: $0].number }
+        return states[local].keeper.awaitedReplicas(states[local].view).map { peers[slot: $0].number }
     }
 
-    /// Whether this node has all that the slice's holder has.
+    /// Whether this node has all that the slice's primary has.
     package func isEqual(_ slice: Int) -> Bool {
         let state = states + (slice - slices.lowerBound)
         return state.pointee.source.map { $0.resync == nil } ?? false

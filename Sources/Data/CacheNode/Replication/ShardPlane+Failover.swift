@@ -35,8 +35,8 @@ extension ShardPlane {
         let state = states + (slice - slices.lowerBound)
         let (view, now) = (state.pointee.view, turn.now)
         guard !serves(slice), view.row.previous == nil, let own = view.own else { return .unavailable }
-        guard view.row.copies.contains(own) else {
-            let replica = view.row.copies.first { $0 != view.row.holder }
+        guard view.row.inSync.contains(own) else {
+            let replica = view.row.inSync.first { $0 != view.row.primary }
             return replica.map { ask($0, ReplicaCheck()) } ?? .unavailable
         }
         guard turn.mayServe, let source = state.pointee.source, source.resync == nil, !isFlushNear(slice, now) else {
@@ -83,12 +83,12 @@ extension ShardPlane {
         _ check: inout ReplicaCheck
     ) -> NodeSlot? {
         if check.revision != view.row.revision { (check.revision, check.versions) = (view.row.revision, []) }
-        check.versions.removeAll { $0.slot == own || !view.row.copies.contains($0.slot) }
-        check.versions = check.versions.prefix(CopySet.countMax - 1) + [.init(slot: own, version: version)]
+        check.versions.removeAll { $0.slot == own || !view.row.inSync.contains($0.slot) }
+        check.versions = check.versions.prefix(SlotSet.countMax - 1) + [.init(slot: own, version: version)]
         guard configuration.rules.failoverReadsCompareReplicas else { return nil }
-        let unasked = view.row.copies.first { slot in
+        let unasked = view.row.inSync.first { slot in
             // The primary has what it has sent.
-            let isSource = slot == view.row.holder && peers[slot: slot].number == source
+            let isSource = slot == view.row.primary && peers[slot: slot].number == source
             return !isSource && !check.versions.contains { $0.slot == slot }
         }
         return unasked ?? check.versions.first { $0.version < version }?.slot

@@ -16,7 +16,7 @@ enum LateWrite {
 extension ShardPlane {
     /// The epoch in which this node serves the slice, where it does and the request was sent in an earlier one; else 0.
     ///
-    /// A write may have lain on a connection through a split, or a pause, while whoever sent it asked another holder
+    /// A write may have lain on a connection through a split, or a pause, while whoever sent it asked another primary
     /// and heard that it was done. Carried out now, it would undo what came after it. Reads that nobody waits for any
     /// more do no harm.
     func laterEpoch(than epoch: UInt32, slice: Int) -> UInt32 {

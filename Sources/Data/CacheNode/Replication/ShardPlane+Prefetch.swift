@@ -28,7 +28,7 @@ extension ShardPlane {
         Prefetch.read(whole: states + local)
     }
 
-    /// Asks for the lists that a write of the holder changes; best some time after `prefetchSlice`.
+    /// Asks for the lists that a write of the primary changes; best some time after `prefetchSlice`.
     @inline(__always)
     func prefetchStreams(_ slice: Int) {
         let local = slice &- slices.lowerBound

@@ -33,7 +33,7 @@ extension ShardPlane {
             }
         }
         counters.snapshotBytes += UInt64(turn.bytes.count - start)
-        peers.recordResync(bytes: turn.bytes.count - start, to: state.pointee.streams.all[index].copy)
+        peers.recordResync(bytes: turn.bytes.count - start, to: state.pointee.streams.all[index].replica)
         if result.next == PullRequest.end { sendResyncEnd(slice, stream: index, &turn) }
     }
 

@@ -3,32 +3,32 @@ package import ClusterCore
 package import PeerProtocol
 package import SliceTable
 
-// Reads at copies (`reads = nearest`).
+// Reads at replicas (`reads = nearest`).
 //
-// Problem. A node that has a copy of a slice could answer reads itself, but must never tell an older value than the last
-// that anybody was told: the holder may go on without this copy, and this node not know.
+// Problem. A node that has a replica of a slice could answer reads itself, but must never tell an older value than the last
+// that anybody was told: the primary may go on without this replica, and this node not know.
 //
-// Idea. The holder permits it for a moment (Gray and Cheriton, 1989), counted at the copy from when it asked. As long as it
-// lasts, no write is answered without that copy, whatever becomes of it (`ReaderWatch`). With the permit comes a version
-// before which all copies have everything; a later value is asked of the holder, and so is what the copy does not have.
-// So a read here is as good as one there, and costs a miss nothing.
+// Idea. The primary permits it for a moment (Gray and Cheriton, 1989), counted at the replica from when it asked. As
+// long as it lasts, no write is answered without that replica, whatever becomes of it (`ReaderWatch`). With the permit
+// comes a version before which all replicas have everything; a later value is asked of the primary, and so is what the
+// replica does not have. So a read here is as good as one there, and costs a miss nothing.
 
 extension ShardPlane {
-    // MARK: - The copy's side
+    // MARK: - The replica's side
 
-    /// A read that this node's copy answers; nil where the holder is to be asked.
-    mutating func readCopy(_ frame: RequestFrame, _ slice: Int, hash: UInt64, _ turn: inout Turn) -> Outcome? {
+    /// A read that this node's replica answers; nil where the primary is to be asked.
+    mutating func readAsReplica(_ frame: RequestFrame, _ slice: Int, hash: UInt64, _ turn: inout Turn) -> Outcome? {
         guard frame.isPlainRead else { return nil }
         let leavesNoTrace = frame.terms.options.contains(.leavesNoTrace)
-        let found = findInCopy(slice, hash: hash, key: frame.key, leavesNoTrace: leavesNoTrace, &turn)
+        let found = findAsReplica(slice, hash: hash, key: frame.key, leavesNoTrace: leavesNoTrace, &turn)
         guard let item = found else { return nil }
         if frame.verb == .get { return .hit(item) }
-        // Who is to make a value anew is for the holder to say.
+        // Who is to make a value anew is for the primary to say.
         return item.marks.isDisjoint(with: [.stale, .won]) ? .told(item, item.facts(now: turn.now)) : nil
     }
 
-    /// An item that this node may show as a copy of the slice.
-    mutating func findInCopy(
+    /// An item that this node may show as a replica of the slice.
+    mutating func findAsReplica(
         _ slice: Int,
         hash: UInt64,
         key: UnsafeRawBufferPointer,
@@ -42,7 +42,7 @@ extension ShardPlane {
             permit.pointee.covers(version: item.version, expiry: item.expiry, now: now.instant)
                 || !configuration.rules.replicasReadSettled
         else { return nil }
-        counters.copyReads += 1
+        counters.replicaReads += 1
         turn.usedLease = true
         turn.permittedUntil = min(turn.permittedUntil, permit.pointee.until)
         return item
@@ -51,67 +51,67 @@ extension ShardPlane {
     /// Follows from a slice's state whether there is something to tell of it. Who is about to end tells nothing: the others go on
     /// without asking.
     ///
-    /// - Returns: the slice's holder then.
+    /// - Returns: the slice's primary then.
     @discardableResult
-    mutating func refreshCopy(_ local: Int) -> PeerNumber {
+    mutating func refreshReplica(_ local: Int) -> PeerNumber {
         guard case .nearest = configuration.reads else { return .none }
         let state = states + local
         let view = state.pointee.view
-        guard placement.keepsReplica(view), let holder = view.row.holder,
-            let source = state.pointee.source, source.resync == nil, peers[slot: holder].number == source.peer,
+        guard placement.keepsReplica(view), let primary = view.row.primary,
+            let source = state.pointee.source, source.resync == nil, peers[slot: primary].number == source.peer,
             state.pointee.follows(source.id, of: source.peer, peers.life(of: source.peer))
         else {
             reading.follow(local, nil, stream: 0)
             return .none
         }
-        reading.follow(local, holder, stream: source.id)
+        reading.follow(local, primary, stream: source.id)
         return source.peer
     }
 
     /// Whether the log takes the slice from this node, which may have answered reads of it.
     package func isLeaving(_ slice: Int, _ view: SliceView) -> Bool {
         guard case .nearest = configuration.reads, let own = view.own else { return false }
-        return states[slice - slices.lowerBound].view.row.copies.contains(own) && !view.row.copies.contains(own)
+        return states[slice - slices.lowerBound].view.row.inSync.contains(own) && !view.row.inSync.contains(own)
     }
 
-    /// Holders that are to be asked for a permit: clients read here what they serve.
+    /// Primaries that are to be asked for a permit: clients read here what they serve.
     package mutating func beginReadRequest(now: Instant) -> [NodeSlot] { reading.beginRequest(now: now) }
 
-    package mutating func take(_ permit: ReadPermit, from holder: NodeSlot) { reading.take(permit, from: holder) }
+    package mutating func take(_ permit: ReadPermit, from primary: NodeSlot) { reading.take(permit, from: primary) }
 
-    // MARK: - The holder's side
+    // MARK: - The primary's side
 
-    /// Lets a copy answer reads, whose node knows the log up to an index.
+    /// Lets a replica answer reads, whose node knows the log up to an index.
     ///
-    /// - Returns: the version before which all copies have what this node has written. Nil where it may not: it knows too little,
-    ///   or this node prepares to serve a slice of which some copy may lack something.
-    package mutating func permitReads(at copy: NodeSlot, appliedIndex: UInt64, _ now: Now) -> UInt64? {
+    /// - Returns: the version before which all replicas have what this node has written. Nil where it may not: it knows
+    ///   too little, or this node prepares to serve a slice of which some replica may lack something.
+    package mutating func permitReads(at replica: NodeSlot, appliedIndex: UInt64, _ now: Now) -> UInt64? {
         let known = configuration.rules.readPermitsNeedLog ? appliedIndex : .max
         var start = 0
         while let local = schedule.nextDue(from: start, mayResync: true) {
-            if states[local].keeper.awaitsCopies(states[local].view) { return nil }
+            if states[local].keeper.awaitsReplicas(states[local].view) { return nil }
             start = local + 1
         }
-        guard readers.permit(copy, appliedIndex: known, now: now.instant) else { return nil }
+        guard readers.permit(replica, appliedIndex: known, now: now.instant) else { return nil }
         return settleVersions(now)
     }
 
-    /// A copy has applied the log up to an index: nobody has to wait for what it does not know.
-    package mutating func noteReader(_ copy: NodeSlot, appliedIndex: UInt64, _ turn: inout Turn) {
-        for slice in readers.note(copy, appliedIndex: appliedIndex) { settle(slice, &turn) }
+    /// A replica has applied the log up to an index: nobody has to wait for what it does not know.
+    package mutating func noteReader(_ replica: NodeSlot, appliedIndex: UInt64, _ turn: inout Turn) {
+        for slice in readers.note(replica, appliedIndex: appliedIndex) { settle(slice, &turn) }
     }
 
-    /// The log names other copies than before.
+    /// The log names other replicas than before.
     mutating func noteLostReaders(_ slice: Int, _ view: SliceView, now: Instant) {
         let state = states + (slice - slices.lowerBound)
         let row = state.pointee.view.row
         if state.pointee.servingEpoch > 0 { readers.noteChange(at: view.row.revision) }
-        guard row.copies != view.row.copies, configuration.rules.awaitsReadPermits else { return }
+        guard row.inSync != view.row.inSync, configuration.rules.awaitsReadPermits else { return }
         let since = state.pointee.servingEpoch > 0 ? state.pointee.servingSince : nil
-        for copy in row.copies where copy != view.own && !view.row.copies.contains(copy) {
+        for replica in row.inSync where replica != view.own && !view.row.inSync.contains(replica) {
             // Who served reads by nobody's leave.
-            if since == nil, copy == row.previous ?? row.holder { continue }
-            readers.lose(copy, of: slice, index: view.row.revision, servingSince: since, now: now)
+            if since == nil, replica == row.previous ?? row.primary { continue }
+            readers.lose(replica, of: slice, index: view.row.revision, servingSince: since, now: now)
         }
     }
 

@@ -10,18 +10,18 @@ import SliceTable
 package enum Execution {
     /// Decided; a view in the outcome is valid until the shard changes.
     case done(Outcome)
-    /// Taken effect here; the answer follows as a completion when the copies have it.
+    /// Taken effect here; the answer follows as a completion when the replicas have it.
     case pending
     /// This node does not serve the slice now, or has no room for the request; it may know who serves it. Nothing took effect.
     case elsewhere(PeerNumber)
-    /// Too many writes wait for copies.
+    /// Too many writes wait for replicas.
     case busy
 }
 
 /// What became of the flush of a slice.
 enum FlushExecution {
     case done
-    /// Taken effect here; a completion follows when the copies have it.
+    /// Taken effect here; a completion follows when the replicas have it.
     case pending
     /// This node does not serve the slice now, or too many writes wait.
     case elsewhere
@@ -35,8 +35,8 @@ extension ShardPlane {
         return services.level(local) != .none && context.mayServe && replies.isReplicated(local)
     }
 
-    /// Whether an answer about the key would show a write that some copy may lack. Were this node lost then, what a client
-    /// has seen would vanish.
+    /// Whether an answer about the key would show a write that some replica may lack. Were this node lost then, what a
+    /// client has seen would vanish.
     private func showsWriteUnderWay(_ slice: Int, hash: UInt64, key: UnsafeRawBufferPointer, now: Now) -> Bool {
         let local = slice - slices.lowerBound
         if replies.isReplicated(local) { return false }
@@ -60,7 +60,7 @@ extension ShardPlane {
         let local = slice - slices.lowerBound
         let level = services.level(local)
         guard level != .none, turn.mayServe else {
-            if case .nearest = configuration.reads, let outcome = readCopy(frame, slice, hash: hash, &turn) {
+            if case .nearest = configuration.reads, let outcome = readAsReplica(frame, slice, hash: hash, &turn) {
                 return .done(outcome)
             }
             return .elsewhere(hint(local))
@@ -174,8 +174,8 @@ extension ShardPlane {
         valueBytes <= configuration.buffers.tinyBytes || replies.valueBytes < configuration.buffers.pendingValueBytes
     }
 
-    /// Whom the only copy is to answer in this node's place, as soon as it has the write: that saves a message, and this node
-    /// a turn. Nobody where the copy could not say all, or might not reach who asks.
+    /// Whom the only replica is to answer in this node's place, as soon as it has the write: that saves a message, and
+    /// this node a turn. Nobody where the replica could not say all, or might not reach who asks.
     private func asker(
         _ frame: RequestFrame,
         _ head: ReplyHead,
@@ -215,7 +215,7 @@ extension ShardPlane {
         return Reply(outcome.head, value: outcome.value(for: frame))
     }
 
-    /// Answers once more, as soon as copies have what is under way: the write may be among it.
+    /// Answers once more, as soon as replicas have what is under way: the write may be among it.
     private mutating func reanswer(_ slice: Int, _ reply: Reply, _ origin: Origin, _ turn: inout Turn) {
         let local = slice - slices.lowerBound
         if let oldest = states[local].answers.first?.version {
@@ -348,18 +348,18 @@ extension ShardPlane {
         stamps.next(store.row(slice), epoch: services.epoch(slice - slices.lowerBound), now)
     }
 
-    /// Sends the replies whose writes all in-sync replicas have. `copy`: whose acknowledgement has come.
+    /// Sends the replies whose writes all in-sync replicas have. `replica`: whose acknowledgement has come.
     @inline(__always)
-    mutating func complete(_ slice: Int, by copy: NodeSlot? = nil, _ turn: inout Turn) {
+    mutating func complete(_ slice: Int, by replica: NodeSlot? = nil, _ turn: inout Turn) {
         let local = slice - slices.lowerBound
-        replies.complete(local, &states[local], by: copy, &peers, &turn)
+        replies.complete(local, &states[local], by: replica, &peers, &turn)
     }
 
     /// Whom to ask about a slice that is not served here.
     private func hint(_ local: Int) -> PeerNumber {
         let view = states[local].view
         // Who is to serve it next asks the one before to be patient.
-        guard let slot = view.isHolder ? view.row.previous : view.row.holder, slot != view.own else { return .none }
+        guard let slot = view.isPrimary ? view.row.previous : view.row.primary, slot != view.own else { return .none }
         return peers[slot: slot].number
     }
 }

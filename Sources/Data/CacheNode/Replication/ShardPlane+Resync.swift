@@ -15,7 +15,7 @@ extension ShardPlane {
         guard case .copying(var resync) = state.pointee.streams.all[index].state else { return }
         let batch = resync.nextBatch(of: slice, in: store, bytesMax: configuration.snapshotBytesMax, now: turn.now)
         counters.snapshotBytes += UInt64(batch.bytes.count)
-        peers.recordResync(bytes: batch.bytes.count, to: state.pointee.streams.all[index].copy)
+        peers.recordResync(bytes: batch.bytes.count, to: state.pointee.streams.all[index].replica)
         if !batch.bytes.isEmpty {
             resync.noteSent(sequence: emit(slice, stream: index, kind: .snapshot, &turn) { $0.append(batch.bytes) })
         }

@@ -68,7 +68,7 @@ extension ShardPlane {
         var waiting = SliceSchedule.Waiting.nothing
         refreshReaders(slice, &turn)
         let view = state.pointee.view
-        if let own = view.own, view.isHolder || view.isPrevious || state.pointee.servingEpoch > 0 {
+        if let own = view.own, view.isPrimary || view.isPrevious || state.pointee.servingEpoch > 0 {
             while true {
                 let situation = situation(slice, own, turn.context, &waiting)
                 guard let step = state.pointee.keeper.next(view, situation) else { break }
@@ -76,7 +76,7 @@ extension ShardPlane {
             }
             // A learner may catch up without an event here once its resync is over. One that stops is not to be added.
             let hasLearner = state.pointee.streams.all.contains { stream in
-                !stream.isLearning && !view.row.copies.contains(stream.copy) && peers[slot: stream.copy].canLearn
+                !stream.isLearning && !view.row.inSync.contains(stream.replica) && peers[slot: stream.replica].canLearn
             }
             if hasLearner, state.pointee.keeper.proposal == nil {
                 waiting = .time
@@ -87,8 +87,8 @@ extension ShardPlane {
         }
         refreshService(local)
         if state.pointee.awaitsReaders { waiting = .time }
-        let isBlocked = view.isHolder && services.level(local) == .reads
-        if isBlocked || state.pointee.awaitsCopies {
+        let isBlocked = view.isPrimary && services.level(local) == .reads
+        if isBlocked || state.pointee.awaitsReplicas {
             state.pointee.waitsSince = state.pointee.waitsSince ?? turn.now.instant
             waiting = .time
         } else {
@@ -97,10 +97,10 @@ extension ShardPlane {
         schedule[local] = waiting
     }
 
-    /// Whether this node has a copy of the slice, or should have one.
+    /// Whether this node has a replica of the slice, or should have one.
     private func isWanted(_ slice: Int) -> Bool {
         let view = states[slice - slices.lowerBound].view
-        if let own = view.own, view.row.copies.contains(own) { return true }
+        if let own = view.own, view.row.inSync.contains(own) { return true }
         return placement.isOwner(slice)
     }
 
@@ -111,8 +111,8 @@ extension ShardPlane {
         _ waiting: inout SliceSchedule.Waiting
     ) -> SliceKeeper.Situation {
         let state = states + (slice - slices.lowerBound)
-        let copies = state.pointee.view.row.copies
-        let owners = placement.owners(of: slice, own, copies: copies, peers)
+        let inSync = state.pointee.view.row.inSync
+        let owners = placement.owners(of: slice, own, inSync: inSync, peers)
         let now = context.now.instant
         var reachable = SlotList()
         var late = SlotList()
@@ -131,12 +131,12 @@ extension ShardPlane {
                 waiting = .time
             }
         }
-        // Copies that count need no place: writes wait for them.
-        for slot in copies { look(slot, hasPlace: true) }
-        for slot in owners where !copies.contains(slot) && !peers[slot: slot].isStopping {
+        // Replicas that count need no place: writes wait for them.
+        for slot in inSync { look(slot, hasPlace: true) }
+        for slot in owners where !inSync.contains(slot) && !peers[slot: slot].isStopping {
             look(slot, hasPlace: resyncs.hasRoom)
         }
-        // Where answers wait for somebody else, it is not the copies that are late.
+        // Where answers wait for somebody else, it is not the replicas that are late.
         let isLate = noteLateness(state, context, &waiting) && !state.pointee.awaitsReaders
         let waited =
             state.pointee.awaitsReaders
@@ -144,7 +144,7 @@ extension ShardPlane {
         if !context.mayServe { schedule.noteMissingLease() }
         var progressing = SlotList()
         if !state.pointee.answers.isEmpty, isLate || !late.isEmpty {
-            for slot in state.pointee.keeper.awaitedCopies(state.pointee.view)
+            for slot in state.pointee.keeper.awaitedReplicas(state.pointee.view)
             where peers.isProgressing(slot, waited: waited, context) {
                 progressing.append(slot)
             }
@@ -163,7 +163,7 @@ extension ShardPlane {
         )
     }
 
-    /// Whether the slice has waited for copies for too long.
+    /// Whether the slice has waited for replicas for too long.
     private mutating func noteLateness(
         _ state: UnsafeMutablePointer<SliceState>,
         _ context: Context,
@@ -181,9 +181,9 @@ extension ShardPlane {
         let state = states + local
         switch step {
         case .open(let follower, let epoch):
-            let (peer, now) = (peers[slot: follower.copy].number, turn.now.instant)
+            let (peer, now) = (peers[slot: follower.replica].number, turn.now.instant)
             let mark = state.pointee.keeper.mark
-            state.pointee.streams.open(follower.stream, to: follower.copy, peer: peer, at: mark, now: now)
+            state.pointee.streams.open(follower.stream, to: follower.replica, peer: peer, at: mark, now: now)
             peers.noteStream(to: peer)
             // Counts towards the learners at once.
             refreshService(slice - slices.lowerBound)
@@ -196,7 +196,7 @@ extension ShardPlane {
         case .close(let follower):
             guard
                 let index = state.pointee.streams.all.firstIndex(where: {
-                    $0.copy == follower.copy && $0.id == follower.stream
+                    $0.replica == follower.replica && $0.id == follower.stream
                 })
             else { return }
             // Its life may have ended: the log's table has nobody there any more.
@@ -205,7 +205,7 @@ extension ShardPlane {
                 SliceMessage.end(slice: slice, stream: stream.id).append(to: &$0)
             }
         case .dismiss(let follower, let index):
-            if let stream = state.pointee.streams.flowing(to: follower.copy) {
+            if let stream = state.pointee.streams.flowing(to: follower.replica) {
                 emit(slice, stream: stream, kind: .dismiss, &turn) { $0.appendInteger(index) }
             }
         case .serve:
@@ -213,7 +213,7 @@ extension ShardPlane {
             pulls.remove(slice)
             keepItems(of: slice)
             _ = takeMissing(of: slice)
-            // What a delayed flush has taken at an earlier holder is not to be seen again.
+            // What a delayed flush has taken at an earlier primary is not to be seen again.
             store.settle(slice: slice, now: turn.now)
             state.pointee.servingSince = turn.now.instant
             withRecentWrites { $0.beginService(local, now: time) }

@@ -3,12 +3,13 @@ package import ClusterCore
 package import PeerProtocol
 import SliceTable
 
-// What flows from a slice's holder to its copies, and what comes back.
+// What flows from a slice's primary to its replicas, and what comes back.
 
 extension ShardPlane {
-    // MARK: - The holder's side
+    // MARK: - The primary's side
 
-    /// Counts a write and puts it into every flowing stream of the slice. Returns whether some copy that counts may lack it.
+    /// Counts a write and puts it into every flowing stream of the slice. Returns whether some replica that counts may
+    /// lack it.
     ///
     /// `hash` is 0 where the write is of no single key; `version` is the number that stands first in the payload. `asker`: whom
     /// the slice's answerer tells.
@@ -35,17 +36,17 @@ extension ShardPlane {
         state.pointee.keeper.write(
             EntryFrame.digest(hash: hash, version: version),
             // A replica acknowledges it to the `asker`, or shows it during a failover, before this node hears of that.
-            isAnsweredByCopy: (asker != nil || pullsResyncs) && configuration.rules.countsReplicaReplies
+            isAnsweredByReplica: (asker != nil || pullsResyncs) && configuration.rules.countsReplicaReplies
         )
         return state.pointee.awaitsReaders
             || state.pointee.acknowledgedPosition < state.pointee.keeper.mark.position
     }
 
-    /// Has a copy that answers by itself say what it has: somebody waits for it.
+    /// Has a replica that answers by itself say what it has: somebody waits for it.
     mutating func inquire(_ slice: Int, _ turn: inout Turn) {
         let state = states + (slice - slices.lowerBound)
-        guard let copy = state.pointee.answers.takeDelayingReplica() else { return }
-        guard let stream = state.pointee.streams.flowing(to: copy) else { return }
+        guard let replica = state.pointee.answers.takeDelayingReplica() else { return }
+        guard let stream = state.pointee.streams.flowing(to: replica) else { return }
         emit(slice, stream: stream, kind: .inquiry, &turn) { _ in }
     }
 
@@ -63,7 +64,7 @@ extension ShardPlane {
         return state.pointee.streams.send(slice, at: index, mark: mark, kind: kind, &turn, write)
     }
 
-    /// A copy has applied a prefix of its stream, or has what was offered.
+    /// A replica has applied a prefix of its stream, or has what was offered.
     package mutating func receive(_ acknowledgement: AcknowledgementFrame, from peer: PeerNumber, _ turn: inout Turn) {
         let slice = acknowledgement.slice
         let state = states + (slice - slices.lowerBound)
@@ -78,19 +79,19 @@ extension ShardPlane {
         }
         guard let position = acknowledgement.position else { return }
         let isFirst = state.pointee.keeper.acknowledge(
-            state.pointee.streams.all[index].copy,
+            state.pointee.streams.all[index].replica,
             stream: acknowledgement.stream,
             position: position,
             state.pointee.view
         )
-        if isFirst, pullsResyncs, !state.pointee.view.row.copies.contains(state.pointee.streams.all[index].copy) {
+        if isFirst, pullsResyncs, !state.pointee.view.row.inSync.contains(state.pointee.streams.all[index].replica) {
             if configuration.rules.repeatsAccessHints {
                 accesses.repeatHints(of: slice, to: peer, peers, &counters, &turn)
             }
             repeatEvictions(of: slice, to: peer, &turn)
         }
-        complete(slice, by: state.pointee.streams.all[index].copy, &turn)
-        if isFirst || (!state.pointee.view.isHolder && state.pointee.answers.isEmpty) {
+        complete(slice, by: state.pointee.streams.all[index].replica, &turn)
+        if isFirst || (!state.pointee.view.isPrimary && state.pointee.answers.isEmpty) {
             settle(slice, &turn)
         }
     }
@@ -113,12 +114,12 @@ extension ShardPlane {
     mutating func end(_ slice: Int, stream index: Int) {
         let state = states + (slice - slices.lowerBound)
         let stream = state.pointee.streams.remove(at: index)
-        state.pointee.keeper.interrupt(stream.copy, stream: stream.id)
+        state.pointee.keeper.interrupt(stream.replica, stream: stream.id)
     }
 
-    // MARK: - The copy's side
+    // MARK: - The replica's side
 
-    /// An entry of a slice's stream from its holder. `target` is where the acknowledgement goes.
+    /// An entry of a slice's stream from its primary. `target` is where the acknowledgement goes.
     package mutating func receive(
         _ entry: EntryFrame,
         body: UnsafeRawBufferPointer,
@@ -178,7 +179,7 @@ extension ShardPlane {
         turn.send(to: target) { SliceMessage.refusal(slice: slice, stream: stream).append(to: &$0) }
     }
 
-    /// This copy has not applied what the holder sent: nothing that it has of the slice can be trusted.
+    /// This replica has not applied what the primary sent: nothing that it has of the slice can be trusted.
     private mutating func refuseMismatch(_ slice: Int, _ stream: UInt64, _ target: Turn.Target, _ turn: inout Turn) {
         counters.sumMismatches += 1
         leaveStream(slice)
@@ -202,8 +203,8 @@ extension ShardPlane {
         accesses.receive(frame, range, from: peer, isReader: isReader, &store, &counters)
     }
 
-    /// Carries out the next entry of the stream; false, and nothing done, where this copy has applied other writes before
-    /// it than the holder sent.
+    /// Carries out the next entry of the stream; false, and nothing done, where this replica has applied other writes before
+    /// it than the primary sent.
     private mutating func apply(_ entry: EntryFrame, _ turn: inout Turn) throws(MalformedBytes) -> Bool {
         let slice = entry.slice
         let state = states + (slice - slices.lowerBound)
@@ -285,15 +286,15 @@ extension ShardPlane {
         if let written {
             state.pointee.noteApplied(from: written.version, isTentative: entry.isTentative)
             _ = state.pointee.keeper.take(EntryFrame.digest(hash: written.hash, version: written.version))
-            // A key that the stream names is as the holder has it, whatever the base says.
+            // A key that the stream names is as the primary has it, whatever the base says.
             if written.hash != 0 { state.pointee.source?.resync?.confirm(written.hash) }
         }
         if case .handOver = entry.kind { settle(slice, &turn) }
         return true
     }
 
-    /// Tells who asked the holder what became of a write that all have now. Where this node does not know that one, it asks
-    /// the holder again.
+    /// Tells who asked the primary what became of a write that all have now. Where this node does not know that one, it asks
+    /// the primary again.
     private func answer(_ asker: Asker, _ request: CarriedOut, _ turn: inout Turn) {
         let place = peers[slot: asker.slot]
         let isOwn = asker.tag == Asker.tag(of: life)
@@ -304,7 +305,7 @@ extension ShardPlane {
         turn.completions.append(Turn.Completion(origin: origin, reply: Reply(head)))
     }
 
-    /// Stores what the holder has, unless it is of another slice; the hash of its key.
+    /// Stores what the primary has, unless it is of another slice; the hash of its key.
     mutating func put(_ item: WireItem, slice: Int, now: Now) -> UInt64 {
         let hash = KeyHash.hash(item.key)
         guard Slice.index(of: hash) == slice else { return hash }

@@ -2,15 +2,16 @@ package import CacheStore
 package import ClusterCore
 import SliceTable
 
-// How the writes of a slice reach its copies.
+// How the writes of a slice reach its replicas.
 //
-// The cluster log names the holder of each slice and its copies (`SliceTable`). The holder decides every write, stamps it,
-// and sends the result to the copies; a client is answered when all that the log names have it. To go on without one, its
-// removal is recorded first. So any copy that the log names has every acknowledged write, and can take over.
+// The cluster log names the primary of each slice and its replicas (`SliceTable`). The primary decides every write,
+// stamps it, and sends the result to the replicas; a client is answered when all that the log names have it. To go on
+// without one, its removal is recorded first. So any replica that the log names has every acknowledged write, and can
+// take over.
 //
-// The simple idea that fails is "newest version wins" among copies: absence has no version (evicted, expired and deleted
-// look alike), so a copy that was away would bring deleted values back. Here the holder's content is the truth, and a copy's
-// content is a function of a prefix of its stream.
+// The simple idea that fails is "newest version wins" among replicas: absence has no version (evicted, expired and deleted
+// look alike), so a replica that was away would bring deleted values back. Here the primary's content is the truth, and
+// a replica's content is a function of a prefix of its stream.
 //
 // The rules follow the family of primary-backup protocols with leases (Gray and Cheriton, "Leases", 1989; Lin et al.,
 // "PacificA", 2008).
@@ -36,14 +37,14 @@ package struct ShardPlane: ~Copyable {
     private(set) var resyncs: ResyncSlots
     private(set) var roles: SliceRoles
     /// Nil after any change that a census would show.
-    private var lastCensus: (topology: UInt64, copiesWanted: Int, census: Census)?
+    private var lastCensus: (topology: UInt64, desiredOwnerCount: Int, census: Census)?
 
     var schedule: SliceSchedule
     /// The clock's last turn.
     private var advancedAt = Instant(nanoseconds: 0)
     var peers: PeerDirectory
-    /// Reads at copies: this node's own, and those of what it serves.
-    var reading: CopyReading
+    /// Reads at replicas: this node's own, and those of what it serves.
+    var reading: ReplicaReading
     var readers: ReaderWatch
     private(set) var rounds = ConfirmationRounds()
     private(set) var stamps = VersionStamps()
@@ -81,21 +82,21 @@ package struct ShardPlane: ~Copyable {
         package var repairsUnavailable: UInt64 = 0
         package var snapshotBytes: UInt64 = 0
         package var refusals: UInt64 = 0
-        /// Streams that this node refused since it had applied other writes than the holder had sent.
+        /// Streams that this node refused since it had applied other writes than the primary had sent.
         package var sumMismatches: UInt64 = 0
         package var earlyOverflows: UInt64 = 0
         package var lostWrites: UInt64 = 0
         /// Attempts that were refused because too many bytes waited for replicas.
         package var throttledRequests: UInt64 = 0
-        /// Reads that this node answered as a copy of the slice.
-        package var copyReads: UInt64 = 0
-        /// Reads that a copy was told of; one for each copy.
+        /// Reads that this node answered as a replica of the slice.
+        package var replicaReads: UInt64 = 0
+        /// Reads that a replica was told of; one for each replica.
         package var accessesSent: UInt64 = 0
-        /// Reads that this node was told of as the copy of the slice.
+        /// Reads that this node was told of as the replica of the slice.
         package var accessesReceived: UInt64 = 0
-        /// Reads that this node was told of and is no copy for, or of another holder.
+        /// Reads that this node was told of and is no replica for, or of another primary.
         package var accessesIgnored: UInt64 = 0
-        /// Reads that a copy was not told of: it could not be reached, or too much waited on the way to it. The store
+        /// Reads that a replica was not told of: it could not be reached, or too much waited on the way to it. The store
         /// counts those of which nobody was told.
         package var accessesDropped: UInt64 = 0
         /// Evictions that were reported to another node, and reports or items that could not be sent.
@@ -136,7 +137,7 @@ package struct ShardPlane: ~Copyable {
         )
         schedule = SliceSchedule(slices: slices.count)
         peers = PeerDirectory(configuration)
-        reading = CopyReading(slices: slices.count, configuration)
+        reading = ReplicaReading(slices: slices.count, configuration)
         readers = ReaderWatch(configuration)
         placement = DesiredPlacement(configuration)
         requests = RequestMemory(slices: slices, entriesMax: configuration.requestsKnownMax)
@@ -159,7 +160,7 @@ package struct ShardPlane: ~Copyable {
     /// The ring has changed.
     package mutating func follow(_ topology: Topology) {
         let before = placement
-        placement.follow(own: topology.own, copies: topology.copies, owners: topology.wanted)
+        placement.follow(own: topology.own, ownerCount: topology.ownerCount, owners: topology.wanted)
         store.recordsEvictions = sharesEvictions
         missing.keepSlices(where: placement.isOwner)
         if !placement.isEquivalent(to: before, in: slices, peers) || leadsUnownedSlices { schedule.markAllDue() }
@@ -203,7 +204,7 @@ package struct ShardPlane: ~Copyable {
     package mutating func stop() {
         placement.stop()
         schedule.markAllDue()
-        for local in 0..<slices.count { refreshCopy(local) }
+        for local in 0..<slices.count { refreshReplica(local) }
     }
 
     // MARK: - Content
@@ -259,24 +260,24 @@ package struct ShardPlane: ~Copyable {
         roles.refresh(local, state)
         state.pointee.streams.areEntriesTentative =
             pullsResyncs && services.epoch(local) > 0
-            && !state.pointee.awaitedCopies.isSubset(of: state.pointee.view.row.copies)
+            && !state.pointee.awaitedReplicas.isSubset(of: state.pointee.view.row.inSync)
         if resyncs.update(local, count: state.pointee.streams.resyncCount) { invalidateCensus() }
-        let holder = refreshCopy(local)
-        let listener = services.epoch(local) > 0 ? AccessReports.listener(of: state.pointee.streams) : holder
+        let primary = refreshReplica(local)
+        let listener = services.epoch(local) > 0 ? AccessReports.listener(of: state.pointee.streams) : primary
         let source = state.pointee.source?.peer
         accesses.update(local, listener: listener, source: source, expectsReplicas: expectsReplicas, &store)
     }
 
     mutating func invalidateCensus() { lastCensus = nil }
 
-    /// Adds this shard's counts. `copiesWanted` is how many owners a slice can have at the moment.
-    package mutating func count(topology: Topology, copiesWanted: Int, into census: inout Census) {
-        if let last = lastCensus, last.topology == topology.version, last.copiesWanted == copiesWanted {
+    /// Adds this shard's counts. `desiredOwnerCount` is how many owners a slice can have at the moment.
+    package mutating func count(topology: Topology, desiredOwnerCount: Int, into census: inout Census) {
+        if let last = lastCensus, last.topology == topology.version, last.desiredOwnerCount == desiredOwnerCount {
             census.add(last.census)
             return
         }
-        let fresh = takeCensus(topology, copiesWanted)
-        lastCensus = (topology.version, copiesWanted, fresh)
+        let fresh = takeCensus(topology, desiredOwnerCount)
+        lastCensus = (topology.version, desiredOwnerCount, fresh)
         census.add(fresh)
     }
 
@@ -382,11 +383,11 @@ package struct ShardPlane: ~Copyable {
         var isKnown = false
         for follower in state.keeper.followers
         where follower.acknowledged.map({ $0 < answer.position }) ?? true
-            && state.view.row.copies.contains(follower.copy)
+            && state.view.row.inSync.contains(follower.replica)
         {
-            let peer = peers[slot: follower.copy]
+            let peer = peers[slot: follower.replica]
             guard peer.isLate || waited >= configuration.writeDeadlineMilliseconds else { continue }
-            if follower.acknowledged != nil, peers.isProgressing(follower.copy, waited: waited, context) { continue }
+            if follower.acknowledged != nil, peers.isProgressing(follower.replica, waited: waited, context) { continue }
             late.insert(peer.number)
             isKnown = isKnown || peer.isLate
         }

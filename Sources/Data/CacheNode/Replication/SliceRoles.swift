@@ -10,15 +10,15 @@ struct SliceRoles: ~Copyable {
     private static let primary: UInt8 = 16
 
     private var roles: SliceColumn<UInt8>
-    private var copyCounts: SliceColumn<UInt8>
+    private var inSyncCounts: SliceColumn<UInt8>
 
     init(slices: Int) {
         roles = SliceColumn(repeating: 0, count: slices)
-        copyCounts = SliceColumn(repeating: 0, count: slices)
+        inSyncCounts = SliceColumn(repeating: 0, count: slices)
     }
 
     /// How many nodes have the slice by the log, the primary included.
-    func copyCount(_ local: Int) -> Int { Int(copyCounts[local]) }
+    func inSyncCount(_ local: Int) -> Int { Int(inSyncCounts[local]) }
 
     /// Whether the log names the node as the primary.
     func isPrimary(_ local: Int) -> Bool { roles[local] & Self.primary != 0 }
@@ -40,13 +40,13 @@ struct SliceRoles: ~Copyable {
 
     mutating func refresh(_ local: Int, _ state: UnsafeMutablePointer<SliceState>) {
         let view = state.pointee.view
-        let leads = view.isHolder || view.isPrevious || state.pointee.servingEpoch > 0
+        let leads = view.isPrimary || view.isPrevious || state.pointee.servingEpoch > 0
         var bits: UInt8 = leads || state.pointee.awaitsReaders ? Self.leads : 0
-        if let own = view.own, view.row.copies.contains(own) { bits |= Self.replica }
+        if let own = view.own, view.row.inSync.contains(own) { bits |= Self.replica }
         if view.isPrevious { bits |= Self.previous }
         if state.pointee.source != nil, state.pointee.source?.resync == nil { bits |= Self.complete }
-        if view.isHolder { bits |= Self.primary }
+        if view.isPrimary { bits |= Self.primary }
         roles[local] = bits
-        copyCounts[local] = UInt8(view.row.copies.count)
+        inSyncCounts[local] = UInt8(view.row.inSync.count)
     }
 }

@@ -4,7 +4,7 @@ struct SliceSchedule: ~Copyable {
     enum Waiting: UInt8 {
         case nothing = 0
         case time = 1
-        /// A copy is to learn the slice, and too many learn others.
+        /// A replica is to learn the slice, and too many learn others.
         case place = 2
     }
 

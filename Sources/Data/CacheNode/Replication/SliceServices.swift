@@ -15,7 +15,7 @@ struct SliceServices: ~Copyable {
     private var levels: SliceColumn<Level>
     /// The epoch in which each slice is served; 0: not.
     private var epochs: SliceColumn<UInt32>
-    /// For each slice the only copy that answers wait for, where it follows: its slot plus one, else 0.
+    /// For each slice the only replica that answers wait for, where it follows: its slot plus one, else 0.
     private var answerers: SliceColumn<NodeSlot>
 
     init(slices: Int) {
@@ -58,11 +58,12 @@ struct SliceServices: ~Copyable {
     ) -> Bool {
         let epoch = state.servingEpoch
         var level = Level.none
-        let awaited = epoch > 0 ? state.awaitedCopies : CopySet()
+        let awaited = epoch > 0 ? state.awaitedReplicas : SlotSet()
         if epoch > 0 {
-            // A copy that counts takes part from here on, or nobody knows what it has. And who lets go takes no more writes.
+            // A replica that counts takes part from here on, or nobody knows what it has. And who lets go takes no more
+            // writes.
             let areAllFlowing = awaited.allSatisfy { state.streams.flowing(to: $0) != nil }
-            if !state.view.isHolder || !areAllFlowing {
+            if !state.view.isPrimary || !areAllFlowing {
                 level = .reads
             } else {
                 let isAlone = awaited.isEmpty && state.streams.all.isEmpty && !state.awaitsReaders && !expectsReplicas
@@ -79,14 +80,14 @@ struct SliceServices: ~Copyable {
         return isChanged
     }
 
-    /// See `answerers`. A copy that is late has not answered before the others go on without it; and one knows nothing of others
-    /// that may still answer reads.
-    private static func answerer(_ state: borrowing SliceState, _ awaited: CopySet, _ peers: PeerDirectory) -> NodeSlot
+    /// See `answerers`. A replica that is late has not answered before the others go on without it; and one knows
+    /// nothing of others that may still answer reads.
+    private static func answerer(_ state: borrowing SliceState, _ awaited: SlotSet, _ peers: PeerDirectory) -> NodeSlot
     {
         if state.awaitsReaders { return 0 }
-        guard awaited.count == 1, let copy = awaited.first, !peers[slot: copy].isLate,
-            state.streams.all.contains(where: { $0.copy == copy && !$0.isLearning })
+        guard awaited.count == 1, let replica = awaited.first, !peers[slot: replica].isLate,
+            state.streams.all.contains(where: { $0.replica == replica && !$0.isLearning })
         else { return 0 }
-        return copy + 1
+        return replica + 1
     }
 }

@@ -34,11 +34,11 @@ struct SliceState {
     var answers = PendingReplies.Queue()
     var source: InStream?
     var earlyOffer: EarlyOffer?
-    /// Since when the node waits for copies before it serves, or before it takes writes.
+    /// Since when the node waits for replicas before it serves, or before it takes writes.
     var waitsSince: Instant?
     /// Since when the node serves it, where it does.
     var servingSince = Instant(nanoseconds: 0)
-    /// Whether answers wait until a copy that is none any more answers no reads.
+    /// Whether answers wait until a replica that is none any more answers no reads.
     var awaitsReaders = false
     /// Versions from here on came in tentative entries; `max` if the last write did not.
     private(set) var tentativeVersion = UInt64.max
@@ -56,12 +56,12 @@ struct SliceState {
         @inline(never) mutating get { keeper.servingEpoch }
     }
 
-    var awaitsCopies: Bool {
-        @inline(never) mutating get { keeper.awaitsCopies(view) }
+    var awaitsReplicas: Bool {
+        @inline(never) mutating get { keeper.awaitsReplicas(view) }
     }
 
-    var awaitedCopies: CopySet {
-        @inline(never) mutating get { keeper.awaitedCopies(view) }
+    var awaitedReplicas: SlotSet {
+        @inline(never) mutating get { keeper.awaitedReplicas(view) }
     }
 
     var mayAnswer: Bool {
@@ -73,7 +73,7 @@ struct SliceState {
     }
 
     @inline(never)
-    mutating func has(_ copy: NodeSlot, upTo position: UInt64) -> Bool { keeper.has(copy, upTo: position) }
+    mutating func has(_ replica: NodeSlot, upTo position: UInt64) -> Bool { keeper.has(replica, upTo: position) }
 
     /// Whether that is the stream that this node follows.
     @inline(never)

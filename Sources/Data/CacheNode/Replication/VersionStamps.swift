@@ -3,13 +3,13 @@ import ClusterCore
 
 /// Assigns the versions of a shard's writes. A version is a Unix time in milliseconds followed by 16 more bits.
 struct VersionStamps {
-    /// Copies take whatever is older for settled.
+    /// Replicas take whatever is older for settled.
     private var settledVersion: UInt64 = 0
 
     /// The version of a write: later than everything that the slice has seen, and by the clock where that is later.
     ///
-    /// The lowest bits are the epoch's. A holder that was replaced may have made writes that nobody else has; were one of its
-    /// versions given again, it would pass for the other value when that node learns what it lacks.
+    /// The lowest bits are the epoch's. A primary that was replaced may have made writes that nobody else has; were one
+    /// of its versions given again, it would pass for the other value when that node learns what it lacks.
     /// The bits above them rise with every write, because short CAS uniques derive from those alone.
     func next(_ row: UnsafeMutablePointer<SliceRow>, epoch: UInt32, _ now: Now) -> UInt64 {
         let least = max(

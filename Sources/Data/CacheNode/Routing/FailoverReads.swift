@@ -91,7 +91,7 @@ struct FailoverReads {
         return (peer, attempt.check)
     }
 
-    /// Takes an `unverified` or `notHolder` response.
+    /// Takes an `unverified` or `notPrimary` response.
     mutating func receive(_ response: ResponseFrame, from peer: PeerNumber, _ topology: Topology, now: Instant) {
         guard let attempt = attempts[response.id], attempt.isSent, attempt.peer == peer else { return }
         var reader = ByteReader(response.value)

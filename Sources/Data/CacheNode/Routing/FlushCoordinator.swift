@@ -4,9 +4,9 @@ import PeerProtocol
 
 // A flush_all on its way through all slices.
 //
-// Each slice is flushed by its holder, since only that one orders it among the slice's writes. One request a slice would
-// be 16,384 of them; so each holder is asked once for all that it has, and says which of them it flushed. What is left,
-// since a slice moves or its holder is gone, is asked for again until the request's time is over.
+// Each slice is flushed by its primary, since only that one orders it among the slice's writes. One request a slice would
+// be 16,384 of them; so each primary is asked once for all that it has, and says which of them it flushed. What is left,
+// since a slice moves or its primary is gone, is asked for again until the request's time is over.
 //
 //     missing ──▶ under way, here or at another node ──▶ flushed
 //        ▲                        │ lost, refused
@@ -14,7 +14,7 @@ import PeerProtocol
 //
 // A flush of everything only notes a version. One of a tenant's items has to look at each item, so it goes in steps.
 
-/// One flush, asked for by a client, or by another node for the slices that this one holds.
+/// One flush, asked for by a client, or by another node for the slices that this one serves.
 private struct Flush<Tag> {
     enum Asker {
         case client(Tag)
@@ -70,7 +70,7 @@ private struct Flush<Tag> {
         slices[slice] = progress
     }
 
-    /// Flushes what this node holds, as much as a turn has time for; whether some is left for the next.
+    /// Flushes what this node serves, as much as a turn has time for; whether some is left for the next.
     mutating func run(
         _ shards: LocalShards?,
         _ routes: borrowing RouteTable,
@@ -96,8 +96,8 @@ private struct Flush<Tag> {
         return false
     }
 
-    /// Flushes a slice if this node holds it, and in no later epoch than `epoch`: sent before the slice changed its
-    /// holder, the flush would undo what came after it. Returns how many items it looked at.
+    /// Flushes a slice if this node is its primary, and in no later epoch than `epoch`: sent before the slice changed its
+    /// primary, the flush would undo what came after it. Returns how many items it looked at.
     private mutating func run(
         _ slice: Int,
         epoch: UInt32 = .max,
@@ -182,7 +182,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
         advance(routes, &turn, finish: finish)
     }
 
-    /// Flushes the slices that another node takes this one to hold.
+    /// Flushes the slices that another node takes this one to serve.
     mutating func serve(
         _ frame: RequestFrame,
         link: UInt32,
@@ -251,13 +251,13 @@ struct FlushCoordinator<Tag>: ~Copyable {
         }
     }
 
-    /// Asks every other holder once for all that it has.
+    /// Asks every other primary once for all that it has.
     private mutating func ask(_ index: Int, _ routes: borrowing RouteTable, _ turn: inout Turn) {
         guard flushes[index].missingCount > 0 else { return }
         let topology = routes.topology
         var slices: [PeerNumber: [Int]] = [:]
         for slice in 0..<Slice.count where flushes[index].slices[slice] == .missing {
-            slices[topology.holders[slice], default: []].append(slice)
+            slices[topology.primaries[slice], default: []].append(slice)
         }
         for peer in slices.keys.sorted() where peer != topology.own {
             guard routes.isConnected(to: peer), let theirs = slices[peer] else { continue }
@@ -285,7 +285,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
         }
     }
 
-    /// The copies of a slice have a flush, or nobody knows.
+    /// The replicas of a slice have a flush, or nobody knows.
     mutating func complete(_ id: UInt64, _ status: ReplyStatus, _ turn: inout Turn, finish: Finish) {
         guard let index = index(ofFlush: id) else { return }
         let slice = Int(truncatingIfNeeded: id) & (Slice.count - 1)
@@ -318,14 +318,14 @@ struct FlushCoordinator<Tag>: ~Copyable {
         settle(index, &turn, finish)
     }
 
-    /// Slices that have another holder now than the one that was asked are asked for again: that one is gone, or sleeps.
+    /// Slices that have another primary now than the one that was asked are asked for again: that one is gone, or sleeps.
     mutating func reassign(by topology: Topology, context: Context) {
         for index in flushes.indices {
             for inquiry in flushes[index].inquiries.indices {
                 let asked = flushes[index].inquiries[inquiry]
                 let moved = asked.slices.filter {
-                    let holder = topology.holders[$0]
-                    return holder != asked.peer && holder != .none && flushes[index].slices[$0] == .elsewhere
+                    let primary = topology.primaries[$0]
+                    return primary != asked.peer && primary != .none && flushes[index].slices[$0] == .elsewhere
                 }
                 if moved.isEmpty { continue }
                 for slice in moved { flushes[index].change(slice, to: .missing) }

@@ -106,7 +106,7 @@ struct ListingCoordinator<Tag>: ~Copyable {
     private mutating func refreshDeadline() { nextDeadline = fetches.lazy.map(\.retryAt).min() ?? .distantFuture }
 
     private mutating func attempt(_ index: Int, _ routes: borrowing RouteTable, _ turn: inout Turn, _ finish: Finish) {
-        let (query, now, primaries) = (fetches[index].query, turn.now.instant, routes.topology.holders)
+        let (query, now, primaries) = (fetches[index].query, turn.now.instant, routes.topology.primaries)
         let primary = query.isLocal ? routes.own : primaries[query.cursor.slice]
         let request = ListingRequest(
             tenant: query.tenant,
@@ -159,7 +159,7 @@ struct ListingCoordinator<Tag>: ~Copyable {
         _ context: Context,
         _ items: inout ByteBuffer
     ) -> ReplyHead {
-        var head = ReplyHead(.notHolder, number: request.position)
+        var head = ReplyHead(.notPrimary, number: request.position)
         var (visits, isFull) = (0, false)
         for slice in request.slices {
             var next: UInt64?

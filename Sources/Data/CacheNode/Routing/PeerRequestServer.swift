@@ -128,7 +128,7 @@ struct PeerRequestServer {
         if let check = try? ReplicaCheck(&reader) {
             answer = shard.pointee.readInFailover(frame, hash: hash, check, &turn)
         }
-        var head = ReplyHead(.notHolder)
+        var head = ReplyHead(.notPrimary)
         var value = ByteBuffer()
         switch answer {
         case .done(let outcome): return respond(to: frame, with: outcome, link, &turn)
@@ -210,7 +210,7 @@ struct PeerRequestServer {
         var name = ByteBuffer(capacity: 32)
         if peer != .none, let peer = routes.topology.peer(peer) { name.append(peer.life) }
         turn.send(to: .link(link)) {
-            let head = ReplyHead(.notHolder, number: UInt64(epoch))
+            let head = ReplyHead(.notPrimary, number: UInt64(epoch))
             ResponseFrame(id: id, head, value: name.bytes).append(to: &$0)
         }
     }

@@ -3,7 +3,7 @@ import PeerProtocol
 
 /// Where a request is that was not answered at once.
 enum RequestState {
-    /// It took effect here and waits for copies; the shard answers.
+    /// It took effect here and waits for replicas; the shard answers.
     case executing
     /// Another node was asked.
     case forwarded(to: PeerNumber)
@@ -47,11 +47,11 @@ struct PendingRequest<Tag> {
     private(set) var transferBytes: Int
     /// The primary whose window it occupies or waits for.
     private(set) var window: PeerNumber?
-    /// Some holder may have carried it out, whose answer is lost.
+    /// Some primary may have carried it out, whose answer is lost.
     private(set) var mayBeDone = false
-    /// Whether a copy may answer it in the holder's place.
+    /// Whether a replica may answer it in the primary's place.
     private(set) var isAnswerable = false
-    /// The epoch in which a holder said that it serves the slice, where this node's topology does not know it yet.
+    /// The epoch in which a primary said that it serves the slice, where this node's topology does not know it yet.
     private var epoch: UInt32 = 0
     private(set) var state: RequestState
     /// The serial of its attempt in `FailoverReads`; 0 if it has none.
@@ -60,7 +60,7 @@ struct PendingRequest<Tag> {
     let since: Instant
     private(set) var deadline: Instant
     private(set) var sentAt = Instant(nanoseconds: 0)
-    /// How often a node said that it does not hold the slice, since the request was parked last.
+    /// How often a node said that it is not the primary, since the request was parked last.
     private var attempts = 0
 
     @inline(__always)
@@ -130,12 +130,12 @@ struct PendingRequest<Tag> {
     @inline(__always)
     var key: UnsafeRawBufferPointer { RequestFrame.key(inFrame: frame) }
 
-    /// Whether the asked node has been silent for so long that another holder is believed instead.
+    /// Whether the asked node has been silent for so long that another primary is believed instead.
     func isOverdue(_ now: Instant) -> Bool {
         now.milliseconds(since: sentAt) >= 100
     }
 
-    /// Whether the copy that may have been to answer has been silent for so long that the holder is asked.
+    /// Whether the replica that may have been to answer has been silent for so long that the primary is asked.
     func isUnanswered(_ now: Instant) -> Bool {
         isAnswerable && now.milliseconds(since: sentAt) >= 250
     }
@@ -170,7 +170,7 @@ struct PendingRequest<Tag> {
         bytes.storeBytes(of: max(known, epoch).littleEndian, toByteOffset: RequestFrame.epochOffset, as: UInt32.self)
     }
 
-    /// Writes into the frame by what holders know the request, and whether some may.
+    /// Writes into the frame by what primaries know the request, and whether some may.
     mutating func sign(after lastTicket: inout UInt64, _ context: Context) {
         if bytes.loadUnaligned(fromByteOffset: RequestFrame.ticketOffset, as: UInt64.self) == 0 {
             // 0 stands for none.

@@ -32,7 +32,7 @@ struct RouteTable: ~Copyable {
     private let routes: UnsafeMutablePointer<Route>
     /// Members to which this worker has a connection that works.
     private var connected = PeerMarks()
-    /// Whether these are all that the topology names: then copies may answer in a holder's place, whichever they are.
+    /// Whether these are all that the topology names: then replicas may answer in a primary's place, whichever they are.
     private(set) var areAllConnected = false
 
     /// Whether any topology so far has named this node as a primary.
@@ -42,7 +42,7 @@ struct RouteTable: ~Copyable {
     var mayReplicasRespond: Bool { areAllConnected && !topology.needsPrimaryResponses }
 
     /// Whether there are replicas that can answer for a silent primary.
-    var hasFailoverReads: Bool { topology.clusterVersion > .first && topology.copies > 1 }
+    var hasFailoverReads: Bool { topology.clusterVersion > .first && topology.ownerCount > 1 }
 
     /// Whether primaries can tell if the key of an abandoned write has changed.
     @inline(__always)
@@ -105,15 +105,15 @@ struct RouteTable: ~Copyable {
     private mutating func refreshRoles() {
         let ownRole: SliceRole = reads == nil ? .none : .primary
         // Local copies, because the compiler reloads properties after every store through a pointer.
-        let (holders, epochs, own, roles, routes) = (topology.holders, topology.epochs, own, roles, routes)
+        let (primaries, epochs, own, roles, routes) = (topology.primaries, topology.epochs, own, roles, routes)
         for slice in 0..<Slice.count {
-            roles[slice] = holders[slice] == own ? ownRole : .none
-            routes[slice] = Route(primary: holders[slice], epoch: epochs[slice])
+            roles[slice] = primaries[slice] == own ? ownRole : .none
+            routes[slice] = Route(primary: primaries[slice], epoch: epochs[slice])
         }
-        hasBeenPrimary = hasBeenPrimary || topology.holders.contains(own)
+        hasBeenPrimary = hasBeenPrimary || topology.primaries.contains(own)
         guard reads == .nearest else { return }
         for (place, owner) in topology.wanted.enumerated() where owner == own {
-            let slice = place / topology.copies
+            let slice = place / topology.ownerCount
             if roles[slice] == .none { roles[slice] = .replica }
         }
         refreshZoneReplicas()
@@ -129,7 +129,7 @@ struct RouteTable: ~Copyable {
             if peer.readsReplicas { readers.insert(peer.number) }
         }
         for (place, owner) in topology.wanted.enumerated() where readers.contains(owner) {
-            let slice = place / topology.copies
+            let slice = place / topology.ownerCount
             if roles[slice] == .none, !inZone.contains(routes[slice].primary) { routes[slice].zoneReplica = owner }
         }
     }

@@ -2,15 +2,15 @@ import CacheStore
 import ClusterCore
 import PeerProtocol
 
-// Requests on their way to the slice's holder and back.
+// Requests on their way to the slice's primary and back.
 //
 //   submit ─▶ route by topology ─┬─▶ own shard ───────────────┬─▶ delegate
 //                                ├─▶ another node ─▶ response ┤
 //                                └─▶ parked: nobody serves it ┘   (tried again, then given up)
 //
-// A request that leaves the call stack lives in one table until it is answered. Being wrong about who holds a slice
-// costs a hop: the asked node says who does. While nobody serves a slice (a cut over, a crash that is not yet certain)
-// requests wait here. Plain reads also try the replicas then (`FailoverReads`).
+// A request that leaves the call stack lives in one table until it is answered. Being wrong about who is the primary of
+// a slice costs a hop: the asked node says who does. While nobody serves a slice (a cut over, a crash that is not yet
+// certain) requests wait here. Plain reads also try the replicas then (`FailoverReads`).
 //
 // Large values first wait for the window to their primary (`TransferWindows`). A read whose value fits neither the link nor
 // its caller is deferred: only the value's size is kept, and the read is repeated when the caller has reserved room for it.
@@ -22,7 +22,8 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     private typealias Flushes = FlushCoordinator<Delegate.FlushTag>
     private typealias Listings = ListingCoordinator<Delegate.ListingTag>
 
-    /// How long no copy is to answer after one was silent: until the connection with it works again, or its end is noticed.
+    /// How long no replica is to answer after one was silent: until the connection with it works again, or its end is
+    /// noticed.
     private static var silenceMilliseconds: UInt64 { 5000 }
 
     private let inPlace = InPlace()
@@ -90,7 +91,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     var topology: Topology { routes.topology }
 
-    /// Requests that wait for copies, other nodes or a holder.
+    /// Requests that wait for replicas, other nodes or a primary.
     @inline(__always)
     var pendingCount: Int { requests.count }
 
@@ -127,15 +128,15 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         return UInt32(truncatingIfNeeded: KeyHash.mix(lastWriter))
     }
 
-    /// A new topology: whoever waits for a node that holds the slice no longer is sent on.
+    /// A new topology: whoever waits for a node that is no longer the primary is sent on.
     mutating func adopt(_ topology: Topology, _ delegate: inout Delegate, _ turn: inout Turn) {
         if routes.topology.ownLife != topology.ownLife { restartTickets(topology) }
         routes.adopt(topology)
         retry(&delegate, &turn)
         for id in requests.identifiers {
             guard let request = requests[id], case .forwarded(let peer) = request.pointee.state else { continue }
-            let holder = routes.primary(of: request.pointee.slice)
-            guard holder != peer, holder != .none else { continue }
+            let primary = routes.primary(of: request.pointee.slice)
+            guard primary != peer, primary != .none else { continue }
             // The node that was asked lost the slice and has not said so: it is gone, or it sleeps. One that left the cluster
             // in order still answers.
             guard !routes.isConnected(to: peer) || request.pointee.isOverdue(turn.now.instant) else { continue }
@@ -156,7 +157,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         silent.forget(peer)
         for id in requests.identifiers {
             guard let request = requests[id], case .forwarded(let asked) = request.pointee.state else { continue }
-            // It may have been the copy that was to answer.
+            // It may have been the replica that was to answer.
             guard asked == peer || request.pointee.isAnswerable else { continue }
             lost(id, &turn)
         }
@@ -234,7 +235,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         isPlainRead && answerableFrom <= now ? routes.nearestNode(for: slice) : routes.primary(of: slice)
     }
 
-    /// A plain read of a slice that this node holds: the answer goes from the item to the delegate.
+    /// A plain read of a slice that this node is the primary of: the answer goes from the item to the delegate.
     @inline(__always)
     private mutating func read(
         _ entry: Submitted,
@@ -247,13 +248,13 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         let index = Int(entry.pointee.shard)
         let shard = shards.lock(index)
         guard shard.pointee.mayRead(Int(entry.pointee.slice), turn.context) else {
-            let holder = routes.primary(of: Int(entry.pointee.slice))
-            let isCopy = holder != routes.own && mayReadReplica
-            let isAnswered = isCopy ? Self.readCopy(shard, entry, caller, &delegate, &turn) : false
+            let primary = routes.primary(of: Int(entry.pointee.slice))
+            let isReplica = primary != routes.own && mayReadReplica
+            let isAnswered = isReplica ? Self.readAsReplica(shard, entry, caller, &delegate, &turn) : false
             shards.unlock(index)
             if isAnswered { return }
-            if isCopy {
-                sendAway(entry, to: holder, caller, &delegate, &turn)
+            if isReplica {
+                sendAway(entry, to: primary, caller, &delegate, &turn)
             } else {
                 executeHere(entry, shards, caller, &delegate, &turn)
             }
@@ -283,8 +284,8 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         }
     }
 
-    /// Answers with an item that this node has as a copy; false where its holder is to be asked.
-    private static func readCopy(
+    /// Answers with an item that this node has as a replica; false where its primary is to be asked.
+    private static func readAsReplica(
         _ shard: UnsafeMutablePointer<ShardPlane>,
         _ entry: Submitted,
         _ caller: Delegate.Caller,
@@ -292,14 +293,14 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ turn: inout Turn
     ) -> Bool {
         let (slice, key) = (Int(entry.pointee.slice), entry.pointee.frame.key)
-        guard let item = shard.pointee.findInCopy(slice, hash: entry.pointee.hash, key: key, &turn) else {
+        guard let item = shard.pointee.findAsReplica(slice, hash: entry.pointee.hash, key: key, &turn) else {
             return false
         }
         delegate.hit(item, isReplica: true, entry, of: caller, turn.now)
         return true
     }
 
-    /// A request about a slice that this node holds by its topology.
+    /// A request about a slice that this node is the primary of by its topology.
     private mutating func executeHere(
         _ entry: Submitted,
         _ shards: LocalShards,
@@ -513,7 +514,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     // MARK: - Pending requests
 
-    /// Sends a request to the node that is said to hold its slice, or parks it.
+    /// Sends a request to the node that is said to be its primary, or parks it.
     private mutating func forward(_ id: UInt64, to peer: PeerNumber, _ turn: inout Turn) {
         guard let request = requests[id] else { return }
         guard peer != .none, peer != routes.own, routes.isConnected(to: peer), !routes.isCutOff else {
@@ -563,7 +564,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         retryAt = min(retryAt, now.advanced(byMilliseconds: configuration.retryMilliseconds))
     }
 
-    /// What was asked may or may not have happened: whoever holds the slice next knows, and does it once.
+    /// What was asked may or may not have happened: whoever is the primary next knows, and does it once.
     private mutating func lost(_ id: UInt64, _ turn: inout Turn) {
         guard let request = requests[id] else { return }
         request.pointee.loseAnswer()
@@ -616,11 +617,11 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     private mutating func dispatch(
         _ id: UInt64,
         _ request: Pending,
-        to holder: PeerNumber,
+        to primary: PeerNumber,
         _ delegate: inout Delegate,
         _ turn: inout Turn
     ) {
-        if request.pointee.isAbandonable, holder == routes.own || routes.isConnected(to: holder),
+        if request.pointee.isAbandonable, primary == routes.own || routes.isConnected(to: primary),
             let abandonment = delegate.abandonment(of: request, turn.now.instant)
         {
             request.pointee.abandon(abandonment, checksKey: routes.checksAbandonedKeys, configuration.rules)
@@ -628,8 +629,8 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
                 return finish(id, ReplyView(ReplyHead(.notStored)), .answered, &delegate, turn.now.instant)
             }
         }
-        guard holder == routes.own, let shards else {
-            forward(id, to: holder, &turn)
+        guard primary == routes.own, let shards else {
+            forward(id, to: primary, &turn)
             return
         }
         if request.pointee.mayBeDone, request.pointee.isRemembered {
@@ -642,7 +643,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         if shard.pointee.refusal(of: frame, hash: hash, turn.context) == .superseded {
             shards.unlock(index)
             request.pointee.supersede()
-            return dispatch(id, request, to: holder, &delegate, &turn)
+            return dispatch(id, request, to: primary, &delegate, &turn)
         }
         let execution = shard.pointee.execute(frame, hash: hash, origin: Origin(worker: worker, link: 0, id: id), &turn)
         switch execution {
@@ -739,7 +740,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     // MARK: - Answers
 
-    /// A write that waited for its copies is through, or lost.
+    /// A write that waited for its replicas is through, or lost.
     mutating func complete(_ completion: Turn.Completion, _ delegate: inout Delegate, _ turn: inout Turn) {
         let origin = completion.origin
         if origin.link == 0, Flushes.isFlush(origin.id) {
@@ -752,7 +753,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             return
         }
         if completion.reply.head.status == .unknown, requests[origin.id]?.pointee.isCarriedOutOnce == false {
-            // A read, whose item lives on with another holder: a miss would be a lie.
+            // A read, whose item lives on with another primary: a miss would be a lie.
             lost(origin.id, &turn)
             return
         }
@@ -789,9 +790,9 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             asked == peer || request.pointee.isAnswerable
         else { return }
         switch response.head.status {
-        case .notHolder:
+        case .notPrimary:
             let isFirst = request.pointee.countRedirect()
-            let hint = holder(namedIn: response.value)
+            let hint = primary(namedIn: response.value)
             if hint == peer, request.pointee.learn(epoch: response.head.number) {
                 // It serves the slice, in an epoch that this node did not know.
                 dispatch(response.id, request, to: peer, &delegate, &turn)
@@ -818,7 +819,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         }
     }
 
-    private func holder(namedIn value: UnsafeRawBufferPointer) -> PeerNumber {
+    private func primary(namedIn value: UnsafeRawBufferPointer) -> PeerNumber {
         var reader = ByteReader(value)
         guard let life = try? reader.life() else { return .none }
         return routes.topology.number(of: life) ?? .none
@@ -1034,7 +1035,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         )
         shards.unlock(index)
         let isHit = item?.isTombstone == false
-        // What a copy lacks is asked of the holder.
+        // What a replica lacks is asked of the primary.
         guard isHit || routes.role(in: Int(entry.pointee.slice)) == .primary else { return nil }
         return (isHit, item?.value.count ?? 0)
     }

@@ -78,7 +78,7 @@ enum BinaryReplies {
         case .exists: .exists
         case .notFound: .notFound
         case .stored, .deleted, .touched, .number: nil
-        case .hit, .miss, .done, .nonNumeric, .tooLarge, .outOfMemory, .notHolder, .unknown, .busy, .forgotten,
+        case .hit, .miss, .done, .nonNumeric, .tooLarge, .outOfMemory, .notPrimary, .unknown, .busy, .forgotten,
             .deferred, .overtaken, .unverified, .denied, .superseded:
             preconditionFailure("\(command) ended in \(status)")
         }

@@ -18,7 +18,7 @@ struct KeyDetails {
 }
 
 extension Request.Command {
-    /// What the holder of a key is asked to do; nil for a command that is not about keys.
+    /// What the primary of a key is asked to do; nil for a command that is not about keys.
     @inline(__always)
     var verb: RequestFrame.Verb? {
         switch self {

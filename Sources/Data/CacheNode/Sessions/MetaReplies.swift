@@ -167,7 +167,7 @@ enum MetaReplies {
         case .notStored: .notStored
         case .exists: .exists
         case .notFound: .notFound
-        case .hit, .miss, .touched, .number, .done, .nonNumeric, .tooLarge, .outOfMemory, .notHolder, .unknown, .busy,
+        case .hit, .miss, .touched, .number, .done, .nonNumeric, .tooLarge, .outOfMemory, .notPrimary, .unknown, .busy,
             .deferred, .overtaken, .unverified, .denied, .superseded, .forgotten:
             preconditionFailure("\(status) has no code")
         }

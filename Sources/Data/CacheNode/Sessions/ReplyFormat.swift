@@ -101,7 +101,7 @@ extension ReplyView {
         case .tooLarge: .objectTooLarge
         case .outOfMemory:
             command == .increment || command == .decrement ? .outOfMemoryIncrementing : .outOfMemoryStoring
-        case .notHolder, .unknown, .forgotten: timedOut ? .noHolder : .nodeLost
+        case .notPrimary, .unknown, .forgotten: timedOut ? .noPrimary : .nodeLost
         case .busy, .deferred, .overtaken, .unverified, .superseded: .busy
         case .denied: .gatewayDenied
         }

@@ -62,7 +62,7 @@ enum TextReplies {
         case .deleted: .deleted
         case .touched: .touched
         case .done: .ok
-        case .hit, .miss, .number, .nonNumeric, .tooLarge, .outOfMemory, .notHolder, .unknown, .busy, .forgotten,
+        case .hit, .miss, .number, .nonNumeric, .tooLarge, .outOfMemory, .notPrimary, .unknown, .busy, .forgotten,
             .deferred, .overtaken, .unverified, .denied, .superseded:
             preconditionFailure("\(status) is no line")
         }

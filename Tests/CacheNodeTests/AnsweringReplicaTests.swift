@@ -5,11 +5,11 @@ import Testing
 
 @testable import CacheNode
 
-/// A copy that tells who asked the holder for a write, in the holder's place.
-@Suite struct AnsweringCopyTests {
+/// A replica that tells who asked the primary for a write, in the primary's place.
+@Suite struct AnsweringReplicaTests {
     private let keys = Keys.all
 
-    /// Three nodes, of which the first serves the slice, and the second has a copy.
+    /// Three nodes, of which the first serves the slice, and the second has a replica.
     private func cluster(_ configuration: ReplicationConfiguration = ReplicationConfiguration()) throws -> TestCluster {
         let cluster = TestCluster(3, configuration: configuration)
         cluster.start([0, 1])
@@ -19,7 +19,7 @@ import Testing
     }
 
     @Test(arguments: [1, 2])
-    func `the only copy answers, and the holder says nothing`(asker: Int) throws {
+    func `the only replica answers, and the primary says nothing`(asker: Int) throws {
         let cluster = try cluster()
         #expect(cluster.request(0, .set, keys[0], "a", from: asker) == .pending)
         try cluster.run()
@@ -30,7 +30,7 @@ import Testing
         #expect(cluster.request(0, .get, keys[0]) == .done(.hit, Array("a".utf8)))
     }
 
-    @Test func `with two copies the holder answers, and for its own clients always`() throws {
+    @Test func `with two replicas the primary answers, and for its own clients always`() throws {
         var cluster = try TestCluster.inSync(3)
         #expect(cluster.request(0, .set, keys[0], "a", from: 1) == .pending)
         try cluster.run()
@@ -41,11 +41,11 @@ import Testing
         #expect((cluster.answers(0), cluster.answers(1)) == ([.stored], []))
     }
 
-    @Test func `where a read waits the copy is asked once what it has`() throws {
+    @Test func `where a read waits the replica is asked once what it has`() throws {
         let cluster = try cluster()
         cluster.request(0, .set, keys[0], "a", from: 2)
         for entry in cluster.take(to: 1) { try cluster.deliver(entry) }
-        // What the copy has is said later, with something else.
+        // What the replica has is said later, with something else.
         let word = try #require(cluster.take(to: 0).first)
         #expect(cluster.request(0, .get, keys[0]) == .pending)
         #expect(cluster.request(0, .get, keys[0]) == .pending)
@@ -56,7 +56,7 @@ import Testing
         #expect(cluster.answers(0).count == 2)
     }
 
-    @Test func `the holder answers where the copy was given up`() throws {
+    @Test func `the primary answers where the replica was given up`() throws {
         let cluster = try cluster()
         cluster.request(0, .set, keys[0], "a", from: 2)
         _ = cluster.take(to: 1)
@@ -70,7 +70,7 @@ import Testing
 
     /// Were it added earlier, it could take over without the write when the two others are gone.
     @Test(arguments: [false, true])
-    func `a copy is added once it has what another may have answered`(isOff: Bool) throws {
+    func `a replica is added once it has what another may have answered`(isOff: Bool) throws {
         var configuration = ReplicationConfiguration()
         if isOff { configuration.rules = .without(\.countsReplicaReplies) }
         let cluster = try cluster(configuration)

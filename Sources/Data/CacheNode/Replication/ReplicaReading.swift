@@ -3,9 +3,9 @@ import ClusterCore
 import PeerProtocol
 import SliceTable
 
-/// A copy's part of reads at copies: what this node may answer in a holder's place, and until when.
-struct CopyReading: ~Copyable {
-    /// What a slice's holder lets this node tell of it.
+/// A replica's part of reads at replicas: what this node may answer in a primary's place, and until when.
+struct ReplicaReading: ~Copyable {
+    /// What a slice's primary lets this node tell of it.
     struct Permit {
         /// Since when, and until when.
         var askedAt = Instant(nanoseconds: 0)
@@ -15,22 +15,22 @@ struct CopyReading: ~Copyable {
         /// See `ReadPermit`.
         var settledVersion: UInt64 = 0
         var unixMilliseconds: UInt64 = 0
-        /// Whether clients wanted to read here what the holder serves, since it was asked last.
+        /// Whether clients wanted to read here what the primary serves, since it was asked last.
         var isWanted = false
 
-        /// Whether a value may be told: all copies have it, and no clock of the holder's has seen its end.
+        /// Whether a value may be told: all replicas have it, and no clock of the primary's has seen its end.
         func covers(version: UInt64, expiry: UInt32, now: Instant) -> Bool {
             guard version < settledVersion else { return false }
-            // The holder's clock is not further than that.
-            let latest = unixMilliseconds + now.milliseconds(since: askedAt) + CopyReading.clockMarginMilliseconds
+            // The primary's clock is not further than that.
+            let latest = unixMilliseconds + now.milliseconds(since: askedAt) + ReplicaReading.clockMarginMilliseconds
             return expiry == 0 || UInt64(expiry) * 1000 > latest
         }
     }
 
-    /// A slice whose holder's writes come here.
+    /// A slice whose primary's writes come here.
     private struct Place {
         /// Nil where there is nothing to tell.
-        var holder: NodeSlot?
+        var primary: NodeSlot?
         /// The stream's number.
         var stream: UInt64 = 0
         /// A permit counts that was asked for since then; nil: none was asked for.
@@ -41,11 +41,12 @@ struct CopyReading: ~Copyable {
     private static let clockMarginMilliseconds: UInt64 = 100
 
     private let places: UnsafeMutablePointer<Place>
-    /// For each slice the slot of the holder whose permit covers it, plus one; 0 where there is none. Looked at by every read.
-    private let holders: UnsafeMutablePointer<NodeSlot>
+    /// For each slice the slot of the primary whose permit covers it, plus one; 0 where there is none. Looked at by
+    /// every read.
+    private let primaries: UnsafeMutablePointer<NodeSlot>
     private let count: Int
     private let permitMilliseconds: UInt64
-    /// By the holder's slot, for every holder that is followed.
+    /// By the primary's slot, for every primary that is followed.
     private var permits: UnsafeMutableBufferPointer<Permit>
     /// Slices that no permit covers yet, and whether there are some for which none was asked for.
     private var uncoveredCount = 0
@@ -58,50 +59,50 @@ struct CopyReading: ~Copyable {
         permitMilliseconds = configuration.readMilliseconds
         places = .allocate(capacity: slices)
         places.initialize(repeating: Place(), count: slices)
-        holders = .allocate(capacity: slices)
-        holders.initialize(repeating: 0, count: slices)
+        primaries = .allocate(capacity: slices)
+        primaries.initialize(repeating: 0, count: slices)
         permits = .allocate(capacity: 0)
     }
 
     deinit {
         permits.deallocate()
-        holders.deallocate()
+        primaries.deallocate()
         places.deallocate()
     }
 
     /// Asks for what `permit` reads of a slice.
-    func prefetch(_ local: Int) { Prefetch.read(holders + local) }
+    func prefetch(_ local: Int) { Prefetch.read(primaries + local) }
 
-    private mutating func makeRoom(for holder: NodeSlot) {
-        guard Int(holder) >= permits.count else { return }
-        let larger = UnsafeMutableBufferPointer<Permit>.allocate(capacity: Int(holder) + 8)
+    private mutating func makeRoom(for primary: NodeSlot) {
+        guard Int(primary) >= permits.count else { return }
+        let larger = UnsafeMutableBufferPointer<Permit>.allocate(capacity: Int(primary) + 8)
         larger.initialize(repeating: Permit())
         _ = larger.update(fromContentsOf: permits)
         permits.deallocate()
         permits = larger
     }
 
-    /// This node has all of a slice, and follows its holder on a stream; `holder` is nil where it does not.
+    /// This node has all of a slice, and follows its primary on a stream; `primary` is nil where it does not.
     ///
-    /// Only what is asked for from now on counts: before, the holder did not wait for this copy, or did not serve.
-    mutating func follow(_ local: Int, _ holder: NodeSlot?, stream: UInt64) {
+    /// Only what is asked for from now on counts: before, the primary did not wait for this replica, or did not serve.
+    mutating func follow(_ local: Int, _ primary: NodeSlot?, stream: UInt64) {
         let old = places[local]
-        if old.holder == holder, old.stream == stream { return }
-        if old.holder != nil, holders[local] == 0 { uncoveredCount -= 1 }
-        if let holder {
-            makeRoom(for: holder)
+        if old.primary == primary, old.stream == stream { return }
+        if old.primary != nil, primaries[local] == 0 { uncoveredCount -= 1 }
+        if let primary {
+            makeRoom(for: primary)
             uncoveredCount += 1
             areAnyNew = true
         }
-        places[local] = Place(holder: holder, stream: stream)
-        holders[local] = 0
+        places[local] = Place(primary: primary, stream: stream)
+        primaries[local] = 0
     }
 
-    /// Holders that are to be asked now.
+    /// Primaries that are to be asked now.
     mutating func beginRequest(now: Instant) -> [NodeSlot] {
         if areAnyNew {
             areAnyNew = false
-            for local in 0..<count where places[local].holder != nil && places[local].since == nil {
+            for local in 0..<count where places[local].primary != nil && places[local].since == nil {
                 places[local].since = now
             }
         }
@@ -113,12 +114,12 @@ struct CopyReading: ~Copyable {
         return asked
     }
 
-    /// A holder lets this node's copies answer.
-    mutating func take(_ permit: ReadPermit, from holder: NodeSlot) {
-        guard Int(holder) < permits.count, permit.askedAt >= permits[Int(holder)].askedAt else { return }
+    /// A primary lets this node's replicas answer.
+    mutating func take(_ permit: ReadPermit, from primary: NodeSlot) {
+        guard Int(primary) < permits.count, permit.askedAt >= permits[Int(primary)].askedAt else { return }
         if let voidedAt, permit.askedAt <= voidedAt { return }
         let until = permit.askedAt.advanced(byMilliseconds: permitMilliseconds)
-        permits[Int(holder)] = Permit(
+        permits[Int(primary)] = Permit(
             askedAt: permit.askedAt,
             until: until,
             // A turn that takes longer than a pause, and so might answer too late, is noticed at its end.
@@ -127,12 +128,12 @@ struct CopyReading: ~Copyable {
             ),
             settledVersion: permit.settledVersion,
             unixMilliseconds: permit.unixMilliseconds,
-            isWanted: permits[Int(holder)].isWanted
+            isWanted: permits[Int(primary)].isWanted
         )
         guard uncoveredCount > 0 else { return }
-        for local in 0..<count where holders[local] == 0 && places[local].holder == holder {
+        for local in 0..<count where primaries[local] == 0 && places[local].primary == primary {
             guard let since = places[local].since, since <= permit.askedAt else { continue }
-            holders[local] = holder + 1
+            primaries[local] = primary + 1
             uncoveredCount -= 1
         }
     }
@@ -143,20 +144,20 @@ struct CopyReading: ~Copyable {
         for slot in permits.indices { permits[slot].beginsBefore = Instant(nanoseconds: 0) }
     }
 
-    /// What of a slice may be told; nil where its holder is to be asked.
+    /// What of a slice may be told; nil where its primary is to be asked.
     func permit(_ local: Int, now: Instant) -> UnsafeMutablePointer<Permit>? {
-        let holder = holders[local]
-        guard holder > 0 else {
+        let primary = primaries[local]
+        guard primary > 0 else {
             want(local)
             return nil
         }
-        let permit = permits.baseAddress.unsafelyUnwrapped + (Int(holder) - 1)
+        let permit = permits.baseAddress.unsafelyUnwrapped + (Int(primary) - 1)
         if !permit.pointee.isWanted { permit.pointee.isWanted = true }
         return now < permit.pointee.beginsBefore ? permit : nil
     }
 
-    /// Has the slice's holder asked with the next request.
+    /// Has the slice's primary asked with the next request.
     private func want(_ local: Int) {
-        if let holder = places[local].holder { permits[Int(holder)].isWanted = true }
+        if let primary = places[local].primary { permits[Int(primary)].isWanted = true }
     }
 }

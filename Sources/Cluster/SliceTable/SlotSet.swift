@@ -1,8 +1,8 @@
 /// A node's number in the table: small, and the same on every node, since all give it by the same entries.
 package typealias NodeSlot = UInt16
 
-/// The nodes that have a copy of a slice, eight at most, in one word.
-package struct CopySet: Hashable, Sendable, Sequence {
+/// The nodes that have a replica of a slice, eight at most, in one word.
+package struct SlotSet: Hashable, Sendable, Sequence {
     package struct Iterator: IteratorProtocol {
         fileprivate var lanes: UInt128
 
@@ -46,7 +46,7 @@ package struct CopySet: Hashable, Sendable, Sequence {
         return false
     }
 
-    package func isSubset(of other: CopySet) -> Bool {
+    package func isSubset(of other: SlotSet) -> Bool {
         allSatisfy { other.contains($0) }
     }
 
@@ -75,7 +75,7 @@ package struct CopySet: Hashable, Sendable, Sequence {
         }
     }
 
-    package func removing(_ slot: NodeSlot) -> CopySet {
+    package func removing(_ slot: NodeSlot) -> SlotSet {
         var result = self
         result.remove(slot)
         return result

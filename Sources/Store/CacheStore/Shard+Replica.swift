@@ -1,8 +1,8 @@
 public import ClusterCore
 
-// What a copy (successor, learner) does: it takes results, unconditionally and in the order of the stream.
+// What a replica (successor, learner) does: it takes results, unconditionally and in the order of the stream.
 extension Shard {
-    /// Stores an item, or leaves a tombstone, as the holder has it, whatever was there before. The bytes of `item` must
+    /// Stores an item, or leaves a tombstone, as the primary has it, whatever was there before. The bytes of `item` must
     /// not lie in this shard.
     ///
     /// False: there is no room, or the item is over a limit of this shard; then the old value of that key is gone. An
@@ -41,7 +41,7 @@ extension Shard {
         return isDead
     }
 
-    /// Gives an item the state that it has at its holder; value and flags are those of version `from`, and `item` brings
+    /// Gives an item the state that it has at its primary; value and flags are those of version `from`, and `item` brings
     /// none along.
     ///
     /// Where this shard has another version of the key, or a tombstone, that goes without a trace: an old value must
@@ -93,8 +93,8 @@ extension Shard {
 
     // MARK: Accesses
 
-    // A copy sees no reads. From writes alone it would evict what is hot, and be a cold start at every takeover; so the
-    // holder tells it of each change of an item's frequency, in batches.
+    // A replica sees no reads. From writes alone it would evict what is hot, and be a cold start at every takeover; so the
+    // primary tells it of each change of an item's frequency, in batches.
 
     @inline(__always)
     mutating func recordAccess(_ hash: UInt64) {
@@ -115,7 +115,7 @@ extension Shard {
         accessCount = 0
     }
 
-    /// Counts a read that the holder of the item has told of. What has the same bits of hash is taken for the item,
+    /// Counts a read that the primary of the item has told of. What has the same bits of hash is taken for the item,
     /// which is wrong once in some thousand times and does no harm. A missing item is recorded as an eviction of
     /// `Eviction.unknownVersion`.
     public mutating func noteAccess(hash: UInt64) {

@@ -5,12 +5,12 @@ import Testing
 
 @testable import CacheNode
 
-/// Reads that a copy answers in the holder's place.
-@Suite struct CopyReadTests {
+/// Reads that a replica answers in the primary's place.
+@Suite struct ReplicaReadTests {
     private let keys = Keys.all
-    private let holder = Result.elsewhere(PeerNumber(1))
+    private let primary = Result.elsewhere(PeerNumber(1))
 
-    /// The first node serves the slice and has written `a` a second ago; the others have copies.
+    /// The first node serves the slice and has written `a` a second ago; the others have replicas.
     private func cluster(_ count: Int = 2, rules: ReplicationRules = .all) throws -> TestCluster {
         var configuration = ReplicationConfiguration()
         configuration.reads = .nearest
@@ -23,20 +23,20 @@ import Testing
         return cluster
     }
 
-    /// A copy asks for leave to answer; whether it gets it. `appliedIndex`: up to where it knows the log; nil: all.
+    /// A replica asks for leave to answer; whether it gets it. `appliedIndex`: up to where it knows the log; nil: all.
     @discardableResult
-    private func permit(_ cluster: TestCluster, to copy: Int = 1, appliedIndex: UInt64? = nil) -> Bool {
+    private func permit(_ cluster: TestCluster, to replica: Int = 1, appliedIndex: UInt64? = nil) -> Bool {
         let now = cluster.now
-        cluster.change(copy) { shard, _ in _ = shard.beginReadRequest(now: now.instant) }
+        cluster.change(replica) { shard, _ in _ = shard.beginReadRequest(now: now.instant) }
         let known = appliedIndex ?? cluster.table.appliedIndex
-        let slots = [0, copy].map { cluster.table.slot(of: cluster.nodes[$0].life) ?? 99 }
+        let slots = [0, replica].map { cluster.table.slot(of: cluster.nodes[$0].life) ?? 99 }
         let settled = cluster.change(0) { shard, turn in
             shard.noteReader(slots[1], appliedIndex: known, &turn)
             return shard.permitReads(at: slots[1], appliedIndex: known, now)
         }
         guard let settled else { return false }
         let permit = ReadPermit(askedAt: now.instant, settledVersion: settled, unixMilliseconds: now.unixMilliseconds)
-        cluster.change(copy) { shard, _ in shard.take(permit, from: slots[0]) }
+        cluster.change(replica) { shard, _ in shard.take(permit, from: slots[0]) }
         return true
     }
 
@@ -46,20 +46,20 @@ import Testing
 
     private func hit(_ value: String) -> Result { .done(.hit, Array(value.utf8)) }
 
-    @Test func `a copy answers while it may, and has the value`() throws {
+    @Test func `a replica answers while it may, and has the value`() throws {
         let cluster = try cluster()
-        #expect(read(cluster) == holder)
+        #expect(read(cluster) == primary)
         let slots = cluster.change(1) { shard, _ in shard.beginReadRequest(now: cluster.now.instant) }
         #expect(slots == [cluster.table.slot(of: cluster.nodes[0].life)])
         #expect(permit(cluster))
         #expect(read(cluster) == hit("a"))
-        #expect(read(cluster, key: 1) == holder)
-        #expect(cluster.request(1, .touch, keys[0]) == holder)
+        #expect(read(cluster, key: 1) == primary)
+        #expect(cluster.request(1, .touch, keys[0]) == primary)
         cluster.pass(199)
         #expect(read(cluster) == hit("a"))
         // What is left is for a turn that takes long.
         cluster.pass(1)
-        #expect(read(cluster) == holder)
+        #expect(read(cluster) == primary)
     }
 
     @Test func `the answer must leave before the permit ends`() throws {
@@ -71,31 +71,31 @@ import Testing
     }
 
     @Test(arguments: [false, true])
-    func `a value that another copy may lack is asked of the holder`(isOff: Bool) throws {
+    func `a value that another replica may lack is asked of the primary`(isOff: Bool) throws {
         let cluster = try cluster(3, rules: isOff ? .without(\.replicasReadSettled) : .all)
         cluster.request(0, .set, keys[0], "b")
         for entry in cluster.take(to: 1) { try cluster.deliver(entry) }
         cluster.pass(10)
         permit(cluster)
-        #expect(read(cluster) == (isOff ? hit("b") : holder))
+        #expect(read(cluster) == (isOff ? hit("b") : primary))
         try cluster.run()
         permit(cluster)
         #expect(read(cluster) == hit("b"))
     }
 
-    @Test func `what expires by the holder's clock is asked there`() throws {
+    @Test func `what expires by the primary's clock is asked there`() throws {
         let cluster = try cluster()
         cluster.request(0, .set, keys[0], "b", exptime: 10)
         try cluster.run()
         cluster.pass(9000)
         permit(cluster)
         #expect(read(cluster) == hit("b"))
-        // The copy's clock is behind.
+        // The replica's clock is behind.
         cluster.pass(990)
         permit(cluster)
         cluster.now.unixMilliseconds -= 5000
         cluster.pass(10)
-        #expect(read(cluster) == holder)
+        #expect(read(cluster) == primary)
     }
 
     @Test func `a pause voids permits, also those that were requested before it`() throws {
@@ -103,15 +103,15 @@ import Testing
         permit(cluster)
         #expect(read(cluster) == hit("a"))
         cluster.change(1) { shard, turn in shard.voidReadPermits(now: turn.now.instant) }
-        #expect(read(cluster) == holder)
+        #expect(read(cluster) == primary)
         permit(cluster)
-        #expect(read(cluster) == holder)
+        #expect(read(cluster) == primary)
         cluster.pass(1)
         permit(cluster)
         #expect(read(cluster) == hit("a"))
     }
 
-    /// Before that the holder did not wait for this copy, or did not serve the slice.
+    /// Before that the primary did not wait for this replica, or did not serve the slice.
     @Test func `a permit counts for what was followed when it was asked for`() throws {
         let cluster = try cluster()
         permit(cluster)
@@ -120,7 +120,7 @@ import Testing
         cluster.advance(0)
         try cluster.run()
         #expect(cluster.isInSync(1))
-        #expect(read(cluster) == holder)
+        #expect(read(cluster) == primary)
         permit(cluster)
         #expect(read(cluster) == hit("a"))
     }
@@ -130,7 +130,7 @@ import Testing
         cluster.record(.end(cluster.nodes[0].life, isOver: true, heirs: []))
         let now = cluster.now
         let slots = cluster.nodes.map { cluster.table.slot(of: $0.life) }
-        let next = cluster.table.view(of: cluster.slice, as: cluster.nodes[1].life).isHolder ? 1 : 2
+        let next = cluster.table.view(of: cluster.slice, as: cluster.nodes[1].life).isPrimary ? 1 : 2
         let other = try #require(slots[3 - next])
         func isGiven() -> Bool {
             cluster.change(next) { shard, _ in shard.permitReads(at: other, appliedIndex: .max, now) != nil }
@@ -140,9 +140,9 @@ import Testing
         #expect(isGiven())
     }
 
-    /// Else the copy would tell the older value after somebody was told the newer one.
+    /// Else the replica would tell the older value after somebody was told the newer one.
     @Test(arguments: [false, true])
-    func `nothing is answered without a copy that may still answer`(isOff: Bool) throws {
+    func `nothing is answered without a replica that may still answer`(isOff: Bool) throws {
         let cluster = try cluster(rules: isOff ? .without(\.awaitsReadPermits) : .all)
         permit(cluster)
         cluster.deaf = 1
@@ -165,13 +165,13 @@ import Testing
         cluster.pass(130)
         cluster.advance(0)
         #expect(cluster.answers(0).isEmpty != isOff)
-        #expect(read(cluster) == holder)
+        #expect(read(cluster) == primary)
         cluster.pass(50)
         cluster.advance(0)
         #expect(cluster.answers(0).first == .stored)
     }
 
-    @Test func `a copy that knows that it is none is not waited for`() throws {
+    @Test func `a replica that knows that it is none is not waited for`() throws {
         let cluster = try cluster(3)
         permit(cluster, to: 2)
         cluster.request(0, .set, keys[0], "b")
@@ -186,10 +186,10 @@ import Testing
         #expect(cluster.answers(0).isEmpty)
         permit(cluster, to: 2)
         #expect(cluster.answers(0) == [.stored])
-        #expect(read(cluster, 2) == holder)
+        #expect(read(cluster, 2) == primary)
     }
 
-    /// It would go on to answer what its holder does not tell it any more.
+    /// It would go on to answer what its primary does not tell it any more.
     @Test(arguments: [false, true])
     func `who does not know the log gets no permit`(isOff: Bool) throws {
         let cluster = try cluster(rules: isOff ? .without(\.readPermitsNeedLog) : .all)
@@ -208,11 +208,11 @@ import Testing
         _ = cluster.take(to: 1)
         #expect(permit(cluster, appliedIndex: before) == isOff)
         #expect(read(cluster, 0) == hit("b"))
-        #expect(read(cluster) == (isOff ? hit("a") : holder))
+        #expect(read(cluster) == (isOff ? hit("a") : primary))
     }
 
     /// Who served before may have let others answer, and its permits outlive it.
-    @Test func `who begins without a copy waits for its permits`() throws {
+    @Test func `who begins without a replica waits for its permits`() throws {
         let cluster = try cluster(3)
         cluster.deaf = 2
         cluster.record(.end(cluster.nodes[2].life, isOver: true, heirs: []))
@@ -228,7 +228,7 @@ import Testing
         #expect(cluster.answers(1) == [.stored])
     }
 
-    @Test func `nobody waits where copies answer no reads`() throws {
+    @Test func `nobody waits where replicas answer no reads`() throws {
         let cluster = try TestCluster.inSync(3)
         cluster.record(.end(cluster.nodes[2].life, isOver: true, heirs: []))
         cluster.record(.end(cluster.nodes[0].life, isOver: true, heirs: []))

@@ -6,8 +6,9 @@ import PeerProtocol
 import Reactor
 import SliceTable
 
-/// Two nodes' shards and the frames between them: one holds all slices, the other has an in-sync copy of each.
-struct HolderAndCopy: ~Copyable {
+/// Two nodes' shards and the frames between them: one is the primary of all slices, the other has an in-sync replica of
+/// each.
+struct PrimaryAndReplica: ~Copyable {
     /// One node's part.
     private final class Side {
         let number: PeerNumber
@@ -36,7 +37,7 @@ struct HolderAndCopy: ~Copyable {
     }
 
     struct Result {
-        /// Requests from the holder's first eviction on, the holder's hits among them, and those of which the copy had
+        /// Requests from the primary's first eviction on, the primary's hits among them, and those of which the replica had
         /// the item too at that moment.
         var requests: UInt64 = 0
         var hits: UInt64 = 0
@@ -50,8 +51,8 @@ struct HolderAndCopy: ~Copyable {
         var share: Double { Double(both) / Double(max(1, hits)) }
     }
 
-    private let holder: Side
-    private let copy: Side
+    private let primary: Side
+    private let replica: Side
     private let requestsPerTurn: Int
     private let hasHints: Bool
     private let keys = KeyRoom(count: 1)
@@ -59,8 +60,8 @@ struct HolderAndCopy: ~Copyable {
 
     /// Without `hasHints`, access hints are lost between the two.
     init(memoryBytes: Int, shards: Int, requestsPerTurn: Int, hasHints: Bool) {
-        holder = Side(1, memoryBytes: memoryBytes, shards: shards)
-        copy = Side(2, memoryBytes: memoryBytes, shards: shards)
+        primary = Side(1, memoryBytes: memoryBytes, shards: shards)
+        replica = Side(2, memoryBytes: memoryBytes, shards: shards)
         self.requestsPerTurn = requestsPerTurn
         self.hasHints = hasHints
         value.initializeMemory(as: UInt8.self, repeating: 0x76, count: ValueSizes.bytesMax)
@@ -76,9 +77,9 @@ struct HolderAndCopy: ~Copyable {
     private func begin() {
         var table = SliceTable()
         var changed: [Int] = []
-        let owners = [holder.life, copy.life]
+        let owners = [primary.life, replica.life]
         table.apply(.startEmpty([SliceGift(0..<Slice.count, to: owners)], knownIndex: 0), at: 1, changed: &changed)
-        for (side, other) in [(copy, holder), (holder, copy)] {
+        for (side, other) in [(replica, primary), (primary, replica)] {
             side.shards.withEach {
                 $0.begin(side.life)
                 $0.setPeer(
@@ -96,16 +97,16 @@ struct HolderAndCopy: ~Copyable {
         }
         deliver()
         for slice in 0..<Slice.count {
-            let copies = holder.shards.withShard(holder.shards.index(of: slice)) { $0.copies(of: slice) }
-            precondition(copies == [copy.number], "slice \(slice) has the copies \(copies ?? [])")
+            let replicas = primary.shards.withShard(primary.shards.index(of: slice)) { $0.replicas(of: slice) }
+            precondition(replicas == [replica.number], "slice \(slice) has the copies \(replicas ?? [])")
         }
     }
 
     /// Takes all frames to where they go, and what follows from them.
     private func deliver() {
-        while !holder.turn.isEmpty || !copy.turn.isEmpty {
-            deliver(from: holder, to: copy)
-            deliver(from: copy, to: holder)
+        while !primary.turn.isEmpty || !replica.turn.isEmpty {
+            deliver(from: primary, to: replica)
+            deliver(from: replica, to: primary)
         }
     }
 
@@ -171,7 +172,7 @@ struct HolderAndCopy: ~Copyable {
             guard part.hits >= UInt64(partLength) / 10 else { continue }
             result.leastShare = min(result.leastShare, Double(part.both) / Double(part.hits))
         }
-        holder.shards.withEach {
+        primary.shards.withEach {
             result.accessesSent += $0.counters.accessesSent
             result.accessesDropped += $0.counters.accessesDropped + $0.store.statistics.accessesDropped
         }
@@ -180,13 +181,13 @@ struct HolderAndCopy: ~Copyable {
 
     private var evictions: UInt64 {
         var sum: UInt64 = 0
-        holder.shards.withEach { sum += $0.store.statistics.evictions }
+        primary.shards.withEach { sum += $0.store.statistics.evictions }
         return sum
     }
 
     /// Ten milliseconds pass on both.
     private mutating func turn() {
-        for side in [holder, copy] {
+        for side in [primary, replica] {
             side.turn.context.now.instant = side.turn.context.now.instant.advanced(byMilliseconds: 10)
             side.turn.context.now.unixMilliseconds += 10
             var late: Set<PeerNumber> = []
@@ -195,7 +196,7 @@ struct HolderAndCopy: ~Copyable {
         deliver()
     }
 
-    /// One request to the holder; whether it was a hit.
+    /// One request to the primary; whether it was a hit.
     private func request(
         _ verb: RequestFrame.Verb,
         _ key: UnsafeRawBufferPointer,
@@ -209,12 +210,12 @@ struct HolderAndCopy: ~Copyable {
             key: key,
             value: UnsafeRawBufferPointer(start: value, count: bytes)
         )
-        return holder.shards.withShard(holder.shards.index(of: Slice.index(of: hash))) {
+        return primary.shards.withShard(primary.shards.index(of: Slice.index(of: hash))) {
             let execution = $0.execute(
                 frame,
                 hash: hash,
                 origin: Origin(worker: 0, link: 0, id: 1),
-                &holder.turn
+                &primary.turn
             )
             switch execution {
             case .done(.hit): return true
@@ -224,10 +225,10 @@ struct HolderAndCopy: ~Copyable {
         }
     }
 
-    /// Whether the copy has the key, without counting as a read.
+    /// Whether the replica has the key, without counting as a read.
     private func has(_ key: UnsafeRawBufferPointer, _ hash: UInt64) -> Bool {
-        copy.shards.withShard(copy.shards.index(of: Slice.index(of: hash))) {
-            $0.store.peek(hash: hash, key: key, now: holder.turn.context.now) != nil
+        replica.shards.withShard(replica.shards.index(of: Slice.index(of: hash))) {
+            $0.store.peek(hash: hash, key: key, now: primary.turn.context.now) != nil
         }
     }
 }

@@ -4,8 +4,8 @@ import Testing
 
 @testable import Simulation
 
-/// Which copies there are while nodes form a cluster, and while one of them is late.
-@Suite struct CopiesTests {
+/// Which replicas there are while nodes form a cluster, and while one of them is late.
+@Suite struct ReplicasTests {
     private func world(clients: Int, seed: UInt64) -> World {
         var options = WorldOptions(seed: seed)
         options.nodes = 3
@@ -16,12 +16,12 @@ import Testing
         return world
     }
 
-    /// Slices without a copy beside their holder.
+    /// Slices without a replica beside their primary.
     private func lonelySlices(_ world: World) -> Int {
         var count = 0
         for process in world.nodes.compactMap(\.process) {
             process.shards.withEach { shard in
-                shard.holdings { slice, _ in if shard.copies(of: slice)?.isEmpty != false { count += 1 } }
+                shard.servedSlices { slice, _ in if shard.replicas(of: slice)?.isEmpty != false { count += 1 } }
             }
         }
         return count
@@ -29,7 +29,7 @@ import Testing
 
     /// Else a crash right after a pause of one node would lose what another had.
     @Test(arguments: 0..<3)
-    func `who stands still for a moment stays a copy of what nobody writes to`(_ paused: Int) {
+    func `who stands still for a moment stays a replica of what nobody writes to`(_ paused: Int) {
         let world = world(clients: 24, seed: 71)
         world.startWorkload()
         world.run(milliseconds: 2000)
@@ -51,7 +51,7 @@ import Testing
     /// Whoever comes first by some milliseconds must not have all slices to itself: what is written as soon as all take
     /// clients would be lost with it.
     @Test(arguments: [1, 3, 10, 40, 70, 150])
-    func `a new cluster has all copies when it takes clients`(_ milliseconds: UInt64) {
+    func `a new cluster has all replicas when it takes clients`(_ milliseconds: UInt64) {
         for late in 0..<2 {
             var options = WorldOptions(seed: 73)
             options.nodes = 3
