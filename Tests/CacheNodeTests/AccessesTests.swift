@@ -178,7 +178,7 @@ import Testing
         #expect(frequency(cluster, 1, keys[0]) == 1)
     }
 
-    @Test func `a learner hears of reads before it is in sync`() throws {
+    @Test func `a resyncing replica hears of reads before it is in sync`() throws {
         let cluster = TestCluster(2)
         cluster.start([0])
         cluster.request(0, .set, keys[0], "a")
@@ -215,7 +215,7 @@ import Testing
         }
         #expect(cluster.look(0) { $0.store.statistics.evictions } > 3000)
         #expect(cluster.look(0) { $0.store.statistics.accessesDropped } == 0)
-        cluster.record(.end(cluster.nodes[0].life, isOver: true, heirs: []))
+        cluster.record(.end(cluster.nodes[0].life, isOver: true, reassignments: []))
         for slice in stream.slices { try #require(cluster.look(1) { $0.serves(slice) }, "slice \(slice)") }
         var old = 0
         var both = 0

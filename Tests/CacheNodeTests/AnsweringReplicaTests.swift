@@ -19,13 +19,13 @@ import Testing
     }
 
     @Test(arguments: [1, 2])
-    func `the only replica answers, and the primary says nothing`(asker: Int) throws {
+    func `the only replica answers, and the primary says nothing`(requester: Int) throws {
         let cluster = try cluster()
-        #expect(cluster.request(0, .set, keys[0], "a", from: asker) == .pending)
+        #expect(cluster.request(0, .set, keys[0], "a", from: requester) == .pending)
         try cluster.run()
         #expect(cluster.answers(0).isEmpty)
         #expect(cluster.answers(1) == [.stored])
-        let peer = asker == 1 ? PeerNumber.none : cluster.nodes[asker].number
+        let peer = requester == 1 ? PeerNumber.none : cluster.nodes[requester].number
         #expect(cluster.nodes[1].completions.map(\.origin) == [Origin(worker: 0, link: 0, id: 1, peer: peer)])
         #expect(cluster.request(0, .get, keys[0]) == .done(.hit, Array("a".utf8)))
     }
@@ -77,13 +77,13 @@ import Testing
         cluster.request(0, .set, keys[1], "b")
         try cluster.run()
         cluster.offer([0, 1, 2])
-        // The third learns. Before it says that it has all, a write comes, which the second answers.
-        var learned: [TestCluster.Message] = []
-        while learned.isEmpty {
+        // The third resyncs. Before it says that it has all, a write comes, which the second answers.
+        var resynced: [TestCluster.Message] = []
+        while resynced.isEmpty {
             for message in cluster.take(to: 2) { try cluster.deliver(message) }
             let words = cluster.take(to: 0)
             if words.contains(where: { $0.kind == .acknowledgement }) {
-                learned = words
+                resynced = words
             } else {
                 for message in words { try cluster.deliver(message) }
             }
@@ -93,7 +93,7 @@ import Testing
         for message in cluster.take(to: 1) { try cluster.deliver(message) }
         #expect(cluster.answers(1) == [.stored])
         let words = cluster.take(to: 0)
-        for message in learned { try cluster.deliver(message) }
+        for message in resynced { try cluster.deliver(message) }
         cluster.advance(0)
         #expect((cluster.look(0) { $0.proposal(of: cluster.slice)?.kind } == .add) == isOff)
         if isOff { return }

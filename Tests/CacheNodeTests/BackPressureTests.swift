@@ -212,7 +212,7 @@ import Testing
         _ = stuck[0].take()
         worker.pass(0)
         let second = try #require(try worker.takeForwarded().first)
-        #expect(second.ticket == first.ticket && second.ageMilliseconds > 0)
+        #expect(second.requestID == first.requestID && second.ageMilliseconds > 0)
     }
 
     @Test func `a read that expires its item keeps the value, because a repeat would miss`() throws {

@@ -12,7 +12,7 @@ import Testing
             var buffer = ByteBuffer()
             Array("k".utf8).withUnsafeBytes { key in
                 var frame = RequestFrame(id: 1, epoch: 1, verb: verb, key: key)
-                (frame.ticket, frame.ageMilliseconds) = (verb == .set ? 7 : 0, age)
+                (frame.requestID, frame.ageMilliseconds) = (verb == .set ? 7 : 0, age)
                 frame.append(to: &buffer)
             }
             try buffer.array().dropFirst(Frame.headerBytes).withUnsafeBytes {

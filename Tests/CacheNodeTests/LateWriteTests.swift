@@ -203,18 +203,18 @@ import Testing
         cluster.pass(1000)
         let key = Keys.all[0]
         cluster.request(0, .set, key, "0")
-        cluster.request(0, .increment, key, delta: 1, ticket: 7)
+        cluster.request(0, .increment, key, delta: 1, requestID: 7)
         cluster.pass(100)
         let sentAt = cluster.context.steadyMilliseconds
         cluster.pass(400)
-        for ticket: UInt64 in [8, 9] { cluster.request(0, .set, Keys.all[1], "1", ticket: ticket) }
+        for requestID: UInt64 in [8, 9] { cluster.request(0, .set, Keys.all[1], "1", requestID: requestID) }
         let refusal = key.withUnsafeBytes { key in
             var retry = RequestFrame(id: 1, epoch: 0, verb: .increment, delta: 1, key: key)
-            (retry.ticket, retry.ageMilliseconds, retry.sentAt) = (7, 101, sentAt)
+            (retry.requestID, retry.ageMilliseconds, retry.sentAt) = (7, 101, sentAt)
             return cluster.look(0) { $0.refusal(of: retry, hash: KeyHash.hash(key), cluster.context) }
         }
         #expect(refusal == (isOff ? nil : .overtaken))
-        cluster.request(0, .increment, key, delta: 1, ticket: 7, ageMilliseconds: isOff ? 101 : 501)
+        cluster.request(0, .increment, key, delta: 1, requestID: 7, ageMilliseconds: isOff ? 101 : 501)
         #expect(cluster.request(0, .get, key) == .done(.hit, Array((isOff ? "2" : "1").utf8)))
     }
 

@@ -35,7 +35,7 @@ import Testing
             primaries: [],
             epochs: [],
             ownerCount: 1,
-            wanted: [],
+            desired: [],
             clusterVersion: version
         )
     }

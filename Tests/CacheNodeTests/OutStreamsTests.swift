@@ -53,7 +53,7 @@ import Testing
         var encodings = 0
         for index in [0, 1] {
             _ = streams.acknowledge(acknowledgement(position: 0), at: index, mark: SliceMark())
-            streams.sendWrite(0, mark: SliceMark(), request: nil, asker: nil, answerer: 0, &turn) { buffer in
+            streams.sendWrite(0, mark: SliceMark(), request: nil, requester: nil, answerer: 0, &turn) { buffer in
                 encodings += 1
                 buffer.appendInteger(UInt64(1))
                 return .flush

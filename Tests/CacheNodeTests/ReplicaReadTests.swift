@@ -127,7 +127,7 @@ import Testing
 
     @Test func `who prepares to serve gives no permit`() throws {
         let cluster = try cluster(3)
-        cluster.record(.end(cluster.nodes[0].life, isOver: true, heirs: []))
+        cluster.record(.end(cluster.nodes[0].life, isOver: true, reassignments: []))
         let now = cluster.now
         let slots = cluster.nodes.map { cluster.table.slot(of: $0.life) }
         let next = cluster.table.view(of: cluster.slice, as: cluster.nodes[1].life).isPrimary ? 1 : 2
@@ -215,8 +215,8 @@ import Testing
     @Test func `who begins without a replica waits for its permits`() throws {
         let cluster = try cluster(3)
         cluster.deaf = 2
-        cluster.record(.end(cluster.nodes[2].life, isOver: true, heirs: []))
-        cluster.record(.end(cluster.nodes[0].life, isOver: true, heirs: []))
+        cluster.record(.end(cluster.nodes[2].life, isOver: true, reassignments: []))
+        cluster.record(.end(cluster.nodes[0].life, isOver: true, reassignments: []))
         try cluster.run()
         #expect(cluster.look(1) { $0.serves(cluster.slice) })
         #expect(cluster.request(1, .set, keys[0], "b") == .pending)
@@ -230,8 +230,8 @@ import Testing
 
     @Test func `nobody waits where replicas answer no reads`() throws {
         let cluster = try TestCluster.inSync(3)
-        cluster.record(.end(cluster.nodes[2].life, isOver: true, heirs: []))
-        cluster.record(.end(cluster.nodes[0].life, isOver: true, heirs: []))
+        cluster.record(.end(cluster.nodes[2].life, isOver: true, reassignments: []))
+        cluster.record(.end(cluster.nodes[0].life, isOver: true, reassignments: []))
         try cluster.run()
         #expect(cluster.request(1, .set, keys[0], "b") == .done(.stored, []))
     }

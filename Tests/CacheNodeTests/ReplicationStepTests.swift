@@ -34,7 +34,7 @@ import Testing
         ReplicationPlane(
             shards: shards,
             life: cluster.nodes[0].life,
-            topology: cluster.topology(0, wanted: [0]),
+            topology: cluster.topology(0, desired: [0]),
             configuration: ReplicationConfiguration()
         )
     }

@@ -7,8 +7,12 @@ import Testing
 @Suite struct RequestMemoryTests {
     private func at(_ milliseconds: UInt64) -> Instant { Instant(nanoseconds: milliseconds * 1_000_000) }
 
-    private func entry(_ ticket: UInt64, slice: Int, at milliseconds: UInt64) -> RequestMemory.Entry {
-        RequestMemory.Entry(slice: slice, request: CarriedOut(ticket: ticket, ReplyHead(.done)), at: at(milliseconds))
+    private func entry(_ requestID: UInt64, slice: Int, at milliseconds: UInt64) -> RequestMemory.Entry {
+        RequestMemory.Entry(
+            slice: slice,
+            request: CarriedOut(requestID: requestID, ReplyHead(.done)),
+            at: at(milliseconds)
+        )
     }
 
     @Test func `an overflow shortens the known time of all slices, a restart that of one`() {
@@ -35,7 +39,7 @@ import Testing
         }
         #expect(replica.knownMilliseconds(of: 4, now: at(6000)) == 200)
         #expect(
-            [replica.find(1, slice: 4), replica.find(2, slice: 4), replica.find(3, slice: 5)].map { $0?.ticket } == [
+            [replica.find(1, slice: 4), replica.find(2, slice: 4), replica.find(3, slice: 5)].map { $0?.requestID } == [
                 1, nil, 3,
             ]
         )
@@ -43,11 +47,11 @@ import Testing
 
     @Test func `entries of interleaved slices are found until they overflow`() {
         var memory = RequestMemory(slices: 4..<7, entriesMax: 8)
-        for ticket in 1...UInt64(30) {
-            memory.note(entry(ticket, slice: 4 + Int(ticket % 3), at: ticket))
+        for requestID in 1...UInt64(30) {
+            memory.note(entry(requestID, slice: 4 + Int(requestID % 3), at: requestID))
             for slice in 4..<7 {
-                let found = (1...ticket).filter { memory.find($0, slice: slice) != nil }
-                #expect(found == (1...ticket).suffix(8).filter { 4 + Int($0 % 3) == slice })
+                let found = (1...requestID).filter { memory.find($0, slice: slice) != nil }
+                #expect(found == (1...requestID).suffix(8).filter { 4 + Int($0 % 3) == slice })
             }
         }
     }
@@ -69,7 +73,7 @@ import Testing
             var reader = ByteReader(bytes)
             try restored.restore(from: &reader, now: at(300))
         }
-        #expect([restored.find(1, slice: 4)?.ticket, restored.find(2, slice: 5)?.ticket] == [nil, 2])
+        #expect([restored.find(1, slice: 4)?.requestID, restored.find(2, slice: 5)?.requestID] == [nil, 2])
 
         memory.note(entry(3, slice: 4, at: 400))
         #expect(memory.find(2, slice: 5) != nil)

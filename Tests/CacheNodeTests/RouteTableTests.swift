@@ -4,7 +4,7 @@ import Testing
 @testable import CacheNode
 
 @Suite struct RouteTableTests {
-    /// This node is the primary of slice 0, and is wanted for all.
+    /// This node is the primary of slice 0, and is an owner of all.
     private let topology = TestWorker.topology(1, (0..<Slice.count).map { $0 == 0 ? TestWorker.own : PeerNumber(2) })
 
     private func roles(_ reads: ReadPlace?) -> [RouteTable.SliceRole] {

@@ -340,7 +340,7 @@ import Testing
         #expect(cluster.content(1) == cluster.content(0))
     }
 
-    @Test func `a replica that holds back too much learns again, and answers wait for it`() throws {
+    @Test func `a replica that holds back too much resyncs, and answers wait for it`() throws {
         var configuration = ReplicationConfiguration()
         configuration.earlyEntriesMax = 3
         let cluster = try TestCluster.inSync(2, configuration: configuration)
@@ -409,13 +409,13 @@ import Testing
         #expect(cluster.recordProposals())
         #expect(cluster.answers(0) == [.stored])
         #expect(cluster.look(0) { $0.replicas(of: cluster.slice) } == [PeerNumber(2)])
-        // Its stream goes on: it is a replica again as soon as it has caught up, and learns nothing.
+        // Its stream goes on: it is a replica again as soon as it has caught up, without a resync.
         for message in lost { try cluster.deliver(message) }
         try cluster.run()
         cluster.pass(300)
         try cluster.settle([0, 1, 2])
         #expect(cluster.isInSync(2))
-        #expect(cluster.look(2) { $0.counters.learned } == 0)
+        #expect(cluster.look(2) { $0.counters.resynced } == 0)
     }
 
     @Test func `who was late is waited for a moment only, and stays a replica of what nobody writes`() throws {
@@ -463,7 +463,7 @@ import Testing
         try cluster.run()
         #expect(cluster.request(0, .set, keys[0], "b") == .pending)
         try cluster.run()
-        #expect(cluster.look(1) { $0.counters.learned } == 0)
+        #expect(cluster.look(1) { $0.counters.resynced } == 0)
         #expect(cluster.content(1) == cluster.content(0))
     }
 }

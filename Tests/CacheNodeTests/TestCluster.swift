@@ -144,7 +144,7 @@ final class TestCluster {
     /// Slices begin with nothing at those nodes; the first is to serve them.
     func start(_ owners: [Int], _ slices: [Int] = [Keys.slice]) {
         let lives = owners.map { nodes[$0].life }
-        record(.startEmpty(slices.map { SliceGift($0..<($0 + 1), to: lives) }, knownIndex: .max))
+        record(.startEmpty(slices.map { SliceAssignment($0..<($0 + 1), to: lives) }, knownIndex: .max))
     }
 
     /// Records what nodes want; whether there was anything.
@@ -268,7 +268,7 @@ final class TestCluster {
 
     // MARK: - Steps
 
-    func topology(_ own: Int, wanted: [Int]) -> Topology {
+    func topology(_ own: Int, desired: [Int]) -> Topology {
         topologyVersion += 1
         return Topology(
             version: topologyVersion,
@@ -284,15 +284,15 @@ final class TestCluster {
             },
             primaries: Array(repeating: .none, count: Slice.count),
             epochs: Array(repeating: 0, count: Slice.count),
-            ownerCount: wanted.count,
-            wanted: (0..<Slice.count).flatMap { _ in wanted.map { nodes[$0].number } }
+            ownerCount: desired.count,
+            desired: (0..<Slice.count).flatMap { _ in desired.map { nodes[$0].number } }
         )
     }
 
     /// The ring wants the slice at those nodes, whoever should serve it first.
     func want(_ owners: [Int]) {
         for index in nodes.indices {
-            let topology = topology(index, wanted: owners)
+            let topology = topology(index, desired: owners)
             change(index) { shard, _ in shard.follow(topology) }
         }
     }
@@ -342,9 +342,9 @@ final class TestCluster {
         exptime: Int64 = 0,
         delta: UInt64 = 0,
         options: OperationTerms.Options = [],
-        ticket: UInt64 = 0,
+        requestID: UInt64 = 0,
         ageMilliseconds: UInt32 = 0,
-        from asker: Int? = nil
+        from requester: Int? = nil
     ) -> Result {
         requests += 1
         let origin = Origin(worker: 0, link: 0, id: requests)
@@ -372,18 +372,18 @@ final class TestCluster {
                     key: key,
                     value: value
                 )
-                frame.ticket = ticket
+                frame.requestID = requestID
                 frame.ageMilliseconds = ageMilliseconds
-                if asker != nil {
+                if requester != nil {
                     frame.answerableTo = 1
-                    frame.ticket = requests
+                    frame.requestID = requests
                 }
                 return change(index) {
                     let execution = $0.execute(
                         frame,
                         hash: KeyHash.hash(key),
                         origin: origin,
-                        from: asker.map { nodes[$0].number } ?? .none,
+                        from: requester.map { nodes[$0].number } ?? .none,
                         &$1
                     )
                     switch execution {

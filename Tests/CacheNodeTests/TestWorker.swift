@@ -79,7 +79,7 @@ final class TestWorker {
             primaries: primaries,
             epochs: Array(repeating: 1, count: Slice.count),
             ownerCount: 1,
-            wanted: Array(repeating: own, count: Slice.count),
+            desired: Array(repeating: own, count: Slice.count),
             clusterVersion: clusterVersion,
             needsPrimaryResponses: needsPrimaryResponses
         )
@@ -149,7 +149,7 @@ final class TestWorker {
         var id: UInt64
         var verb: RequestFrame.Verb
         var key: String
-        var ticket: UInt64 = 0
+        var requestID: UInt64 = 0
         var ageMilliseconds: UInt32 = 0
         var allowanceBytes: UInt64 = 0
         var abandonableAt: UInt64 = 0
@@ -171,7 +171,7 @@ final class TestWorker {
                     id: frame.id,
                     verb: frame.verb,
                     key: String(decoding: frame.key, as: UTF8.self),
-                    ticket: frame.ticket,
+                    requestID: frame.requestID,
                     ageMilliseconds: frame.ageMilliseconds,
                     allowanceBytes: frame.allowanceBytes,
                     abandonableAt: frame.abandonableAt & ~RequestFrame.asksTimeBit

@@ -34,7 +34,7 @@ import Testing
             primaries: Array(repeating: primary, count: Slice.count),
             epochs: Array(repeating: 1, count: Slice.count),
             ownerCount: 2,
-            wanted: (0..<Slice.count).flatMap { _ in [primary, replica] }
+            desired: (0..<Slice.count).flatMap { _ in [primary, replica] }
         )
         worker.plane.adopt(topology, &worker.turn)
         worker.connect(2)

@@ -5,7 +5,7 @@ import Testing
 @testable import ClusterControl
 
 @Suite struct DeferredProposalsTests {
-    private let proposal = SliceTenure.Proposal(.add, 1, knownIndex: 5)
+    private let proposal = ServingState.Proposal(.add, 1, knownIndex: 5)
 
     @Test func `batches get longer while a rebalance lasts, and short again after it`() {
         var deferred = DeferredProposals()

@@ -12,7 +12,7 @@ import Testing
     }
 
     private let nothing = NodeLifecycle.Progress()
-    private let handedOver = NodeLifecycle.Progress(isHandOverDone: true, canOnlyForward: true)
+    private let handedOff = NodeLifecycle.Progress(isHandoffDone: true, canOnlyForward: true)
     private let ended = NodeLifecycle.Progress(hasLifeEnded: true)
 
     @Test func `listeners open once`() {
@@ -33,20 +33,20 @@ import Testing
 
     @Test func `a node that keeps slices disconnects its clients before it stops serving`() {
         var lifecycle = ready()
-        #expect(lifecycle.stop(now: .at(0)) == .handOver)
+        #expect(lifecycle.stop(now: .at(0)) == .handOff)
         #expect(lifecycle.stop(now: .at(1)) == nil)
         #expect(lifecycle.advance(to: .at(10), nothing) == nil)
         #expect(lifecycle.isStopping && lifecycle.acceptsClients && !lifecycle.needsPolling)
-        #expect(lifecycle.advance(to: .at(20), .init(isHandOverDone: true)) == .closeClients)
+        #expect(lifecycle.advance(to: .at(20), .init(isHandoffDone: true)) == .closeClients)
         #expect(lifecycle.isDrainingClients && lifecycle.mayServe && !lifecycle.acceptsClients)
         #expect(lifecycle.clientsClosed(now: .at(30)) == .stopServing(isLeaving: false))
         #expect(!lifecycle.mayServe && !lifecycle.needsPolling)
         #expect(lifecycle.advance(to: .at(229), nothing) == nil)
         #expect(lifecycle.advance(to: .at(230), nothing) == .finish)
-        #expect(lifecycle.advance(to: .at(240), handedOver) == nil)
+        #expect(lifecycle.advance(to: .at(240), handedOff) == nil)
     }
 
-    @Test func `deadlines end a hand-over and a wait for clients that make no progress`() {
+    @Test func `deadlines end a handoff and a wait for clients that make no progress`() {
         var lifecycle = ready()
         _ = lifecycle.stop(now: .at(0))
         #expect(lifecycle.advance(to: .at(9999), nothing) == nil)
@@ -58,7 +58,7 @@ import Testing
         #expect(lifecycle.state == .farewell(until: .at(15_200), hasClients: false))
     }
 
-    @Test func `a drained node leaves the cluster without a hand-over`() {
+    @Test func `a drained node leaves the cluster without a handoff`() {
         var lifecycle = ready()
         #expect(lifecycle.clientsClosed(now: .at(0)) == nil)
         #expect(lifecycle.drainFinished(now: .at(0)) == .closeClients)
@@ -83,12 +83,12 @@ import Testing
         #expect(lifecycle.isStarting && lifecycle.acceptsClients)
     }
 
-    @Test func `a node that has handed over closes its port last`() {
+    @Test func `a node that has handed off closes its port last`() {
         var lifecycle = ready()
         #expect(lifecycle.stop(now: .at(0), delayMilliseconds: 500) == nil)
-        #expect(lifecycle.advance(to: .at(499), handedOver) == nil)
-        #expect(lifecycle.advance(to: .at(500), nothing) == .handOver)
-        #expect(lifecycle.advance(to: .at(600), handedOver) == .stopServing(isLeaving: false))
+        #expect(lifecycle.advance(to: .at(499), handedOff) == nil)
+        #expect(lifecycle.advance(to: .at(500), nothing) == .handOff)
+        #expect(lifecycle.advance(to: .at(600), handedOff) == .stopServing(isLeaving: false))
         #expect(lifecycle.advance(to: .at(610), ended) == .checkpoint)
         #expect(lifecycle.checkpointed(now: .at(611)) == nil)
         #expect(lifecycle.acceptsClients && !lifecycle.mayServe)
@@ -98,8 +98,8 @@ import Testing
 
     @Test func `a restart makes its checkpoint after the log has ended its generation`() {
         var lifecycle = ready()
-        #expect(lifecycle.restart(now: .at(0), keepsSlices: false) == .handOver)
-        #expect(lifecycle.advance(to: .at(100), handedOver) == .stepBack)
+        #expect(lifecycle.restart(now: .at(0), keepsSlices: false) == .handOff)
+        #expect(lifecycle.advance(to: .at(100), handedOff) == .stepBack)
         #expect(lifecycle.advance(to: .at(105), nothing) == nil)
         #expect(lifecycle.advance(to: .at(110), ended) == .checkpoint)
         #expect(lifecycle.checkpointed(now: .at(111)) == nil)
@@ -110,8 +110,8 @@ import Testing
 
     @Test func `a node that keeps its slices pauses its clients before the checkpoint`() {
         var lifecycle = ready()
-        #expect(lifecycle.restart(now: .at(0), keepsSlices: true) == .handOverLead)
-        #expect(lifecycle.advance(to: .at(1), .init(isHandOverDone: true)) == .pauseClients(closesStuck: false))
+        #expect(lifecycle.restart(now: .at(0), keepsSlices: true) == .handOffLead)
+        #expect(lifecycle.advance(to: .at(1), .init(isHandoffDone: true)) == .pauseClients(closesStuck: false))
         #expect(lifecycle.mayServe && !lifecycle.isDeparting)
         #expect(lifecycle.clientsPaused() == .checkpoint)
         #expect(lifecycle.checkpointed(now: .at(3)) == .restart)
@@ -120,7 +120,7 @@ import Testing
     @Test func `a busy client delays a restart, but pauses the others only briefly`() {
         var lifecycle = ready()
         _ = lifecycle.restart(now: .at(0), keepsSlices: true)
-        _ = lifecycle.advance(to: .at(0), .init(isHandOverDone: true))
+        _ = lifecycle.advance(to: .at(0), .init(isHandoffDone: true))
         #expect(lifecycle.advance(to: .at(20), nothing) == .resumeClients)
         #expect(lifecycle.clientsPaused() == nil)
         #expect(lifecycle.advance(to: .at(70), nothing) == .pauseClients(closesStuck: false))
@@ -133,8 +133,8 @@ import Testing
         var lifecycle = ready()
         lifecycle.setStopAction(.drain)
         _ = lifecycle.restart(now: .at(0), keepsSlices: true)
-        _ = lifecycle.advance(to: .at(0), .init(isHandOverDone: true))
-        #expect(lifecycle.receiveStopSignal() == .begin(.handOver))
+        _ = lifecycle.advance(to: .at(0), .init(isHandoffDone: true))
+        #expect(lifecycle.receiveStopSignal() == .begin(.handOff))
         #expect(lifecycle.stop(now: .at(1)) == .resumeClients)
         #expect(lifecycle.advance(to: .at(1), nothing) == .closeClients)
     }

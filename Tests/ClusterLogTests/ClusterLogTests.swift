@@ -93,12 +93,12 @@ import Testing
             let command = LogEntry(term: 1, content: .command(buffer.array()))
             log.apply(command, at: log.appliedIndex + 1, Instant(nanoseconds: 0))
             effects = []
-            log.update(members: [], wish: .none, now: Instant(nanoseconds: 0))
+            log.update(members: [], desired: .none, now: Instant(nanoseconds: 0))
             log.storageFailed(now: Instant(nanoseconds: 0), effects: &effects)
             return effects.compactMap { if case .news(let news) = $0 { news } else { nil } }.last
         }
         _ = apply(.begin(primary), &log)
-        _ = apply(.startEmpty([SliceGift(0..<9, to: [primary])], knownIndex: .max), &log)
+        _ = apply(.startEmpty([SliceAssignment(0..<9, to: [primary])], knownIndex: .max), &log)
         let add = SliceChange(.add(other), sender: primary, knownIndex: log.appliedIndex, slices: [3..<4])
         #expect(apply(.change(add), &log)?.concernsAll == true)
         #expect(log.view(of: 7).own != nil)
@@ -107,10 +107,10 @@ import Testing
         // That a node's next life is there proves that the last one is over: who waited for that may begin.
         var third = Life(node: NodeID(high: 0, low: 3), generation: 1)
         _ = apply(.begin(third), &log)
-        #expect(apply(.end(third, isOver: false, heirs: []), &log) == nil)
+        #expect(apply(.end(third, isOver: false, reassignments: []), &log) == nil)
         third.generation = 2
-        let gift = SliceGift(10..<11, to: [third])
-        #expect(apply(.startEmpty([gift], knownIndex: .max), &log)?.concernsAll == true)
+        let assignment = SliceAssignment(10..<11, to: [third])
+        #expect(apply(.startEmpty([assignment], knownIndex: .max), &log)?.concernsAll == true)
     }
 
     /// It would wait for itself, and never go over to those who have a log.
@@ -244,7 +244,11 @@ import Testing
             }
         }
         func see(_ life: Life, isDown: Bool) {
-            log.update(members: [LogMember(life: own), LogMember(life: life, isDown: isDown)], wish: .none, now: now)
+            log.update(
+                members: [LogMember(life: own), LogMember(life: life, isDown: isDown)],
+                desired: .none,
+                now: now
+            )
         }
         var effects: [ClusterLogEffect] = []
         see(other, isDown: false)
@@ -287,12 +291,12 @@ import Testing
         var log = try makeLog(own, bootstrapTime: 1_800_000_900_000)
         var now = Instant(nanoseconds: 0)
         var effects: [ClusterLogEffect] = []
-        log.update(members: [LogMember(life: own)], wish: .none, now: now)
+        log.update(members: [LogMember(life: own)], desired: .none, now: now)
         for step in 0..<400 {
             now = now.advanced(byMilliseconds: 10)
             // It leads the log by then.
             if step == 300 {
-                log.propose([.begin(first), .end(first, isOver: true, heirs: [])], now: now, effects: &effects)
+                log.propose([.begin(first), .end(first, isOver: true, reassignments: [])], now: now, effects: &effects)
             }
             log.advance(to: now, effects: &effects)
             while !effects.isEmpty {
@@ -363,7 +367,7 @@ private final class Nodes {
     }
 
     private func tellMembers() {
-        for box in boxes { box.log.update(members: lives.map { LogMember(life: $0) }, wish: .none, now: now) }
+        for box in boxes { box.log.update(members: lives.map { LogMember(life: $0) }, desired: .none, now: now) }
     }
 
     func propose(_ entry: TableEntry, at index: Int) {

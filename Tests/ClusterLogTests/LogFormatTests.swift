@@ -42,7 +42,7 @@ import Testing
         let ping = ClusterLogContent.ping(number: 1, isVoting: true, isStranded: false)
         let before = replies(to: ping, &log)
         _ = replies(to: append(isKnownKind ? configure(ClusterVersion(4)) : [200], isCommitted: true), &log)
-        let request = VoteRequest(isPreVote: true, isHandOver: true, lastIndex: 9, lastTerm: 9)
+        let request = VoteRequest(isPreVote: true, isHandoff: true, lastIndex: 9, lastTerm: 9)
         let after = replies(to: ping, &log) + replies(to: .raft(.init(term: 2, content: .voteRequest(request))), &log)
         let (reason, index, deadline) = (log.unreadable, log.appliedIndex, log.nextDeadline)
         #expect(before == 1 && after == 0)

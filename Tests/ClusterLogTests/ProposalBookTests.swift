@@ -13,15 +13,15 @@ import Testing
     init() {
         var table = SliceTable(sliceCount: 20)
         var changed: [Int] = []
-        table.apply(.startEmpty([SliceGift(0..<20, to: [life, other])], knownIndex: 1), at: 2, changed: &changed)
+        table.apply(.startEmpty([SliceAssignment(0..<20, to: [life, other])], knownIndex: 1), at: 2, changed: &changed)
         self.table = table
     }
 
     @Test func `slices that want the same go together, and again until it is decided`() {
         var book = ProposalBook(ClusterLogConfiguration())
-        let drop = SliceTenure.Proposal(.drop, 1, knownIndex: 2)
+        let drop = ServingState.Proposal(.drop, 1, knownIndex: 2)
         for slice in [7, 3, 4, 5] { book.note(drop, of: slice, now: start) }
-        book.note(SliceTenure.Proposal(.transfer, 1, knownIndex: 2), of: 9, now: start)
+        book.note(ServingState.Proposal(.transfer, 1, knownIndex: 2), of: 9, now: start)
         func change(_ action: SliceChange.Action, _ slices: [Range<Int>]) -> TableEntry {
             .change(SliceChange(action, sender: life, knownIndex: 2, slices: slices))
         }
@@ -42,9 +42,13 @@ import Testing
     @Test func `no more slices are to move than may, and the next ones follow as soon as some have`() {
         var table = SliceTable(sliceCount: 600)
         var changed: [Int] = []
-        table.apply(.startEmpty([SliceGift(0..<600, to: [life, other])], knownIndex: 1), at: 2, changed: &changed)
+        table.apply(
+            .startEmpty([SliceAssignment(0..<600, to: [life, other])], knownIndex: 1),
+            at: 2,
+            changed: &changed
+        )
         var book = ProposalBook(ClusterLogConfiguration())
-        let transfer = SliceTenure.Proposal(.transfer, 1, knownIndex: 2)
+        let transfer = ServingState.Proposal(.transfer, 1, knownIndex: 2)
         for slice in 0..<600 { book.note(transfer, of: slice, now: start) }
         func slices(_ entries: [TableEntry]) -> [Range<Int>] {
             entries.flatMap { entry -> [Range<Int>] in if case .change(let change) = entry { change.slices } else { [] }
@@ -57,7 +61,7 @@ import Testing
         for slice in 0..<256 { book.note(nil, of: slice, now: start) }
         #expect(book.nextDeadline == start)
         #expect(book.due(life, table, now: start).isEmpty, "these have not been let go")
-        let settle = SliceTenure.Proposal(.settle, 0, knownIndex: 3)
+        let settle = ServingState.Proposal(.settle, 0, knownIndex: 3)
         for slice in 0..<100 { book.note(settle, of: slice, now: start) }
         for entry in book.due(life, table, now: start) { table.apply(entry, at: 4, changed: &changed) }
         for slice in 0..<100 { book.note(nil, of: slice, now: start) }

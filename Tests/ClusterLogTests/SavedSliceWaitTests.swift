@@ -25,7 +25,7 @@ import Testing
         while now < Self.at(60) {
             now = now.advanced(byMilliseconds: 10)
             if now == voterSeenAfter.map(Self.at) {
-                log.update(members: [LogMember(life: own), LogMember(life: voter)], wish: .none, now: now)
+                log.update(members: [LogMember(life: own), LogMember(life: voter)], desired: .none, now: now)
             }
             var effects: [ClusterLogEffect] = []
             log.advance(to: now, effects: &effects)

@@ -122,7 +122,7 @@ final class ClusterBench {
                     primaries: Array(repeating: primary, count: Slice.count),
                     epochs: Array(repeating: 1, count: Slice.count),
                     ownerCount: 2,
-                    wanted: (0..<Slice.count).flatMap { _ in [primary, PeerNumber(3)] }
+                    desired: (0..<Slice.count).flatMap { _ in [primary, PeerNumber(3)] }
                 )
             }
         }
@@ -131,8 +131,8 @@ final class ClusterBench {
         for (index, node) in nodes.enumerated() {
             table.apply(.begin(node.life), at: UInt64(index) + 1, changed: &changed)
         }
-        let gift = SliceGift(0..<Slice.count, to: [nodes[1].life, nodes[2].life])
-        table.apply(.startEmpty([gift], knownIndex: .max), at: 4, changed: &changed)
+        let assignment = SliceAssignment(0..<Slice.count, to: [nodes[1].life, nodes[2].life])
+        table.apply(.startEmpty([assignment], knownIndex: .max), at: 4, changed: &changed)
         for node in nodes {
             node.shards.withEach { shard in
                 shard.begin(node.life)

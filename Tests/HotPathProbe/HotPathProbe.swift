@@ -61,7 +61,7 @@ private final class Bench {
                     primaries: Array(repeating: own, count: Slice.count),
                     epochs: Array(repeating: 1, count: Slice.count),
                     ownerCount: 1,
-                    wanted: Array(repeating: own, count: Slice.count)
+                    desired: Array(repeating: own, count: Slice.count)
                 )
             )
         )

@@ -79,7 +79,7 @@ import Testing
         var leaseVoter = LeaseVoter(started: start)
         var table = SliceTable(sliceCount: 1)
         var buffer = ByteBuffer()
-        TableEntry.end(life, isOver: false, heirs: []).encode(into: &buffer)
+        TableEntry.end(life, isOver: false, reassignments: []).encode(into: &buffer)
         let end = LogEntry(term: 2, content: .command(buffer.array()))
         func answers(_ life: Life, at milliseconds: UInt64) -> Bool {
             leaseVoter.answer(life, table, naming: VoterLists([life.node]), now: later(milliseconds))
@@ -98,7 +98,7 @@ import Testing
         #expect(answers(life, at: 300))
         // Once it is applied, the table knows.
         var changed: [Int] = []
-        table.apply(.end(life, isOver: false, heirs: []), at: 8, changed: &changed)
+        table.apply(.end(life, isOver: false, reassignments: []), at: 8, changed: &changed)
         leaseVoter.forgetEnds(through: 8)
         #expect(!answers(life, at: 400) && answers(following, at: 400))
         // An earlier life than one that was answered is over.

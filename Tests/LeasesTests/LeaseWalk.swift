@@ -54,7 +54,7 @@ struct LeaseWalk {
         voters = log.nodes.map { _ in (-1, 0, 0, LeaseVoter(started: Instant(nanoseconds: 0))) }
         watches = log.nodes.map { [configuration] _ in (-1, 0, EndWatch(configuration)) }
         var buffer = ByteBuffer()
-        TableEntry.end(Self.life, isOver: false, heirs: []).encode(into: &buffer)
+        TableEntry.end(Self.life, isOver: false, reassignments: []).encode(into: &buffer)
         command = buffer.array()
     }
 

@@ -29,9 +29,9 @@ import Testing
             simulator.crash(0)
             simulator.run(milliseconds: downMilliseconds)
             let configuration = MembershipConfiguration.node(rules: hasRule ? .all : .without(\.listensBeforeBootstrap))
-            let heir = simulator.replace(0, name: "n0", seeds: [], configuration: configuration)
+            let replacement = simulator.replace(0, name: "n0", seeds: [], configuration: configuration)
             #expect(simulator.run(limitMilliseconds: 10_000) { $0.agrees(up: 3) } != nil, "seed \(seed)")
-            #expect(simulator.nodes[heir].formedCount == (hasRule ? 0 : 1), "seed \(seed)")
+            #expect(simulator.nodes[replacement].formedCount == (hasRule ? 0 : 1), "seed \(seed)")
         }
     }
 

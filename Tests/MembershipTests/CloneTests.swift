@@ -130,9 +130,9 @@ import Testing
         var simulator = GossipSimulator.running(3, rules: hasRule ? .all : .without(\.allowsAddressReuse))
         simulator.crash(0)
         // Without seeds and without listening, it forms a cluster by itself first.
-        let heir = simulator.replace(0, name: "other", seeds: seeds, configuration: .init())
+        let replacement = simulator.replace(0, name: "other", seeds: seeds, configuration: .init())
         simulator.run(milliseconds: 6000)
-        #expect(simulator.nodes[heir].formedCount == (seeds.isEmpty ? 1 : 0))
+        #expect(simulator.nodes[replacement].formedCount == (seeds.isEmpty ? 1 : 0))
         #expect(simulator.agrees(up: 3))
         #expect(simulator.view(of: 0, by: 2)?.liveness == (hasRule ? .forgotten : .down))
         // The member had only moved.

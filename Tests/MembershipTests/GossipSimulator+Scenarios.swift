@@ -36,10 +36,10 @@ extension GossipSimulator {
 
     /// Starts a blank node with a new id at another node's address.
     mutating func replace(_ index: Int, name: String, seeds: [Int], configuration: MembershipConfiguration) -> Int {
-        let heir = add(seeds: seeds.map(Self.seed), name: name, configuration: configuration)
-        edit(heir) { $0.record.cluster = Self.endpoint(index) }
-        start(heir)
-        return heir
+        let replacement = add(seeds: seeds.map(Self.seed), name: name, configuration: configuration)
+        edit(replacement) { $0.record.cluster = Self.endpoint(index) }
+        start(replacement)
+        return replacement
     }
 
     /// Adds a node with a copy of another's data directory.

@@ -28,7 +28,7 @@ import Testing
         var simulator = GossipSimulator.cluster(50, seedCount: 3, seed: 53)
         #expect(simulator.run(limitMilliseconds: 20_000) { $0.agrees(up: 50) } != nil)
         simulator.run(milliseconds: 5000)
-        let asker = simulator.nodes[1].record
+        let requester = simulator.nodes[1].record
         let membership = try #require(simulator.nodes[0].membership)
         let table = membership.table
         var sums = table.bucketSums
@@ -36,18 +36,18 @@ import Testing
         func answer(_ sums: [UInt32]) throws -> [NodeID] {
             let pull = GossipDatagram(
                 clusterTag: GossipDatagram.tag(ofCluster: "henge"),
-                sender: asker.id,
-                senderGeneration: asker.generation,
+                sender: requester.id,
+                senderGeneration: requester.generation,
                 target: membership.own.id,
                 message: .pull(nonce: 0, hash: 0, sums: sums)
             )
             var answering = membership
             var effects: [MembershipEffect] = []
             pull.encoded().withUnsafeBytes {
-                answering.receive($0, from: asker.cluster, now: simulator.now, effects: &effects)
+                answering.receive($0, from: requester.cluster, now: simulator.now, effects: &effects)
             }
             var ids: [NodeID] = []
-            for case .send(let bytes, to: asker.cluster) in effects {
+            for case .send(let bytes, to: requester.cluster) in effects {
                 let datagram = try bytes.withUnsafeBytes { try GossipDatagram(decoding: $0) }
                 guard case .state = datagram.message else { continue }
                 for case .record(let record, _) in datagram.entries { ids.append(record.id) }

@@ -683,8 +683,8 @@ private func shown(_ values: [Double]) -> String {
                 simulator.allOthers(hold: 2) { $0.liveness == .down }
             } != nil
         )
-        let heir = simulator.add(seeds: [GossipSimulator.seed(0)], name: "n2")
-        simulator.start(heir)
+        let replacement = simulator.add(seeds: [GossipSimulator.seed(0)], name: "n2")
+        simulator.start(replacement)
         #expect(simulator.run(limitMilliseconds: 5000) { $0.agrees(up: 3) } != nil)
         #expect(simulator.nodes[0].membership?.members.count == 3)
         // The old one, back in its old generation, ends; in a new one its name is taken.
@@ -692,7 +692,11 @@ private func shown(_ values: [Double]) -> String {
         simulator.run(milliseconds: 3000)
         #expect(
             simulator.nodes[2].stopReason
-                == .nameTaken("n2", by: simulator.nodes[heir].record.id, at: GossipSimulator.endpoint(heir))
+                == .nameTaken(
+                    "n2",
+                    by: simulator.nodes[replacement].record.id,
+                    at: GossipSimulator.endpoint(replacement)
+                )
         )
     }
 
@@ -700,12 +704,12 @@ private func shown(_ values: [Double]) -> String {
         var simulator = GossipSimulator.cluster(3, seed: 38)
         #expect(simulator.run(limitMilliseconds: 10_000) { $0.agrees(up: 3) } != nil)
         simulator.crash(2)
-        let heir = simulator.add(seeds: [GossipSimulator.seed(0)], name: "n2")
-        simulator.edit(heir) { $0.record.cluster = GossipSimulator.endpoint(2) }
-        simulator.start(heir)
+        let replacement = simulator.add(seeds: [GossipSimulator.seed(0)], name: "n2")
+        simulator.edit(replacement) { $0.record.cluster = GossipSimulator.endpoint(2) }
+        simulator.start(replacement)
         // The earlier life is not down yet: that takes seconds.
         #expect(simulator.run(limitMilliseconds: 1000) { $0.agrees(up: 3) } != nil)
-        #expect(simulator.nodes[heir].stopReason == nil)
+        #expect(simulator.nodes[replacement].stopReason == nil)
         #expect(simulator.nodes[0].membership?.members.count == 3)
     }
 

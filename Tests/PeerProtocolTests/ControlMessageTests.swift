@@ -49,7 +49,7 @@ import Testing
 
     @Test func `frames of other families are no control messages`() throws {
         let others: [Frame.Kind] = [
-            .hello, .request, .response, .entry, .acknowledgement, .offer, .learn, .refusal, .end, .exchange,
+            .hello, .request, .response, .entry, .acknowledgement, .offer, .resyncRequest, .refusal, .end, .exchange,
             .exchangeReply,
         ]
         for kind in others { #expect(try [0].withUnsafeBytes { try ControlMessage(kind, $0) } == nil) }
@@ -92,7 +92,7 @@ import Testing
     @Test func `an inventory of broken entries is malformed`() {
         for surplus in 1..<16 {
             let isMalformed = malformed(
-                .learn,
+                .resyncRequest,
                 fields: {
                     $0.appendInteger(UInt16(1))
                     $0.appendInteger(UInt64(1))

@@ -44,7 +44,7 @@ enum FrameSamples {
         report.storedSlices = UInt32(truncatingIfNeeded: random.next())
         report.settled = UInt32(truncatingIfNeeded: random.next())
         report.moving = UInt32(truncatingIfNeeded: random.next())
-        report.short = UInt32(truncatingIfNeeded: random.next())
+        report.underReplicated = UInt32(truncatingIfNeeded: random.next())
         report.items = random.next()
         report.bytes = random.next()
         report.drainTotal = UInt32(truncatingIfNeeded: random.next())
@@ -139,7 +139,7 @@ enum FrameSamples {
         }
         return [
             .offer(slice: slice(&random), epoch: epoch(&random), stream: random.next(), mark: mark(&random)),
-            .learn(slice: slice(&random), stream: random.next(), inventory: inventory),
+            .resyncRequest(slice: slice(&random), stream: random.next(), inventory: inventory),
             .offer(
                 slice: slice(&random),
                 epoch: 1,
@@ -268,7 +268,7 @@ enum FrameSamples {
                     value: value
                 )
                 frame.answerableTo = UInt8(truncatingIfNeeded: random.next())
-                frame.ticket = random.next()
+                frame.requestID = random.next()
                 frame.ageMilliseconds = UInt32(truncatingIfNeeded: random.next())
                 frame.append(to: &buffer)
                 return buffer.array()
@@ -312,8 +312,8 @@ enum FrameSamples {
         }
     }
 
-    static func asker(_ random: inout Xoshiro256) -> Asker {
-        Asker(
+    static func requester(_ random: inout Xoshiro256) -> Requester {
+        Requester(
             slot: UInt16.random(in: 0..<UInt16.max, using: &random),
             tag: UInt32(truncatingIfNeeded: random.next()),
             worker: UInt8.random(in: 1...255, using: &random),
@@ -329,8 +329,8 @@ enum FrameSamples {
             stream: random.next(),
             sequence: random.next(),
             mark: mark(&random),
-            request: Bool.random(using: &random) ? CarriedOut(ticket: random.next() | 1, head) : nil,
-            asker: Bool.random(using: &random) ? asker(&random) : nil,
+            request: Bool.random(using: &random) ? CarriedOut(requestID: random.next() | 1, head) : nil,
+            requester: Bool.random(using: &random) ? requester(&random) : nil,
             kind: kind,
             in: &buffer
         )
@@ -369,7 +369,7 @@ func rewritten(_ kind: Frame.Kind, _ body: UnsafeRawBufferPointer) throws(Malfor
             sequence: entry.sequence,
             mark: entry.mark,
             request: entry.request,
-            asker: entry.asker,
+            requester: entry.requester,
             kind: entry.kind,
             in: &buffer
         )
@@ -391,7 +391,7 @@ func rewritten(_ kind: Frame.Kind, _ body: UnsafeRawBufferPointer) throws(Malfor
     case .evictions:
         let frame = try EvictionsFrame(body)
         EvictionsFrame.append((0..<frame.count).map { frame[$0] }[...], to: &buffer)
-    case .offer, .learn, .pull, .refusal, .end:
+    case .offer, .resyncRequest, .pull, .refusal, .end:
         guard let message = try SliceMessage(kind, body) else { throw MalformedBytes() }
         message.append(to: &buffer)
     case .topologyRequest: try TopologyRequest(body).append(to: &buffer)

@@ -98,7 +98,8 @@ import Testing
                 let copy = Array(body[..<count]).withUnsafeBytes { try? rewritten(kind, $0) }
                 switch kind {
                 // These end in bytes without a length of their own.
-                case .request, .response, .entry, .orderReply, .learn, .pull, .evictions, .log, .question, .answer,
+                case .request, .response, .entry, .orderReply, .resyncRequest, .pull, .evictions, .log, .question,
+                    .answer,
                     .topology,
                     // Older nodes end before the last text.
                     .examined:

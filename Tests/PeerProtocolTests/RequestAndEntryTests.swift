@@ -237,8 +237,12 @@ import Testing
         #expect(!isItem(1, 1, keyLength: 3, key: 3, valueLength: .max, value: 4))
     }
 
-    private func isEntry(slice: UInt16, kind: UInt8, position: UInt64, asker: (slot: UInt16, id: UInt64)? = nil) -> Bool
-    {
+    private func isEntry(
+        slice: UInt16,
+        kind: UInt8,
+        position: UInt64,
+        requester: (slot: UInt16, id: UInt64)? = nil
+    ) -> Bool {
         let entry = body { buffer in
             buffer.appendInteger(slice)
             buffer.appendInteger(UInt64(1))
@@ -246,11 +250,11 @@ import Testing
             buffer.appendInteger(position)
             buffer.appendInteger(UInt64(7))
             buffer.appendInteger(UInt64(0))
-            buffer.append(asker == nil ? 0 : 1)
-            if let asker {
-                buffer.appendInteger(asker.slot)
+            buffer.append(requester == nil ? 0 : 1)
+            if let requester {
+                buffer.appendInteger(requester.slot)
                 buffer.appendInteger(UInt32(0))
-                buffer.appendInteger(asker.id)
+                buffer.appendInteger(requester.id)
             }
             buffer.append(kind)
         }
@@ -270,9 +274,9 @@ import Testing
         }
     }
 
-    @Test func `an entry's asker has a place in the log, and asks for no flush`() {
+    @Test func `an entry's requester has a place in the log, and asks for no flush`() {
         func isEntry(_ slot: UInt16, _ id: UInt64) -> Bool {
-            self.isEntry(slice: 0, kind: 1, position: 0, asker: (slot, id))
+            self.isEntry(slice: 0, kind: 1, position: 0, requester: (slot, id))
         }
         #expect(isEntry(.max - 1, .max >> 1))
         #expect(!isEntry(.max, 1))

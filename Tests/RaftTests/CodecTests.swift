@@ -15,7 +15,7 @@ import Testing
     )
 
     private static let messages: [RaftMessage] = [
-        .voteRequest(VoteRequest(isPreVote: true, isHandOver: false, lastIndex: 5, lastTerm: 2)),
+        .voteRequest(VoteRequest(isPreVote: true, isHandoff: false, lastIndex: 5, lastTerm: 2)),
         .voteReply(isPreVote: false, isGranted: true), .append(segment, commitIndex: 6),
         .append(LogSegment(), commitIndex: 0), .appended(received: 9, stored: 8), .mismatch(hint: 4),
         .snapshot(SnapshotPart(index: 5, lastTerm: 2, voters: lists, offset: 70_000, bytes: [4, 5], isLast: true)),

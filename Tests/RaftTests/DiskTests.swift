@@ -4,7 +4,7 @@ import Testing
 @testable import Raft
 
 @Suite struct `Disks and snapshots` {
-    @Test func `a leader whose disk does not answer hands over, and then makes room`() {
+    @Test func `a leader whose disk does not answer hands off, and then makes room`() {
         var course = RaftCourse.leading()
         _ = course.propose([1])
         for _ in 0..<9 {
@@ -35,12 +35,12 @@ import Testing
         #expect(again.applied == [2] && again.writes.isEmpty)
         #expect(again.messages(to: 2) == [.appended(received: 2, stored: 1)])
         _ = course.waitForElection()
-        let request = VoteRequest(isPreVote: false, isHandOver: false, lastIndex: 9, lastTerm: 9)
+        let request = VoteRequest(isPreVote: false, isHandoff: false, lastIndex: 9, lastTerm: 9)
         #expect(course.receive(.voteRequest(request), term: 9, from: 2).isEmpty)
         #expect(course.raft.nextDeadline == .distantFuture)
     }
 
-    @Test func `a leader whose disk fails hands over at once`() {
+    @Test func `a leader whose disk fails hands off at once`() {
         var course = RaftCourse.leading()
         let failed = course.act { $0.storageFailed(now: $1, effects: &$2) }.1
         #expect(failed.messages(to: 2) == [.standForElection])

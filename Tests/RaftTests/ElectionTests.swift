@@ -4,8 +4,8 @@ import Testing
 @testable import Raft
 
 @Suite struct `Elections` {
-    private func request(_ index: UInt64 = 1, term: UInt64 = 1, isHandOver: Bool = false) -> RaftMessage.Content {
-        .voteRequest(VoteRequest(isPreVote: false, isHandOver: isHandOver, lastIndex: index, lastTerm: term))
+    private func request(_ index: UInt64 = 1, term: UInt64 = 1, isHandoff: Bool = false) -> RaftMessage.Content {
+        .voteRequest(VoteRequest(isPreVote: false, isHandoff: isHandoff, lastIndex: index, lastTerm: term))
     }
 
     private let granted = RaftMessage.Content.voteReply(isPreVote: false, isGranted: true)
@@ -15,7 +15,7 @@ import Testing
         var course = RaftCourse()
         #expect(course.wait(149).isEmpty)
         let asked = course.wait(151)
-        let preVote = VoteRequest(isPreVote: true, isHandOver: false, lastIndex: 1, lastTerm: 1)
+        let preVote = VoteRequest(isPreVote: true, isHandoff: false, lastIndex: 1, lastTerm: 1)
         #expect(asked.messages(to: 2) == [.voteRequest(preVote)] && asked.messages(to: 3) == [.voteRequest(preVote)])
         #expect(course.raft.term == 1 && asked.writes.isEmpty)
     }
@@ -69,12 +69,12 @@ import Testing
         #expect(course.stored().messages(to: 2) == [granted])
     }
 
-    @Test func `a leader that is heard is not unseated, but where it hands over`() {
+    @Test func `a leader that is heard is not unseated, but where it hands off`() {
         var course = RaftCourse()
         _ = course.receive(sign, from: 3)
         _ = course.wait(149)
         #expect(course.receive(request(), term: 9, from: 2).isEmpty && course.raft.term == 1)
-        _ = course.receive(request(isHandOver: true), term: 9, from: 2)
+        _ = course.receive(request(isHandoff: true), term: 9, from: 2)
         #expect(course.raft.term == 9 && course.stored().messages(to: 2) == [granted])
     }
 
@@ -97,11 +97,11 @@ import Testing
         #expect(!course.raft.isLeader && course.raft.leader == nil)
     }
 
-    @Test func `a leader hands over to who has most, and takes nothing meanwhile`() {
+    @Test func `a leader hands off to who has most, and takes nothing meanwhile`() {
         var course = RaftCourse.leading()
         _ = course.propose([1])
         _ = course.receive(.appended(received: 3, stored: 3), from: 3)
-        let (isAsked, effects) = course.act { $0.handOver(to: nil, now: $1, effects: &$2) }
+        let (isAsked, effects) = course.act { $0.handOff(to: nil, now: $1, effects: &$2) }
         #expect(isAsked && effects.messages(to: 3) == [.standForElection] && effects.messages(to: 2).isEmpty)
         #expect(course.propose([2]).0 == .refused(.busy))
         // Nobody took over: it goes on.
@@ -116,6 +116,6 @@ import Testing
         var course = RaftCourse()
         _ = course.receive(sign, from: 3)
         let asked = course.receive(.standForElection, from: 3)
-        #expect(asked.messages(to: 2) == [request(isHandOver: true)] && course.raft.term == 2)
+        #expect(asked.messages(to: 2) == [request(isHandoff: true)] && course.raft.term == 2)
     }
 }

@@ -79,7 +79,7 @@ import Testing
     @Test func `who has forgotten entries votes for nobody before it has all again`() {
         var course = RaftCourse(StoredLog())
         course.raft.forget()
-        let request = VoteRequest(isPreVote: false, isHandOver: false, lastIndex: 9, lastTerm: 9)
+        let request = VoteRequest(isPreVote: false, isHandoff: false, lastIndex: 9, lastTerm: 9)
         #expect(course.receive(.voteRequest(request), term: 2, from: 2).messages(to: 2).isEmpty)
         #expect(course.stored().messages(to: 2).isEmpty)
         // Its first leader has two entries.

@@ -91,7 +91,7 @@ import Testing
         #expect(leader.raft.isLeader && leader.raft.term == 4)
         // One of that majority votes for a node that has an entry of term 3 in its place.
         var voter = RaftCourse(disk)
-        let request = VoteRequest(isPreVote: false, isHandOver: false, lastIndex: 2, lastTerm: 3)
+        let request = VoteRequest(isPreVote: false, isHandoff: false, lastIndex: 2, lastTerm: 3)
         _ = voter.receive(.voteRequest(request), term: 5, from: 5)
         let isLost = voter.stored().messages(to: 5) == [.voteReply(isPreVote: false, isGranted: true)]
         #expect(isLost)

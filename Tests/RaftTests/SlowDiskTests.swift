@@ -7,8 +7,8 @@ import Testing
     private let granted = RaftMessage.Content.voteReply(isPreVote: false, isGranted: true)
     private let preGranted = RaftMessage.Content.voteReply(isPreVote: true, isGranted: true)
 
-    private func request(isPreVote: Bool = false, isHandOver: Bool = false, last: UInt64 = 1) -> RaftMessage.Content {
-        .voteRequest(VoteRequest(isPreVote: isPreVote, isHandOver: isHandOver, lastIndex: last, lastTerm: 1))
+    private func request(isPreVote: Bool = false, isHandoff: Bool = false, last: UInt64 = 1) -> RaftMessage.Content {
+        .voteRequest(VoteRequest(isPreVote: isPreVote, isHandoff: isHandoff, lastIndex: last, lastTerm: 1))
     }
 
     private func entry(_ index: UInt64) -> RaftMessage.Content {
@@ -86,7 +86,7 @@ import Testing
         var course = RaftCourse()
         _ = course.receive(entry(2), from: 2)
         #expect(course.receive(.standForElection, from: 2).isEmpty && course.raft.term == 1)
-        #expect(course.stored().messages(to: 3) == [request(isHandOver: true, last: 2)])
+        #expect(course.stored().messages(to: 3) == [request(isHandoff: true, last: 2)])
     }
 
     @Test func `a successor does not stand if the leader has sent more entries since`() {

@@ -79,7 +79,7 @@ import Testing
         #expect(course.act { $0.changeVoters(to: ids(2), now: $1, effects: &$2) }.0 == .tooEarly)
     }
 
-    @Test func `a leader that is left out hands over`() {
+    @Test func `a leader that is left out hands off`() {
         var course = RaftCourse.leading()
         #expect(course.act { $0.changeVoters(to: ids(2, 3), now: $1, effects: &$2) }.0 == nil)
         _ = course.stored()

@@ -85,7 +85,7 @@ private func expectOthers(_ settings: NodeSettings) {
     #expect(settings.replicas == 2)
     #expect(settings.partition == .safe && settings.reads == .nearest)
     #expect(settings.fenceDelayMilliseconds == 1500)
-    #expect(settings.fillDelaySeconds == 120)
+    #expect(settings.rereplicationDelaySeconds == 120)
     #expect(settings.finalizeDelaySeconds == 48 * 3600)
     #expect(settings.memoryBytes == 1 << 30)
     #expect(settings.itemBytesMax == 2 << 20)
@@ -113,7 +113,7 @@ private func expectOthers(_ settings: NodeSettings) {
         #expect(settings.itemBytesMax == 1_048_576 && settings.maxConnections == 1024)
         #expect(settings.partition == .auto && settings.zone.isEmpty && settings.weightThousandths == 1000)
         #expect(!settings.isWitness && settings.fenceDelayMilliseconds == 600)
-        #expect(settings.fillDelaySeconds == 30 && settings.onStop == .handOver && settings.logLevel == .info)
+        #expect(settings.rereplicationDelaySeconds == 30 && settings.onStop == .handOff && settings.logLevel == .info)
     }
 
     @Test func `the table of other values names every setting`() {
@@ -472,7 +472,7 @@ private func expectOthers(_ settings: NodeSettings) {
         #expect(taken == ["client.max-connections", "cluster.fill-delay", "log.level"])
         #expect(waiting == ["zone", "store.memory"])
         let settings = running.settings
-        #expect(settings.maxConnections == 5 && settings.fillDelaySeconds == 8 && settings.logLevel == .debug)
+        #expect(settings.maxConnections == 5 && settings.rereplicationDelaySeconds == 8 && settings.logLevel == .debug)
         #expect(settings.idleTimeoutSeconds == 9 && settings.memoryBytes == 64 << 20 && settings.zone.isEmpty)
         // What waits is named again, what was taken is not.
         let again = running.takeLive(from: newer)

@@ -83,12 +83,12 @@ import Testing
         #expect(world.tell(process) { $0.ask(node: "n9", "/", &$1) } == nil)
     }
 
-    @Test func `a fill delay that is changed holds for who is away already`() throws {
+    @Test func `a re-replication delay that is changed holds for who is away already`() throws {
         let world = world(3, seed: 66)
         for index in 0..<2 {
             let process = try #require(world.nodes[index].process)
             var settings = ChangeableSettings()
-            settings.fillDelayMilliseconds = 600_000
+            settings.rereplicationDelayMilliseconds = 600_000
             world.tell(process) { plane, _ in plane.adopt(settings) }
         }
         world.crash(2)
@@ -98,7 +98,7 @@ import Testing
         for index in 0..<2 {
             let process = try #require(world.nodes[index].process)
             var settings = ChangeableSettings()
-            settings.fillDelayMilliseconds = 1000
+            settings.rereplicationDelayMilliseconds = 1000
             world.tell(process) { plane, _ in plane.adopt(settings) }
         }
         let isFilled = world.run(atMostMilliseconds: 30_000) { (try? snapshot(world, 0))?.ringSize == 2 }
@@ -182,7 +182,7 @@ import Testing
         world.crash(3)
         for name in ["n2", "n4"] { try awaits(world, .down, of: name, at: 0) }
         for index in [0, 2, 4] { #expect(try snapshot(world, index).brake?.lost == ["n2", "n4"], "node \(index)") }
-        // The fill delay is over, and replicas that can prove themselves serve every slice.
+        // The re-replication delay is over, and replicas that can prove themselves serve every slice.
         world.run(milliseconds: 12_000)
         for index in [0, 2, 4] {
             let snapshot = try snapshot(world, index)

@@ -27,7 +27,7 @@ import Testing
     }
 
     @Test(arguments: [false, true])
-    func `a drain that hands nothing over is seen`(_ isOff: Bool) {
+    func `a drain that hands nothing off is seen`(_ isOff: Bool) {
         let failures = failures(isOff ? .without(\.drainsCompletely) : .all) { world in
             world.settle(within: 30_000)
             world.order(.drain, 1)

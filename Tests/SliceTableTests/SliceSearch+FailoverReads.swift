@@ -6,7 +6,7 @@ import ClusterCore
 extension SliceSearch {
     mutating func readInFailover(_ world: World, _ index: Int, _ node: World.Node, _ view: SliceView) {
         guard let own = view.own, view.row.inSync.contains(own), view.row.previous == nil, node.hasLease,
-            node.tenure.servingEpoch == 0, node.streamEpoch > 0, Int(node.leader) != index
+            node.servingState.servingEpoch == 0, node.streamEpoch > 0, Int(node.leader) != index
         else { return }
         guard let read = node.read else {
             // A quorum of voters confirms that the replica has applied what was committed when the read began.

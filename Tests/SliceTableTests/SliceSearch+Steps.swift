@@ -56,7 +56,7 @@ extension SliceSearch {
     mutating func expand(_ world: World) {
         next.removeAll(keepingCapacity: true)
         names.removeAll()
-        let serving = (0..<World.nodeCount).filter { world[$0].tenure.servingEpoch > 0 && world[$0].hasLease }
+        let serving = (0..<World.nodeCount).filter { world[$0].servingState.servingEpoch > 0 && world[$0].hasLease }
         if serving.count > 1 { harm = "two nodes serve the slice: \(serving)" }
         for index in 0..<World.nodeCount {
             let node = world[index]
@@ -80,42 +80,42 @@ extension SliceSearch {
         var node = node
         node.lag -= 1
         let view = view(world.table(at: node), index, node).view
-        if node.tenure.apply(view) { node.content = 0 }
-        if node.tenure.servingEpoch == 0 {
+        if node.servingState.apply(view) { node.content = 0 }
+        if node.servingState.servingEpoch == 0 {
             node.isPending = false
             node.acknowledged = 0
             node.answerer = 0
         }
-        if node.tenure.proposal == nil { node.message = 0 }
+        if node.servingState.proposal == nil { node.message = 0 }
         step(world, "n\(index) applies epoch \(view.row.epoch), copies \(view.row.inSync.slots)") { $0[index] = node }
     }
 
     /// Whether a replica takes a stream of a primary in an epoch that is new to it.
     private func joins(_ world: World, _ replica: Int, epoch: UInt32) -> Bool {
         let node = world[replica]
-        guard node.isRunning, node.tenure.servingEpoch == 0, epoch > node.streamEpoch else { return false }
+        guard node.isRunning, node.servingState.servingEpoch == 0, epoch > node.streamEpoch else { return false }
         let view = view(replica, world)
-        return view.own != nil && node.tenure.takesStream(of: epoch, view)
+        return view.own != nil && node.servingState.takesStream(of: epoch, view)
     }
 
     private mutating func prepare(_ world: World, _ index: Int, _ node: World.Node, _ view: SliceView) {
-        guard node.tenure.isNext(view) else { return }
+        guard node.servingState.isNext(view) else { return }
         for replica in view.row.inSync.slots
-        where Int(replica) != index && !node.tenure.equalReplicas.contains(replica)
+        where Int(replica) != index && !node.servingState.equalReplicas.contains(replica)
             && joins(world, Int(replica), epoch: view.row.epoch)
         {
             step(world, "n\(index) makes n\(replica) equal") { world in
-                world[index].tenure.prepare(view)
-                world[index].tenure.noteEqual(replica, view)
+                world[index].servingState.prepare(view)
+                world[index].servingState.noteEqual(replica, view)
                 world[Int(replica)].content = node.content
                 world[Int(replica)].leader = UInt8(index)
                 world[Int(replica)].streamEpoch = UInt8(view.row.epoch)
                 world[Int(replica)].isTentative = false
             }
         }
-        guard node.hasLease, node.tenure.mayBegin(view) else { return }
+        guard node.hasLease, node.servingState.mayBegin(view) else { return }
         step(world, "n\(index) serves in epoch \(view.row.epoch), and has write \(node.content)") { world in
-            world[index].tenure.begin(view)
+            world[index].servingState.begin(view)
             world[index].leader = UInt8(index)
             world[index].streamEpoch = UInt8(view.row.epoch)
             if world.emptyEpoch > 0, world.emptyEpoch <= view.row.epoch {
@@ -126,9 +126,9 @@ extension SliceSearch {
     }
 
     private mutating func serve(_ world: World, _ index: Int, _ node: World.Node, _ view: SliceView) {
-        guard node.tenure.servingEpoch > 0 else { return }
+        guard node.servingState.servingEpoch > 0 else { return }
         if node.hasLease, view.isPrimary, !node.isPending, world.budget.writes > 0 {
-            let replicas = node.tenure.awaitedReplicas(view).slots
+            let replicas = node.servingState.awaitedReplicas(view).slots
             let mayAnswer = replicas.count == 1 || !rules.onlySoleReplicaReplies
             for answerer in [0] + (mayAnswer ? replicas.map { UInt8($0) + 1 } : []) {
                 let name = "n\(index) takes write \(world.lastWrite + 1)"
@@ -140,17 +140,18 @@ extension SliceSearch {
                     world[index].answerer = answerer
                     // Only a failover read can tell.
                     world[index].isTentative =
-                        world.mayReadInFailover && !node.tenure.awaitedReplicas(view).isSubset(of: view.row.inSync)
+                        world.mayReadInFailover
+                        && !node.servingState.awaitedReplicas(view).isSubset(of: view.row.inSync)
                 }
             }
         }
-        let awaited = node.tenure.awaitedReplicas(view).slots.filter { (node.acknowledged >> $0) & 1 == 0 }
+        let awaited = node.servingState.awaitedReplicas(view).slots.filter { (node.acknowledged >> $0) & 1 == 0 }
         for replica in awaited where node.isPending && world[Int(replica)].isRunning {
             let follower = world[Int(replica)]
             let epoch = UInt32(node.streamEpoch)
             let follows =
                 Int(follower.leader) == index && follower.streamEpoch == node.streamEpoch
-                && follower.tenure.takesStream(of: epoch, self.view(Int(replica), world))
+                && follower.servingState.takesStream(of: epoch, self.view(Int(replica), world))
             guard follows || joins(world, Int(replica), epoch: epoch) else { continue }
             step(world, "n\(replica) has write \(node.content) from n\(index)") { world in
                 world[index].acknowledged |= 1 << replica
@@ -171,11 +172,15 @@ extension SliceSearch {
             }
         }
         if node.hasLease, !node.isPending || !rules.showsOnlyAcknowledged { read(world, index, node) }
-        if !node.isPending, node.tenure.mayRelease(view), let heir = view.row.primary {
+        if !node.isPending, node.servingState.mayRelease(view), let nextPrimary = view.row.primary {
             for isLost in [false, true] where !isLost || world.budget.lostWords > 0 {
                 step(world, isCalm: !isLost, "n\(index) lets go\(isLost ? ", and its word is lost" : "")") { world in
-                    let epoch = world[index].tenure.release(view)
-                    if isLost { world.budget.lostWords -= 1 } else { world[Int(heir)].tenure.grant(epoch: epoch) }
+                    let epoch = world[index].servingState.release(view)
+                    if isLost {
+                        world.budget.lostWords -= 1
+                    } else {
+                        world[Int(nextPrimary)].servingState.grant(epoch: epoch)
+                    }
                 }
             }
         }
@@ -196,8 +201,8 @@ extension SliceSearch {
             record(node.message, world, "n\(index)'s proposal") { $0[index].message = 0 }
         }
         let table = tables[Int(world.table(at: node))]
-        func offer(_ kind: SliceTenure.Proposal.Kind, _ replica: Int, _ change: (inout World) -> Void = { _ in }) {
-            guard node.tenure.mayPropose(kind, NodeSlot(replica), view) else { return }
+        func offer(_ kind: ServingState.Proposal.Kind, _ replica: Int, _ change: (inout World) -> Void = { _ in }) {
+            guard node.servingState.mayPropose(kind, NodeSlot(replica), view) else { return }
             let subject = life(replica, world)
             let action: SliceChange.Action =
                 switch kind {
@@ -213,7 +218,7 @@ extension SliceSearch {
             for isDoubled in [false, true] where !isDoubled || world.budget.doubles > 0 {
                 step(world, isCalm: !isDoubled, "n\(index) would \(kind) n\(replica)\(isDoubled ? ", twice" : "")") {
                     world in
-                    world[index].tenure.propose(.init(kind, NodeSlot(replica), knownIndex: known), view)
+                    world[index].servingState.propose(.init(kind, NodeSlot(replica), knownIndex: known), view)
                     world[index].message = number
                     if isDoubled {
                         world.budget.doubles -= 1
@@ -229,12 +234,12 @@ extension SliceSearch {
                 offer(.drop, replica) { $0.budget.drops -= min($0.budget.drops, $0[replica].isRunning ? 1 : 0) }
             }
             if world.budget.transfers > 0 { offer(.transfer, replica) { $0.budget.transfers -= 1 } }
-            let learner = world[replica]
-            guard world.budget.adds > 0, learner.isRunning, learner.tenure.servingEpoch == 0,
-                learner.streamEpoch <= node.streamEpoch, !self.view(world.table(at: node), replica, learner).hasEnded,
-                learner.tenure.takesStream(of: UInt32(node.streamEpoch), self.view(replica, world))
+            let newcomer = world[replica]
+            guard world.budget.adds > 0, newcomer.isRunning, newcomer.servingState.servingEpoch == 0,
+                newcomer.streamEpoch <= node.streamEpoch, !self.view(world.table(at: node), replica, newcomer).hasEnded,
+                newcomer.servingState.takesStream(of: UInt32(node.streamEpoch), self.view(replica, world))
             else { continue }
-            // It has learned everything.
+            // It has resynced everything.
             offer(.add, replica) { world in
                 world.budget.adds -= 1
                 world[replica].isTentative = false
@@ -260,7 +265,7 @@ extension SliceSearch {
                 world[index].generation = node.generation
             }
         }
-        if node.hasLease, hasEnded || node.tenure.servingEpoch > 0 {
+        if node.hasLease, hasEnded || node.servingState.servingEpoch > 0 {
             step(world, isCalm: hasEnded, "n\(index)'s lease ends") { $0[index].hasLease = false }
         }
         if node.isRunning, !node.hasLease, !hasEnded {
@@ -281,15 +286,25 @@ extension SliceSearch {
         let life = Life(node: Self.id(index), generation: last)
         let isGone = !node.isRunning || last < node.generation
         guard table.slot(of: life) != nil, isGone || world.budget.falseEnds > 0 else { return }
-        for heir in 0..<World.nodeCount where table[0].inSync.removing(NodeSlot(index)).contains(NodeSlot(heir)) {
-            let gift = SliceGift(0..<1, to: [self.life(heir, world)])
-            record(number(of: .end(life, isOver: false, heirs: [gift])), world, isCalm: isGone, "n\(index)'s life ends")
-            { world in
+        for nextPrimary in 0..<World.nodeCount
+        where table[0].inSync.removing(NodeSlot(index)).contains(NodeSlot(nextPrimary)) {
+            let assignment = SliceAssignment(0..<1, to: [self.life(nextPrimary, world)])
+            record(
+                number(of: .end(life, isOver: false, reassignments: [assignment])),
+                world,
+                isCalm: isGone,
+                "n\(index)'s life ends"
+            ) { world in
                 if !isGone { world.budget.falseEnds -= 1 }
             }
         }
         if table[0].inSync.removing(NodeSlot(index)).isEmpty {
-            record(number(of: .end(life, isOver: false, heirs: [])), world, isCalm: isGone, "n\(index)'s life ends") {
+            record(
+                number(of: .end(life, isOver: false, reassignments: [])),
+                world,
+                isCalm: isGone,
+                "n\(index)'s life ends"
+            ) {
                 world in
                 if !isGone { world.budget.falseEnds -= 1 }
             }
@@ -302,7 +317,7 @@ extension SliceSearch {
         if row.inSync.isEmpty, node.isRunning {
             let owners = [index] + (0..<World.nodeCount).filter { $0 != index && world[$0].isRunning }
             let lives = owners.map { life($0, world) }.filter { !table.hasEnded($0) }
-            let entry = TableEntry.startEmpty([SliceGift(0..<1, to: lives)], knownIndex: table.appliedIndex)
+            let entry = TableEntry.startEmpty([SliceAssignment(0..<1, to: lives)], knownIndex: table.appliedIndex)
             record(number(of: entry), world, "the slice starts empty") { $0.emptyEpoch = row.epoch + 1 }
         }
         if !node.isRunning, world.budget.returns > 0 {
@@ -310,7 +325,7 @@ extension SliceSearch {
                 world.budget.returns -= 1
                 var node = World.Node()
                 node.generation = world[index].generation + 1
-                _ = node.tenure.apply(
+                _ = node.servingState.apply(
                     table.view(of: 0, as: Life(node: Self.id(index), generation: UInt64(node.generation)))
                 )
                 world[index] = node

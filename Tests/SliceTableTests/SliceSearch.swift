@@ -48,7 +48,7 @@ struct SliceSearch {
         table.rules = rules
         var changed: [Int] = []
         let lives = (0..<World.nodeCount).map { Life(node: Self.id($0), generation: 1) }
-        table.apply(.startEmpty([SliceGift(0..<1, to: lives)], knownIndex: 0), at: 1, changed: &changed)
+        table.apply(.startEmpty([SliceAssignment(0..<1, to: lives)], knownIndex: 0), at: 1, changed: &changed)
         // The table numbers nodes in the order in which it hears of them; here all are known from the start.
         for replica in ownerCount..<World.nodeCount {
             let drop = SliceChange(
@@ -62,12 +62,12 @@ struct SliceSearch {
         var start = World(table: number(of: table), budget: budget)
         for index in 0..<World.nodeCount {
             start[index].streamEpoch = 1
-            _ = start[index].tenure.apply(table.view(of: 0, as: lives[index]))
+            _ = start[index].servingState.apply(table.view(of: 0, as: lives[index]))
         }
         let view = table.view(of: 0, as: lives[0])
-        start[0].tenure.prepare(view)
-        for replica in view.row.inSync.slots { start[0].tenure.noteEqual(replica, view) }
-        start[0].tenure.begin(view)
+        start[0].servingState.prepare(view)
+        for replica in view.row.inSync.slots { start[0].servingState.noteEqual(replica, view) }
+        start[0].servingState.begin(view)
 
         var worlds = [start]
         var known = [start: 0]
@@ -103,7 +103,7 @@ struct SliceSearch {
         var isFine = worlds.map { world in
             let row = tables[Int(world.newest)][0]
             let primary = world[Int(row.primary ?? 0)]
-            return (primary.tenure.servingEpoch == row.epoch && primary.hasLease)
+            return (primary.servingState.servingEpoch == row.epoch && primary.hasLease)
                 || !(0..<World.nodeCount).contains { world[$0].isRunning }
         }
         var hasChanged = true

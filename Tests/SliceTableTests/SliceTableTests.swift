@@ -36,10 +36,10 @@ import Testing
     private func course() -> Course {
         var course = Course()
         let lives = [life(1), life(2), life(3)]
-        let gifts = [0..<5000, 5000..<10_000, 10_000..<Slice.count].enumerated().map { index, slices in
-            SliceGift(slices, to: Array(lives[index...] + lives[..<index]))
+        let assignments = [0..<5000, 5000..<10_000, 10_000..<Slice.count].enumerated().map { index, slices in
+            SliceAssignment(slices, to: Array(lives[index...] + lives[..<index]))
         }
-        #expect(course.apply(.startEmpty(gifts, knownIndex: 0)) == Slice.count)
+        #expect(course.apply(.startEmpty(assignments, knownIndex: 0)) == Slice.count)
         return course
     }
 
@@ -49,7 +49,7 @@ import Testing
         #expect(row.primary == course.table.slot(of: life(2)) && row.inSync.count == 3)
         #expect(row.epoch == 1 && row.emptyEpoch == 1 && row.previous == nil)
         // Once somebody has them they do not.
-        #expect(course.apply(.startEmpty([SliceGift(0..<9, to: [life(3)])], knownIndex: 1)) == 0)
+        #expect(course.apply(.startEmpty([SliceAssignment(0..<9, to: [life(3)])], knownIndex: 1)) == 0)
         #expect(SliceTable()[9].primary == nil)
     }
 
@@ -76,14 +76,14 @@ import Testing
     /// Else its sender could not know whether it may come again.
     @Test func `a refused entry counts as the last one`() {
         var course = course()
-        #expect(course.apply(.end(life(4), isOver: true, heirs: [])) == 0)
+        #expect(course.apply(.end(life(4), isOver: true, reassignments: [])) == 0)
         let add = SliceChange(.add(life(4)), sender: life(1), knownIndex: 2, slices: [0..<1])
         #expect(course.apply(.change(add)) == 1)
         #expect(course.table[0].inSync.count == 3 && course.table[0].revision == 3)
         #expect(course.apply(.change(add)) == 0)
     }
 
-    @Test func `a hand over has a next and a previous primary until it is settled`() {
+    @Test func `a handoff has a next and a previous primary until it is settled`() {
         var course = course()
         let first = course.table.slot(of: life(1))
         let second = course.table.slot(of: life(2))
@@ -94,7 +94,7 @@ import Testing
         // Any other entry of the new primary settles it too.
         course.apply(.drop(life(3)), by: life(2), 1..<2)
         #expect(course.table[1].previous == nil && course.table[1].primary == second)
-        // Who has not let go may call it off.
+        // Who has not released the slice may call it off.
         course.apply(.drop(life(2)), by: life(1), 2..<3)
         #expect(course.table[2].primary == first && course.table[2].epoch == 3 && course.table[2].inSync.count == 2)
     }
@@ -110,14 +110,14 @@ import Testing
         #expect((0..<Slice.count).count { course.table[$0].previous != nil } == SliceTable.transfersMax)
     }
 
-    @Test func `the slices of a life that ends go to heirs that have a replica`() {
+    @Test func `the slices of a life that ends go to assigned nodes that have a replica`() {
         var course = course()
         course.apply(.drop(life(3)), by: life(1), 0..<1)
         course.apply(.transfer(to: life(2)), by: life(1), 1..<2)
         course.apply(.transfer(to: life(1)), by: life(2), 5000..<5001)
-        let heirs = [SliceGift(0..<4000, to: [life(3)])]
+        let reassignments = [SliceAssignment(0..<4000, to: [life(3)])]
         // All slices had a replica there.
-        #expect(course.apply(.end(life(1), isOver: false, heirs: heirs)) == Slice.count)
+        #expect(course.apply(.end(life(1), isOver: false, reassignments: reassignments)) == Slice.count)
         let slots = [life(2), life(3)].map { course.table.slot(of: $0) }
         #expect(course.table[0].primary == slots[0] && course.table[2].primary == slots[1])
         #expect(course.table[4000].primary == slots[0] && course.table[4000].epoch == 2)
@@ -130,13 +130,13 @@ import Testing
         #expect(course.table.view(of: 6000, as: life(2)).areEarlierOver)
         course.apply(.over(life(1)))
         #expect(course.table.view(of: 0, as: life(2)).areEarlierOver)
-        #expect(course.apply(.end(life(1), isOver: false, heirs: [])) == 0)
+        #expect(course.apply(.end(life(1), isOver: false, reassignments: [])) == 0)
     }
 
     @Test func `where no replica is left, the next life in the same process goes on`() {
         var course = course()
         for other in [2, 3] as [UInt64] { course.apply(.drop(life(other)), by: life(1), 0..<2) }
-        course.apply(.end(life(1), isOver: false, heirs: []))
+        course.apply(.end(life(1), isOver: false, reassignments: []))
         #expect(course.table[0].inSync.isEmpty)
         // The life between was another process, and had nothing.
         #expect(course.apply(.resume(life(1, 3), after: 0)) == 0)
@@ -152,11 +152,11 @@ import Testing
     @Test func `a node's next process has nothing of what the last one had`() {
         var course = course()
         for other in [2, 3] as [UInt64] { course.apply(.drop(life(other)), by: life(1), 0..<2) }
-        course.apply(.end(life(1), isOver: true, heirs: []))
+        course.apply(.end(life(1), isOver: true, reassignments: []))
         #expect(course.apply(.begin(life(1, 2))) == 2)
         #expect(course.table[0].primary == nil)
         // So the life after that one has nothing to go on with.
-        course.apply(.end(life(1, 2), isOver: false, heirs: []))
+        course.apply(.end(life(1, 2), isOver: false, reassignments: []))
         #expect(course.apply(.resume(life(1, 3), after: 2)) == 0)
     }
 
@@ -164,7 +164,7 @@ import Testing
         var course = course()
         for other in [2, 3] as [UInt64] { course.apply(.drop(life(other)), by: life(1), 0..<2) }
         // The log has not heard of the second life before its end.
-        #expect(course.apply(.end(life(1, 2), isOver: false, heirs: [])) > 0)
+        #expect(course.apply(.end(life(1, 2), isOver: false, reassignments: [])) > 0)
         #expect(course.table[0].primary == nil && course.apply(.resume(life(1, 3), after: 2)) == 0)
     }
 
@@ -177,7 +177,7 @@ import Testing
         // The next one waits for its end, and takes over the slot.
         course.apply(.begin(life(4, 2)))
         #expect(course.table.slot(of: life(4, 2)) == nil && course.table.slot(of: life(4)) == slot)
-        course.apply(.end(life(4), isOver: false, heirs: []))
+        course.apply(.end(life(4), isOver: false, reassignments: []))
         #expect(course.table.slot(of: life(4)) == nil && course.table.unfinishedEnds == [life(4)])
         course.apply(.begin(life(4)))
         course.apply(.begin(life(4, 2)))
@@ -188,7 +188,7 @@ import Testing
         var course = course()
         let slices = 0..<10
         func lose(_ lives: Life...) {
-            for life in lives { course.apply(.end(life, isOver: true, heirs: [])) }
+            for life in lives { course.apply(.end(life, isOver: true, reassignments: [])) }
         }
         func losses(after index: UInt64 = 1, there: Life...) -> [SliceLoss] {
             let losses = course.table.losses(after: index, isThere: there.contains)
@@ -202,9 +202,9 @@ import Testing
         #expect(Set(losses()) == [SliceLoss([slices], of: [life(2)]), SliceLoss([10..<Slice.count], of: [life(3)])])
         // What was lost before the branches parted is no news there.
         #expect(losses(after: course.table.appliedIndex, there: life(3)).isEmpty)
-        course.apply(.startEmpty([SliceGift(slices, to: [life(3)])], knownIndex: course.table.appliedIndex))
+        course.apply(.startEmpty([SliceAssignment(slices, to: [life(3)])], knownIndex: course.table.appliedIndex))
         #expect(losses(there: life(3)) == [SliceLoss([slices], of: [life(2)])])
-        course.apply(.startEmpty([SliceGift(slices, to: [life(3)])], knownIndex: course.table.appliedIndex))
+        course.apply(.startEmpty([SliceAssignment(slices, to: [life(3)])], knownIndex: course.table.appliedIndex))
         lose(life(3))
         #expect(losses().first == SliceLoss([slices], of: []))
 
@@ -230,7 +230,7 @@ import Testing
         #expect(losses.report(to: SliceTable(), waitedMilliseconds: BranchLosses.patienceMilliseconds)?.count == 1)
 
         // The table does not record which generation of the last replica had the writes.
-        for life in [life(1), life(2)] { leaving.apply(.end(life, isOver: true, heirs: [])) }
+        for life in [life(1), life(2)] { leaving.apply(.end(life, isOver: true, reassignments: [])) }
         #expect(unreported(leaving.table.losses(after: 1) { $0 == life(3) }, afterReturnOf: life(2)) == [0..<10])
     }
 
@@ -239,7 +239,7 @@ import Testing
         let old = course.table
         course.apply(.drop(life(3)), by: life(1), 0..<1)
         #expect(old[0].inSync.count == 3 && course.table[0].inSync.count == 2 && old[1] == course.table[1])
-        print("a row has \(MemoryLayout<SliceRow>.stride) bytes, a tenure \(MemoryLayout<SliceTenure>.stride)")
+        print("a row has \(MemoryLayout<SliceRow>.stride) bytes, a tenure \(MemoryLayout<ServingState>.stride)")
     }
 }
 

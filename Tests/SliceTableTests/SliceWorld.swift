@@ -31,7 +31,7 @@ struct SliceWorld: Hashable {
         /// Whether `content` was written while a replica was being added.
         var isTentative = false
         var read: FailoverRead?
-        var tenure = SliceTenure()
+        var servingState = ServingState()
     }
 
     /// A read at a replica, with its `content` and the world's `seen` and `gone` from when it began.
@@ -116,7 +116,7 @@ struct SliceWorld: Hashable {
         for index in 0..<Self.nodeCount {
             var node = self[index]
             longest = max(longest, node.lag)
-            if node.isRunning, !node.hasLease, node.tenure.servingEpoch == 0, (ended >> index) & 1 == 0 {
+            if node.isRunning, !node.hasLease, node.servingState.servingEpoch == 0, (ended >> index) & 1 == 0 {
                 node.hasLease = true
                 self[index] = node
             }

@@ -12,12 +12,12 @@ import Testing
         .change(SliceChange(action, sender: life(1), knownIndex: 4, slices: [0..<1, 9000..<Slice.count]))
     }
 
-    private static let gifts = [SliceGift(0..<4, to: [life(1), life(2)]), SliceGift(4..<9, to: [])]
+    private static let assignments = [SliceAssignment(0..<4, to: [life(1), life(2)]), SliceAssignment(4..<9, to: [])]
 
     private static let entries: [TableEntry] = [
-        .startEmpty([SliceGift(0..<Slice.count, to: [life(1), life(2), life(3)])], knownIndex: 0),
+        .startEmpty([SliceAssignment(0..<Slice.count, to: [life(1), life(2), life(3)])], knownIndex: 0),
         change(.drop(life(2))), change(.add(life(2))), change(.transfer(to: life(3))), change(.settle),
-        .end(life(3), isOver: false, heirs: gifts), .over(life(2)), .resume(life(3, 2), after: 1),
+        .end(life(3), isOver: false, reassignments: assignments), .over(life(2)), .resume(life(3, 2), after: 1),
         .begin(life(4)), .weigh(77, slices: 5),
         .configure(
             ClusterProfile(

@@ -181,7 +181,7 @@ package struct SliceCounts: Codable, Hashable, Sendable {
     package var settled: Int
     /// On their way to another primary or successor.
     package var moving: Int
-    /// With fewer replicas in sync than wanted.
+    /// With fewer replicas in sync than desired.
     package var short: Int
     /// Without a primary.
     package var unavailable: Int

@@ -27,7 +27,7 @@ package struct FiguresReport: Codable, Hashable, Sendable {
         package var name: String
         /// Answers whose last replica was the member's, by how long they waited for it, in the buckets of `bounds`.
         @Reported package var waits: [UInt64]
-        /// Of slices that the member learned from this node.
+        /// Of slices that the member resynced from this node.
         @Reported package var sentBytes: UInt64
 
         package init(name: String, waits: [UInt64], sentBytes: UInt64) {

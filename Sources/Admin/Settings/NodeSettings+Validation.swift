@@ -40,7 +40,7 @@ extension NodeSettings {
             fenceDelays.contains(fenceDelayMilliseconds),
             "fence-delay must be from \(fenceDelays.lowerBound) to \(fenceDelays.upperBound) milliseconds"
         )
-        list.check((0...86_400).contains(fillDelaySeconds), "fill-delay must be from 0 to 86400 seconds")
+        list.check((0...86_400).contains(rereplicationDelaySeconds), "fill-delay must be from 0 to 86400 seconds")
         list.check(
             (0...Self.finalizeDelaySecondsMax).contains(finalizeDelaySeconds),
             "finalize-delay must be from 0 to \(Self.finalizeDelaySecondsMax) seconds"

@@ -158,7 +158,7 @@ package struct NodeSettings: Hashable, Sendable {
 
     /// How long an absent node's replicas are waited for before they are made anew elsewhere, in seconds. 0 to 86,400.
     /// Longer spares traffic at restarts, shorter closes the time with a replica too few.
-    package var fillDelaySeconds = 30
+    package var rereplicationDelaySeconds = 30
     /// The limit on received resync data; 0 is none.
     package var rebalanceBytesPerSecond = 0
 
@@ -170,7 +170,7 @@ package struct NodeSettings: Hashable, Sendable {
     static let finalizeDelaySecondsMax = 365 * 24 * 3600
 
     /// What the first SIGTERM does.
-    package var onStop = StopPolicy.handOver
+    package var onStop = StopPolicy.handOff
     /// How long a node reports that it is not ready before it begins to stop.
     package var stopDelaySeconds = 0
     static let stopDelaySecondsMax = 3600
@@ -235,7 +235,7 @@ package struct NodeSettings: Hashable, Sendable {
     package mutating func takeLive(from newer: NodeSettings) {
         maxConnections = newer.maxConnections
         idleTimeoutSeconds = newer.idleTimeoutSeconds
-        fillDelaySeconds = newer.fillDelaySeconds
+        rereplicationDelaySeconds = newer.rereplicationDelaySeconds
         rebalanceBytesPerSecond = newer.rebalanceBytesPerSecond
         finalizeDelaySeconds = newer.finalizeDelaySeconds
         replicas = newer.replicas
@@ -302,7 +302,7 @@ package enum GossipTransport: String, CaseIterable, Hashable, Sendable {
 /// What the first SIGTERM does; a second one ends at once.
 package enum StopPolicy: String, CaseIterable, Hashable, Sendable {
     /// Passes on what it holds to successors that have a replica; about a second, nothing is copied.
-    case handOver = "hand-over"
+    case handOff = "hand-over"
     /// Moves every replica elsewhere and leaves the cluster.
     case drain
     /// Ends; the others take over as after a crash.

@@ -440,9 +440,9 @@ package enum SettingsTable {
                 re-replication delay: how long to wait for an absent node to return before its replicas are rebuilt on \
                 other nodes
                 """,
-            show: { quoted("\($0.fillDelaySeconds)s") },
+            show: { quoted("\($0.rereplicationDelaySeconds)s") },
             apply: { value, settings throws(SettingsError) in
-                settings.fillDelaySeconds = try value.asSeconds(in: 0...86_400)
+                settings.rereplicationDelaySeconds = try value.asSeconds(in: 0...86_400)
             }
         ),
         Setting(

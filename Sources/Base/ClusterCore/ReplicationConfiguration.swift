@@ -30,7 +30,7 @@ package struct ReplicationConfiguration: Hashable, Sendable {
     /// How long after a refusal the next offer is made.
     package var retryMilliseconds: UInt64 = 10
     /// Slices that one shard resyncs at a time, at cluster version 1.
-    package var learnersMax = 16
+    package var pushedResyncsMax = 16
     /// The same from cluster version 2 on, where the replica's window limits the bytes.
     package var pulledResyncsMax = 256
     /// The bytes of resync data that a node has asked for and not received: it starts in the middle of this range.

@@ -88,16 +88,16 @@ extension ClusterLog {
             let latest = members.last { $0.life.node == life.node }?.life
             if let latest, latest.generation > life.generation {
                 // Nobody hears of a life before the one before it has ended.
-                entries.append(.end(life, isOver: true, heirs: heirs(of: life)))
+                entries.append(.end(life, isOver: true, reassignments: reassignments(of: life)))
             } else if office.isSilent(life, for: fenceDelayMilliseconds, raft.newestVoters, now: now) {
-                entries.append(.end(life, isOver: false, heirs: heirs(of: life)))
+                entries.append(.end(life, isOver: false, reassignments: reassignments(of: life)))
             }
         }
         if entries.isEmpty, mayHaveLostSlices {
-            let gifts = emptyStarts()
-            mayHaveLostSlices = !gifts.isEmpty
-            entries = stride(from: 0, to: gifts.count, by: configuration.giftsMax).map { start in
-                .startEmpty(Array(gifts[start...].prefix(configuration.giftsMax)), knownIndex: appliedIndex)
+            let assignments = emptyStarts()
+            mayHaveLostSlices = !assignments.isEmpty
+            entries = stride(from: 0, to: assignments.count, by: configuration.assignmentsMax).map { start in
+                .startEmpty(Array(assignments[start...].prefix(configuration.assignmentsMax)), knownIndex: appliedIndex)
             }
         }
         for entry in entries {
@@ -128,52 +128,53 @@ extension ClusterLog {
     // MARK: Slices
 
     /// Joins neighbours that the same owners get.
-    private func gifts(max countMax: Int, _ owners: (Int) -> [Life]) -> [SliceGift] {
-        var gifts: [SliceGift] = []
+    private func assignments(max countMax: Int, _ owners: (Int) -> [Life]) -> [SliceAssignment] {
+        var assignments: [SliceAssignment] = []
         for slice in 0..<table.sliceCount {
             let owners = owners(slice)
             if owners.isEmpty { continue }
-            if let last = gifts.last, last.slices.upperBound == slice, last.owners == owners {
-                gifts[gifts.count - 1].slices = last.slices.lowerBound..<(slice + 1)
-            } else if gifts.count == countMax {
+            if let last = assignments.last, last.slices.upperBound == slice, last.owners == owners {
+                assignments[assignments.count - 1].slices = last.slices.lowerBound..<(slice + 1)
+            } else if assignments.count == countMax {
                 break
             } else {
-                gifts.append(SliceGift(slice..<(slice + 1), to: owners))
+                assignments.append(SliceAssignment(slice..<(slice + 1), to: owners))
             }
         }
-        return gifts
+        return assignments
     }
 
-    /// Who is to serve what a life serves, as the ring wishes. Where one replica is left there is no choice.
-    private func heirs(of life: Life) -> [SliceGift] {
+    /// Who is to serve what a life serves, as the ring assigns it. Where one replica is left there is no choice.
+    private func reassignments(of life: Life) -> [SliceAssignment] {
         guard let slot = table.slot(of: life) else { return [] }
-        return gifts(max: configuration.giftsMax) { slice in
+        return assignments(max: configuration.assignmentsMax) { slice in
             let row = table[slice]
             guard row.primary == slot, row.inSync.count > 2 else { return [] }
-            let heir = wish.owners(of: slice).first { owner in
+            let nextPrimary = desired.owners(of: slice).first { owner in
                 table.slot(of: owner).map { $0 != slot && row.inSync.contains($0) } ?? false
             }
-            return heir.map { [$0] } ?? []
+            return nextPrimary.map { [$0] } ?? []
         }
     }
 
     /// Slices that nobody has, or that only a node had which will not come back with them, and who is to begin them.
-    private func emptyStarts() -> [SliceGift] {
-        if wish.width == 0 { return [] }
-        let live = wish.owners.filter { owner in
+    private func emptyStarts() -> [SliceAssignment] {
+        if desired.width == 0 { return [] }
+        let live = desired.owners.filter { owner in
             !table.hasEnded(owner) && members.contains { $0.life == owner && !$0.isDown && !$0.isGone }
         }
         let isLive = Set(live)
-        return gifts(max: configuration.giftsMax * emptyStartsMax) { slice in
+        return assignments(max: configuration.assignmentsMax * emptyStartsMax) { slice in
             let row = table[slice]
             guard row.inSync.isEmpty, row.primary.map({ isLost($0) }) ?? true else { return [] }
-            let owners = wish.owners(of: slice)
+            let owners = desired.owners(of: slice)
             if live.isEmpty || !configuration.clusterRules.substitutesOwners {
                 return owners.filter { !table.hasEnded($0) }
             }
             let present = owners.filter(isLive.contains)
             // The re-replication delay keeps absent owners in the ring. It postpones copying, never serving.
-            return present.isEmpty ? (0..<min(wish.width, live.count)).map { live[(slice + $0) % live.count] } : present
+            return present.isEmpty
+                ? (0..<min(desired.width, live.count)).map { live[(slice + $0) % live.count] } : present
         }
     }
 

@@ -111,7 +111,7 @@ package struct ClusterLog: ~Copyable, Sendable {
     /// The newest voter lists among the applied entries.
     package private(set) var appliedVoters: VoterLists
     var appliedBytes = 0
-    /// Whether slices may be without a replica, since the table, the members or their wish changed.
+    /// Whether slices may be without a replica, since the table, the members or the desired placement changed.
     var mayHaveLostSlices = true
     private var news = TableNews()
     private var isEndTold = false
@@ -133,7 +133,7 @@ package struct ClusterLog: ~Copyable, Sendable {
 
     /// The members by gossip, this node among them, sorted by id; empty: not known yet.
     package internal(set) var members: [LogMember] = []
-    package internal(set) var wish = SliceWish.none
+    package internal(set) var desired = DesiredOwners.none
     /// Nil where this node does not lead.
     var office: Office?
 
@@ -475,7 +475,7 @@ package struct ClusterLog: ~Copyable, Sendable {
     }
 
     /// What gossip tells changed: who the members are, this node among them, and who should have each slice.
-    package mutating func update(members: [LogMember], wish: SliceWish, now: Instant) {
+    package mutating func update(members: [LogMember], desired: DesiredOwners, now: Instant) {
         let returned = members.filter { member in
             !member.isDown && self.members.contains { $0.life == member.life && $0.isDown }
         }
@@ -484,7 +484,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         branching.strangers.formIntersection(members.map(\.life.node))
         survey.keep(only: members)
         savedSlices.note(members)
-        self.wish = wish
+        self.desired = desired
         mayHaveLostSlices = true
     }
 
@@ -512,8 +512,8 @@ package struct ClusterLog: ~Copyable, Sendable {
     }
 
     /// Before an orderly end: another voter takes the lead, if this node has it. Nothing is to be waited for.
-    package mutating func handOverLead(now: Instant, effects: inout [ClusterLogEffect]) {
-        withRaft(now, &effects) { $0.handOver(to: nil, now: now, effects: &$1) }
+    package mutating func handOffLead(now: Instant, effects: inout [ClusterLogEffect]) {
+        withRaft(now, &effects) { $0.handOff(to: nil, now: now, effects: &$1) }
         finish(now, &effects)
     }
 
@@ -793,7 +793,9 @@ package struct ClusterLog: ~Copyable, Sendable {
         var entries = earlierGeneration.map { [TableEntry.resume(life, after: $0), begin] } ?? [begin]
         if let predecessor, !table.branches.hasReturned(predecessor) {
             // One command, so that no empty start comes between the end and the resume.
-            entries = [.end(predecessor, isOver: true, heirs: []), .resume(life, after: predecessor.generation), begin]
+            entries = [
+                .end(predecessor, isOver: true, reassignments: []), .resume(life, after: predecessor.generation), begin,
+            ]
         }
         _ = record(entries, now, &effects)
     }

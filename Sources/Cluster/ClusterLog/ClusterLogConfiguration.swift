@@ -22,7 +22,7 @@ package struct ClusterLogConfiguration: Hashable, Sendable {
     /// start.
     package var snapshotBytes = 4 * 1024 * 1024
     /// So many runs of slices one entry gives to owners at most: the rest goes with the next one.
-    package var giftsMax = 1000
+    package var assignmentsMax = 1000
 
     /// Only simulations and tests switch a rule off.
     package var rules: SliceRules = .all
@@ -49,11 +49,11 @@ package struct ClusterLogConfiguration: Hashable, Sendable {
         if let branchMilliseconds, branchMilliseconds < leases.expiryMilliseconds * 2 {
             return "branchMilliseconds must be at least twice as long as a lease"
         }
-        if giftsMax * 200 > raft.messageBytesMax {
-            return "giftsMax runs, of up to 200 bytes each, must fit into messageBytesMax"
+        if assignmentsMax * 200 > raft.messageBytesMax {
+            return "assignmentsMax runs, of up to 200 bytes each, must fit into messageBytesMax"
         }
-        if pullMilliseconds == 0 || retryMilliseconds == 0 || giftsMax < 1 || snapshotBytes < 1 {
-            return "pullMilliseconds, retryMilliseconds, giftsMax and snapshotBytes must be above 0"
+        if pullMilliseconds == 0 || retryMilliseconds == 0 || assignmentsMax < 1 || snapshotBytes < 1 {
+            return "pullMilliseconds, retryMilliseconds, assignmentsMax and snapshotBytes must be above 0"
         }
         return nil
     }

@@ -28,7 +28,7 @@ package struct LogMember: Hashable, Sendable {
 }
 
 /// Who should have each slice, by the ring.
-package struct SliceWish: Hashable, Sendable {
+package struct DesiredOwners: Hashable, Sendable {
     /// Those who own slices.
     package let owners: [Life]
     /// How many owners a slice has.
@@ -37,7 +37,7 @@ package struct SliceWish: Hashable, Sendable {
     package let places: [UInt16]
 
     /// Nobody should have anything.
-    package static let none = SliceWish(owners: [], width: 0, places: [])
+    package static let none = DesiredOwners(owners: [], width: 0, places: [])
 
     package init(owners: [Life], width: Int, places: [UInt16]) {
         precondition(width == 0 ? places.isEmpty : places.count.isMultiple(of: width), "\(places.count) / \(width)")

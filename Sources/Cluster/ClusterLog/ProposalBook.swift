@@ -11,7 +11,7 @@ package import SliceTable
 /// every node a look at all slices that it names.
 package struct ProposalBook: Sendable {
     private struct Open: Sendable {
-        var proposal: SliceTenure.Proposal
+        var proposal: ServingState.Proposal
         /// When to make it again.
         var due: Instant
         var wasMade = false
@@ -19,7 +19,7 @@ package struct ProposalBook: Sendable {
 
     /// What slices share that go as one entry.
     private struct Subject: Hashable {
-        var kind: SliceTenure.Proposal.Kind
+        var kind: ServingState.Proposal.Kind
         var replica: NodeSlot
         var knownIndex: UInt64
     }
@@ -41,7 +41,7 @@ package struct ProposalBook: Sendable {
 
     package var isEmpty: Bool { openCount == 0 }
 
-    package func proposal(of slice: Int) -> SliceTenure.Proposal? { isEmpty ? nil : open[slice]?.proposal }
+    package func proposal(of slice: Int) -> ServingState.Proposal? { isEmpty ? nil : open[slice]?.proposal }
 
     private var openSlices: [Int] {
         var slices: [Int] = []
@@ -56,7 +56,7 @@ package struct ProposalBook: Sendable {
     }
 
     /// What a slice wants now; nil where it wants nothing, or has what it wanted.
-    package mutating func note(_ proposal: SliceTenure.Proposal?, of slice: Int, now: Instant) {
+    package mutating func note(_ proposal: ServingState.Proposal?, of slice: Int, now: Instant) {
         guard let proposal else {
             guard open[slice] != nil else { return }
             open[slice] = nil

@@ -2,7 +2,7 @@ package import ClusterCore
 
 /// What the owner of a record says about itself; nobody else writes it.
 package enum Lifecycle: UInt8, Hashable, Sendable, CaseIterable {
-    /// Learns and serves nothing as an owner; goes to `up` when it has taken its slices.
+    /// Resyncs and serves nothing as an owner; goes to `up` when it has taken its slices.
     case joining = 0
     /// A settled member; goes to `draining`, or to `left` by force.
     case up = 1

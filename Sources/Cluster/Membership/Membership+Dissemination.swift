@@ -354,7 +354,7 @@ extension Membership {
         return sums
     }
 
-    /// Answers a pull: with the state, or where it lies apart from the asker's.
+    /// Answers a pull: with the state, or where it lies apart from the requester's.
     mutating func answerPull(
         nonce: UInt32,
         theirs: (hash: UInt64, sums: [UInt32]),

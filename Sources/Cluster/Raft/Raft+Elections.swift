@@ -54,15 +54,15 @@ extension Raft {
         var candidate = Candidate(preVotes: [])
         if allowsForSlowDisks, case .candidate(let earlier) = role { candidate.votes = earlier.votes }
         role = .candidate(candidate)
-        sendVoteRequests(isPreVote: true, isHandOver: false, effects: &effects)
+        sendVoteRequests(isPreVote: true, isHandoff: false, effects: &effects)
         receiveVote(isPreVote: true, from: id, now: now, effects: &effects)
     }
 
     /// The leader asks this node to take over.
-    mutating func receiveHandOver(_ now: Instant, effects: inout [RaftEffect]) {
+    mutating func receiveHandoff(_ now: Instant, effects: inout [RaftEffect]) {
         guard mayLead, !isLeader else { return }
         if disk.storedIndex >= log.lastIndex || !allowsForSlowDisks {
-            startTerm(isHandOver: true, now: now, effects: &effects)
+            startTerm(isHandoff: true, now: now, effects: &effects)
         } else if case .follower(var follower) = role {
             follower.takeOverIndex = log.lastIndex
             role = .follower(follower)
@@ -73,24 +73,24 @@ extension Raft {
     ///
     /// If this node crashes before that sync ends, it can stand for the same term again and receive the votes that it
     /// asked for here. That is safe only because the log that the requests name is already on disk.
-    private mutating func startTerm(isHandOver: Bool, now: Instant, effects: inout [RaftEffect]) {
+    private mutating func startTerm(isHandoff: Bool, now: Instant, effects: inout [RaftEffect]) {
         leaderHeard = nil
         resetElectionDeadline(now)
         ballot = Ballot(term: term + 1, vote: id)
-        role = .candidate(Candidate(votes: [], isHandOver: isHandOver))
+        role = .candidate(Candidate(votes: [], isHandoff: isHandoff))
         guard allowsForSlowDisks else { return }
         precondition(
             disk.storedIndex >= log.lastIndex,
             "a candidate has stored \(disk.storedIndex) of \(log.lastIndex)"
         )
-        sendVoteRequests(isPreVote: false, isHandOver: isHandOver, effects: &effects)
+        sendVoteRequests(isPreVote: false, isHandoff: isHandoff, effects: &effects)
         if !rules.storesVoteFirst { receiveVote(isPreVote: false, from: id, now: now, effects: &effects) }
     }
 
-    private func sendVoteRequests(isPreVote: Bool, isHandOver: Bool, effects: inout [RaftEffect]) {
+    private func sendVoteRequests(isPreVote: Bool, isHandoff: Bool, effects: inout [RaftEffect]) {
         let request = VoteRequest(
             isPreVote: isPreVote,
-            isHandOver: isHandOver,
+            isHandoff: isHandoff,
             lastIndex: log.lastIndex,
             lastTerm: log.lastTerm
         )
@@ -106,7 +106,7 @@ extension Raft {
         // Even with a quorum of other votes the own one must be on disk, or a restart could win this term again.
         guard supporters.contains(id), isQuorum(supporters.contains) else { return }
         if isPreVote {
-            startTerm(isHandOver: false, now: now, effects: &effects)
+            startTerm(isHandoff: false, now: now, effects: &effects)
         } else {
             lead(now, effects: &effects)
         }
@@ -171,7 +171,7 @@ extension Raft {
             confirmVote(effects: &effects)
         } else if case .candidate(let candidate) = role, candidate.votes != nil {
             if !allowsForSlowDisks {
-                sendVoteRequests(isPreVote: false, isHandOver: candidate.isHandOver, effects: &effects)
+                sendVoteRequests(isPreVote: false, isHandoff: candidate.isHandoff, effects: &effects)
             }
             receiveVote(isPreVote: false, from: id, now: now, effects: &effects)
         }

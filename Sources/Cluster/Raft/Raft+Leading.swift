@@ -98,9 +98,9 @@ extension Raft {
             leader.nextDiskCheck = now.advanced(byMilliseconds: configuration.diskTimeoutMilliseconds)
             role = .leader(leader)
             if !allowsForSlowDisks {
-                handOver(to: nil, now: now, effects: &effects)
+                handOff(to: nil, now: now, effects: &effects)
             } else if let faster = fasterVoter(leader, now: now) {
-                handOver(to: faster, now: now, effects: &effects)
+                handOff(to: faster, now: now, effects: &effects)
             }
         }
         sendHeartbeats(now, effects: &effects)

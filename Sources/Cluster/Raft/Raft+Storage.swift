@@ -13,19 +13,19 @@ extension Raft {
             if let leader = follower.leader, follower.matchedIndex > 0 {
                 acknowledge(follower, to: leader, effects: &effects)
             }
-            if follower.takeOverIndex == log.lastIndex { receiveHandOver(now, effects: &effects) }
+            if follower.takeOverIndex == log.lastIndex { receiveHandoff(now, effects: &effects) }
         case .candidate: break
         }
         finish(now, effects: &effects)
     }
 
     /// A write or a sync failed. What is on disk is unknown from here on, whatever a later sync says, so this node
-    /// stores, votes and acknowledges nothing more. A leader hands over first.
+    /// stores, votes and acknowledges nothing more. A leader hands off first.
     package mutating func storageFailed(now: Instant, effects: inout [RaftEffect]) {
         guard !disk.hasFailed else { return }
         disk.fail()
         switch role {
-        case .leader: if !handOver(to: nil, now: now, effects: &effects) { follow(nil, now: now) }
+        case .leader: if !handOff(to: nil, now: now, effects: &effects) { follow(nil, now: now) }
         case .candidate: follow(nil, now: now)
         case .follower: break
         }

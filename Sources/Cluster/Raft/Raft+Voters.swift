@@ -76,12 +76,12 @@ extension Raft {
         guard newest.index <= commitIndex else { return }
         leader.jointCommitted = newest.lists.isJoint ? leader.jointCommitted ?? now : nil
         role = .leader(leader)
-        if isRemoved, leader.successor == nil, !handOver(to: nil, now: now, effects: &effects) {
+        if isRemoved, leader.successor == nil, !handOff(to: nil, now: now, effects: &effects) {
             follow(nil, now: now)
         }
     }
 
-    // MARK: Handing over
+    // MARK: Handing off
 
     /// A voter's log as the leader knows it; nil where this node does not lead or the voter has not answered yet. An
     /// entry of the leader's term that is stored there shows that the voter acknowledged it in this term.
@@ -96,7 +96,7 @@ extension Raft {
     /// - Parameter successor: who; nil lets the leader take the voter that has most of the log.
     /// - Returns: whether there is such a voter and this node leads.
     @discardableResult
-    package mutating func handOver(to successor: NodeID?, now: Instant, effects: inout [RaftEffect]) -> Bool {
+    package mutating func handOff(to successor: NodeID?, now: Instant, effects: inout [RaftEffect]) -> Bool {
         guard case .leader(var leader) = role else { return false }
         let able = leader.followers.filter { follower in
             (successor == nil || successor == follower.id) && newestVoters.contains(follower.id)

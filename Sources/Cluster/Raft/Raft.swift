@@ -57,7 +57,7 @@ package struct Raft: Sendable {
         /// Who voted for this node in this term; itself only once that vote is on disk. Nil unless it has been a candidate
         /// ever since it started the term: a node must not win the same term twice.
         var votes: [NodeID]?
-        var isHandOver = false
+        var isHandoff = false
     }
 
     package let id: NodeID
@@ -246,7 +246,7 @@ package struct Raft: Sendable {
         effects: inout [RaftEffect]
     ) -> Bool {
         if case .proposal = message.content { return true }
-        if case .voteRequest(let request) = message.content, !request.isHandOver, hearsLeader(now) {
+        if case .voteRequest(let request) = message.content, !request.isHandoff, hearsLeader(now) {
             // Who was cut off for a while must not unseat a leader that all others hear.
             return false
         }
@@ -292,7 +292,7 @@ package struct Raft: Sendable {
         case .snapshotReceived(let index, let bytes):
             receiveSnapshotReceived(index: index, bytes: bytes, from: sender, now: now, effects: &effects)
         case .standForElection:
-            receiveHandOver(now, effects: &effects)
+            receiveHandoff(now, effects: &effects)
         case .proposal(let command, let isPassedOn):
             receiveProposal(command, isPassedOn: isPassedOn, now: now, effects: &effects)
         }

@@ -7,7 +7,7 @@ package struct RaftConfiguration: Hashable, Sendable {
     package var electionTimeoutLeastMilliseconds: UInt64 = 150
     /// A leader that a majority has not answered for this time steps down.
     package var electionTimeoutMostMilliseconds: UInt64 = 300
-    /// A leader whose write takes this long hands over, if a quorum of the voters has faster disks.
+    /// A leader whose write takes this long hands off, if a quorum of the voters has faster disks.
     package var diskTimeoutMilliseconds: UInt64 = 500
 
     /// Entries in one message. More: fewer round trips for who lags behind.

@@ -34,7 +34,7 @@ extension RaftMessage {
         switch content {
         case .voteRequest(let request):
             buffer.appendFlag(request.isPreVote)
-            buffer.appendFlag(request.isHandOver)
+            buffer.appendFlag(request.isHandoff)
             buffer.appendInteger(request.lastIndex)
             buffer.appendInteger(request.lastTerm)
         case .voteReply(let isPreVote, let isGranted):
@@ -71,11 +71,11 @@ extension RaftMessage {
         switch kind {
         case .voteRequest:
             let isPreVote = try reader.flag()
-            let isHandOver = try reader.flag()
+            let isHandoff = try reader.flag()
             let index = try reader.counted()
             let term = try reader.counted()
             return .voteRequest(
-                VoteRequest(isPreVote: isPreVote, isHandOver: isHandOver, lastIndex: index, lastTerm: term)
+                VoteRequest(isPreVote: isPreVote, isHandoff: isHandoff, lastIndex: index, lastTerm: term)
             )
         case .voteReply:
             let isPreVote = try reader.flag()

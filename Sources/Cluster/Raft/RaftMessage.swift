@@ -23,7 +23,7 @@ package struct RaftMessage: Hashable, Sendable {
         case snapshot(SnapshotPart)
         /// The follower has so many bytes of the state of the snapshot at that index.
         case snapshotReceived(index: UInt64, bytes: UInt64)
-        /// The leader hands over: the receiver stands for election at once.
+        /// The leader hands off: the receiver stands for election at once.
         case standForElection
         /// A command for the leader. Who is not the leader passes it on, unless it was passed on already.
         case proposal([UInt8], isPassedOn: Bool)
@@ -34,14 +34,14 @@ package struct VoteRequest: Hashable, Sendable {
     /// Asks only whether the receiver would vote for the sender in the next term.
     package var isPreVote: Bool
     /// The leader has asked the sender to take over, so that it is no reason to refuse that the leader is well.
-    package var isHandOver: Bool
+    package var isHandoff: Bool
     /// Index and term of the sender's last entry.
     package var lastIndex: UInt64
     package var lastTerm: UInt64
 
-    package init(isPreVote: Bool, isHandOver: Bool, lastIndex: UInt64, lastTerm: UInt64) {
+    package init(isPreVote: Bool, isHandoff: Bool, lastIndex: UInt64, lastTerm: UInt64) {
         self.isPreVote = isPreVote
-        self.isHandOver = isHandOver
+        self.isHandoff = isHandoff
         self.lastIndex = lastIndex
         self.lastTerm = lastTerm
     }
@@ -98,7 +98,7 @@ package enum ProposalAnswer: Hashable, Sendable {
     package enum Refusal: Hashable, Sendable {
         /// Nobody is known to lead.
         case noLeader
-        /// The leader is handing over, or has as many entries under way as it may.
+        /// The leader is handing off, or has as many entries under way as it may.
         case busy
         /// It is longer than `messageBytesMax`.
         case tooLarge

@@ -1,13 +1,13 @@
 // What a node does for one slice, with its streams to others.
 //
 //             log names it primary              others are equal, lease
-//   follows ─────────────────────▶ prepares ───────────────────────────▶ serves ─▶ lets go, follows the next
+//   follows ─────────────────────▶ prepares ───────────────────────────▶ serves ─▶ releases the slice, follows the next
 //      ▲                                                                    │
 //      └────────────────────────── the log names another ◀──────────────────┘
 //
 // Every node that has a replica, or is to have one, gets a *stream* of the primary's writes. It begins with what the primary
 // has (`SliceMark`): who has the same follows at once, who has not is sent what it lacks first. Answers wait for the
-// replicas that the log names; `SliceTenure` knows which these are and when the node may do what.
+// replicas that the log names; `ServingState` knows which these are and when the node may do what.
 //
 // The store, the bytes and the connections are the owner's. It asks `next` what to do until there is nothing, after news
 // of the log, of a stream, or of the ring, and when time has passed.
@@ -91,7 +91,7 @@ package struct SliceKeeper: Sendable {
         /// Tell the next primary, at the end of its stream, that the slice is its own in that epoch.
         case release(to: NodeSlot, epoch: UInt32)
         /// Have this recorded. The same again after a while, as long as `proposal` stands.
-        case propose(SliceTenure.Proposal)
+        case propose(ServingState.Proposal)
     }
 
     /// What a node knows beside the log when it decides.
@@ -153,7 +153,7 @@ package struct SliceKeeper: Sendable {
         case lacking
     }
 
-    private var tenure = SliceTenure()
+    private var servingState = ServingState()
     package private(set) var mark = SliceMark()
     package private(set) var followers: [Follower] = []
     private var leader: Leader?
@@ -172,26 +172,26 @@ package struct SliceKeeper: Sendable {
     /// For content that an earlier process has left.
     package init(mark: SliceMark, emptyEpoch: UInt32) {
         self.mark = mark
-        tenure = SliceTenure(emptyEpoch: emptyEpoch)
+        servingState = ServingState(emptyEpoch: emptyEpoch)
     }
 
     // MARK: What there is to know
 
     /// The content is from this empty start or a later epoch.
-    package var emptyEpoch: UInt32 { tenure.emptyEpoch }
+    package var emptyEpoch: UInt32 { servingState.emptyEpoch }
 
     /// The epoch in which this node serves the slice; 0 where it does not. It needs a lease too.
-    package var servingEpoch: UInt32 { tenure.servingEpoch }
+    package var servingEpoch: UInt32 { servingState.servingEpoch }
 
     /// What this node wants recorded and is not decided.
-    package var proposal: SliceTenure.Proposal? { tenure.proposal }
+    package var proposal: ServingState.Proposal? { servingState.proposal }
 
     /// Whether the slice is this node's to serve as soon as the other replicas are equal, or have been dropped.
-    package func awaitsReplicas(_ view: SliceView) -> Bool { tenure.isNext(view) && !tenure.mayBegin(view) }
+    package func awaitsReplicas(_ view: SliceView) -> Bool { servingState.isNext(view) && !servingState.mayBegin(view) }
 
     /// Whom an answer waits for: the replicas that the log names, and who is about to be one.
     package func awaitedReplicas(_ view: SliceView) -> SlotSet {
-        var result = tenure.awaitedReplicas(view)
+        var result = servingState.awaitedReplicas(view)
         for follower in followers where follower.awaitedFrom != nil { result.insert(follower.replica) }
         return result
     }
@@ -231,23 +231,23 @@ package struct SliceKeeper: Sendable {
     ///
     /// - Returns: whether the content is to be thrown away.
     package mutating func apply(_ view: SliceView) -> Bool {
-        let isEmptied = tenure.apply(view)
+        let isEmptied = servingState.apply(view)
         if isEmptied {
             mark = SliceMark()
             leader = nil
         }
-        if tenure.servingEpoch == 0, !tenure.isNext(view) { followers = [] }
+        if servingState.servingEpoch == 0, !servingState.isNext(view) { followers = [] }
         return isEmptied
     }
 
     /// What to do now; nil where there is nothing before something changes.
     package mutating func next(_ view: SliceView, _ situation: Situation) -> Step? {
-        if tenure.isNext(view) { return prepare(view, situation) }
-        if view.isPrevious, tenure.servingEpoch == 0 {
+        if servingState.isNext(view) { return prepare(view, situation) }
+        if view.isPrevious, servingState.servingEpoch == 0 {
             return propose(.settle, view.own ?? 0, view, situation)
         }
-        guard tenure.servingEpoch > 0, let own = view.own else { return nil }
-        let awaited = tenure.awaitedReplicas(view)
+        guard servingState.servingEpoch > 0, let own = view.own else { return nil }
+        let awaited = servingState.awaitedReplicas(view)
         for index in followers.indices where followers[index].isCounted != awaited.contains(followers[index].replica) {
             followers[index].isCounted.toggle()
             if !followers[index].isCounted { return .dismiss(followers[index], index: view.row.revision) }
@@ -274,25 +274,25 @@ package struct SliceKeeper: Sendable {
         }
         if let late = awaited.first(where: isLate) { return propose(.drop, late, view, situation) }
         guard view.isPrimary else {
-            guard let heir = view.row.primary, !situation.hasUnanswered, tenure.mayRelease(view),
+            guard let nextPrimary = view.row.primary, !situation.hasUnanswered, servingState.mayRelease(view),
                 acknowledgedPosition(view) == mark.position
             else { return nil }
-            return .release(to: heir, epoch: release(view))
+            return .release(to: nextPrimary, epoch: release(view))
         }
-        return walk(own, view, situation)
+        return rebalanceStep(own, view, situation)
     }
 
     private mutating func release(_ view: SliceView) -> UInt32 {
         followers = []
-        return tenure.release(view)
+        return servingState.release(view)
     }
 
     private mutating func prepare(_ view: SliceView, _ situation: Situation) -> Step? {
-        if !tenure.mayBegin(view) {
-            tenure.prepare(view)
+        if !servingState.mayBegin(view) {
+            servingState.prepare(view)
             beginStreams(view)
             func isLacking(_ replica: NodeSlot) -> Bool {
-                replica != view.own && !tenure.equalReplicas.contains(replica)
+                replica != view.own && !servingState.equalReplicas.contains(replica)
             }
             for replica in view.row.inSync where isLacking(replica) {
                 if let step = open(replica, situation) { return step }
@@ -302,7 +302,7 @@ package struct SliceKeeper: Sendable {
         }
         guard situation.hasLease else { return nil }
         beginStreams(view)
-        tenure.begin(view)
+        servingState.begin(view)
         return .serve
     }
 
@@ -323,10 +323,10 @@ package struct SliceKeeper: Sendable {
         return .open(new, epoch: streamEpoch)
     }
 
-    /// Brings the slice nearer to the ring's wish: new replicas, then another primary, then no replicas beyond.
+    /// Brings the slice nearer to the desired placement: new replicas, then another primary, then no replicas beyond.
     ///
     /// An owner that is away is not waited for where this node is to go: the next one takes over.
-    private mutating func walk(_ own: NodeSlot, _ view: SliceView, _ situation: Situation) -> Step? {
+    private mutating func rebalanceStep(_ own: NodeSlot, _ view: SliceView, _ situation: Situation) -> Step? {
         let inSync = view.row.inSync
         func isThere(_ owner: NodeSlot) -> Bool {
             if owner == own { return true }
@@ -335,7 +335,7 @@ package struct SliceKeeper: Sendable {
         }
         for owner in situation.owners where !inSync.contains(owner) && isThere(owner) {
             guard let index = followers.firstIndex(where: { $0.replica == owner }),
-                let acknowledged = followers[index].acknowledged, tenure.mayPropose(.add, owner, view)
+                let acknowledged = followers[index].acknowledged, servingState.mayPropose(.add, owner, view)
             else { return nil }
             // Where a slice is written to without pause, a follower is always a little behind.
             let answered = followers[index].awaitedFrom ?? answeredPosition(view)
@@ -354,14 +354,14 @@ package struct SliceKeeper: Sendable {
     }
 
     private mutating func propose(
-        _ kind: SliceTenure.Proposal.Kind,
+        _ kind: ServingState.Proposal.Kind,
         _ replica: NodeSlot,
         _ view: SliceView,
         _ situation: Situation
     ) -> Step? {
-        guard tenure.mayPropose(kind, replica, view) else { return nil }
-        let proposal = SliceTenure.Proposal(kind, replica, knownIndex: situation.appliedIndex)
-        tenure.propose(proposal, view)
+        guard servingState.mayPropose(kind, replica, view) else { return nil }
+        let proposal = ServingState.Proposal(kind, replica, knownIndex: situation.appliedIndex)
+        servingState.propose(proposal, view)
         return .propose(proposal)
     }
 
@@ -369,7 +369,7 @@ package struct SliceKeeper: Sendable {
 
     /// A write took effect here, and goes to all followers. `isAnsweredByReplica`: a replica may tell a client of it.
     package mutating func write(_ hash: UInt64, isAnsweredByReplica: Bool = false) {
-        precondition(tenure.servingEpoch > 0, "a write where the slice is not served")
+        precondition(servingState.servingEpoch > 0, "a write where the slice is not served")
         mark.add(hash)
         if isAnsweredByReplica { answeredByReplica = mark.position }
     }
@@ -392,7 +392,7 @@ package struct SliceKeeper: Sendable {
         }
         let isFirst = followers[index].acknowledged == nil
         followers[index].acknowledged = max(followers[index].acknowledged ?? 0, min(position, mark.position))
-        if position == mark.position { tenure.noteEqual(replica, view) }
+        if position == mark.position { servingState.noteEqual(replica, view) }
         return isFirst
     }
 
@@ -413,7 +413,9 @@ package struct SliceKeeper: Sendable {
         at other: SliceMark,
         _ view: SliceView
     ) -> OfferAnswer {
-        guard view.own != nil, tenure.servingEpoch == 0, tenure.takesStream(of: epoch, view) else { return .refused }
+        guard view.own != nil, servingState.servingEpoch == 0, servingState.takesStream(of: epoch, view) else {
+            return .refused
+        }
         // Another than the epoch's primary offers what it has in a branch of the log that this node left. To follow that one
         // would be to refuse the primary as long as the epoch lasts.
         guard epoch != view.row.epoch || (slot != nil && slot == view.row.primary) else { return .refused }
@@ -431,8 +433,10 @@ package struct SliceKeeper: Sendable {
 
     /// Whether what comes on a stream is to be taken.
     package func follows(_ stream: UInt64, of life: Life, _ view: SliceView) -> Bool {
-        guard let leader, leader.life == life, leader.stream == stream, tenure.servingEpoch == 0 else { return false }
-        return tenure.takesStream(of: leader.epoch, view)
+        guard let leader, leader.life == life, leader.stream == stream, servingState.servingEpoch == 0 else {
+            return false
+        }
+        return servingState.takesStream(of: leader.epoch, view)
     }
 
     /// A write came on the stream that this node follows.
@@ -479,12 +483,12 @@ package struct SliceKeeper: Sendable {
         after milliseconds: UInt64,
         heard: (NodeID) -> Instant
     ) -> Bool {
-        guard tenure.servingEpoch == 0 else { return false }
+        guard servingState.servingEpoch == 0 else { return false }
         if dismissedIndex > view.row.revision { return true }
         guard let leader, let brokenAt else { return false }
         return heard(leader.life.node) > brokenAt.advanced(byMilliseconds: milliseconds)
     }
 
-    /// The last primary has let go to this node.
-    package mutating func grant(epoch: UInt32) { tenure.grant(epoch: epoch) }
+    /// The last primary has released the slice to this node.
+    package mutating func grant(epoch: UInt32) { servingState.grant(epoch: epoch) }
 }

@@ -14,7 +14,7 @@ package struct SliceRow: Hashable, Sendable {
     package internal(set) var endNumber: UInt32 = 0
     /// Who is to serve. Where there are no replicas, the slice waits for this node's next life, or for an empty start.
     package internal(set) var primary: NodeSlot?
-    /// Who served before and may not have let go.
+    /// Who served before and may not have released the slice.
     package internal(set) var previous: NodeSlot?
     /// Whose end took the last replica.
     package internal(set) var lostSlot: NodeSlot = 0
@@ -47,8 +47,8 @@ package struct SliceRow: Hashable, Sendable {
 
     // MARK: What those who serve may change
 
-    /// From the primary, or from who served before and has not let go. Where that one drops who was to take over, the
-    /// hand over is called off.
+    /// From the primary, or from who served before and has not released the slice. Where that one drops who was to take
+    /// over, the handoff is called off.
     mutating func drop(_ replica: NodeSlot, by sender: NodeSlot) {
         guard replica != sender, inSync.contains(replica) else { return }
         inSync.remove(replica)
@@ -80,7 +80,7 @@ package struct SliceRow: Hashable, Sendable {
     mutating func end(
         _ slot: NodeSlot,
         number: UInt32,
-        heir: NodeSlot?,
+        nextPrimary: NodeSlot?,
         at index: UInt64,
         rules: SliceRules
     ) {
@@ -94,7 +94,7 @@ package struct SliceRow: Hashable, Sendable {
         endNumber = number
         if let previous, rules.returnsToPrevious {
             hand(to: previous)
-        } else if let next = heir.flatMap({ inSync.contains($0) ? $0 : nil }) ?? inSync.first {
+        } else if let next = nextPrimary.flatMap({ inSync.contains($0) ? $0 : nil }) ?? inSync.first {
             hand(to: next)
         }
     }

@@ -12,7 +12,7 @@
 // An entry that changes slices says up to where its sender had applied the log, and does nothing for a slice that
 // changed since. So it may come late or twice, and whoever loses a race asks again.
 //
-// What a node does with this is in `SliceTenure`. The rows lie in blocks: a copy of the table shares all that neither
+// What a node does with this is in `ServingState`. The rows lie in blocks: a copy of the table shares all that neither
 // side changes, so it costs little to hand one to other threads.
 
 package import ClusterCore
@@ -97,7 +97,7 @@ package struct SliceTable: Hashable, Sendable {
     /// How the slices' rows name the lives of a node; nil where no entry has named one.
     package func slot(of node: NodeID) -> NodeSlot? { lives.slot(of: node) }
 
-    /// How many slices a life has given to others and not let go yet.
+    /// How many slices a life has given to others and not released yet.
     package func movingCount(from life: Life) -> Int {
         slot(of: life).flatMap { movingCounts[$0] } ?? 0
     }
@@ -108,7 +108,7 @@ package struct SliceTable: Hashable, Sendable {
         movingCounts[slot] = count == 0 ? nil : count
     }
 
-    /// How many slices a life serves, or has not let go yet.
+    /// How many slices a life serves, or has not released yet.
     package func primaryCount(by life: Life) -> Int {
         guard let slot = slot(of: life) else { return 0 }
         return blocks.reduce(0) { $0 + $1.count { $0.primary == slot || $0.previous == slot } }
@@ -166,7 +166,7 @@ package struct SliceTable: Hashable, Sendable {
         table.branches = branches.branched(Branch(founder: founder, sharedIndex: sharedIndex))
         var changed: [Int] = []
         for life in lastingLives + unfinishedEnds where life != founder && !present.contains(life) {
-            table.end(life, isOver: true, heirs: [], at: table.appliedIndex, &changed)
+            table.end(life, isOver: true, reassignments: [], at: table.appliedIndex, &changed)
             table.lives.finish(life)
         }
         for slices in emptied {
@@ -205,16 +205,19 @@ package struct SliceTable: Hashable, Sendable {
         switch entry {
         case .begin(let life): _ = admit(life, at: index, changed: &changed)
         case .change(let change): apply(change, at: index, changed: &changed)
-        case .end(let life, let isOver, let heirs): end(life, isOver: isOver, heirs: heirs, at: index, &changed)
+        case .end(let life, let isOver, let reassignments):
+            end(life, isOver: isOver, reassignments: reassignments, at: index, &changed)
         case .over(let life): lives.finish(life)
-        case .startEmpty(let gifts, let knownIndex):
-            for gift in gifts { startEmpty(gift, knownIndex: knownIndex, at: index, changed: &changed) }
+        case .startEmpty(let assignments, let knownIndex):
+            for assignment in assignments {
+                startEmpty(assignment, knownIndex: knownIndex, at: index, changed: &changed)
+            }
         case .weigh(let other, let slices):
             if branches.weight(against: other) == nil { branches.weights.append(.init(other: other, slices: slices)) }
         case .comeBack(let life, var emptied, let lost):
             guard !branches.hasReturned(life) else { return }
             branches.noteReturn(of: life)
-            end(life, isOver: true, heirs: [], at: index, &changed)
+            end(life, isOver: true, reassignments: [], at: index, &changed)
             for loss in lost where !loss.lives.contains(where: { slot(of: $0) != nil }) { emptied += loss.slices }
             for slices in emptied { update(slices, at: index, changed: &changed) { $0.empty(at: index) } }
         case .resume(let life, let last): resume(life, after: last, at: index, changed: &changed)
@@ -296,7 +299,7 @@ package struct SliceTable: Hashable, Sendable {
     private mutating func end(
         _ life: Life,
         isOver: Bool,
-        heirs: [SliceGift],
+        reassignments: [SliceAssignment],
         at index: UInt64,
         _ changed: inout [Int]
     ) {
@@ -307,25 +310,27 @@ package struct SliceTable: Hashable, Sendable {
             if let known, known.generation < life.generation { stopWaiting(for: known, at: index, changed: &changed) }
         }
         guard let (slot, number) = end else { return }
-        func leave(_ slices: Range<Int>, heir: NodeSlot?) {
+        func leave(_ slices: Range<Int>, nextPrimary: NodeSlot?) {
             update(slices, at: index, changed: &changed) { [rules] row in
-                row.end(slot, number: number, heir: heir, at: index, rules: rules)
+                row.end(slot, number: number, nextPrimary: nextPrimary, at: index, rules: rules)
             }
         }
-        for gift in heirs { leave(gift.slices, heir: gift.owners.first.flatMap(lives.slot)) }
+        for assignment in reassignments {
+            leave(assignment.slices, nextPrimary: assignment.owners.first.flatMap(lives.slot))
+        }
         // A second time changes nothing.
-        leave(0..<sliceCount, heir: nil)
+        leave(0..<sliceCount, nextPrimary: nil)
     }
 
     private mutating func startEmpty(
-        _ gift: SliceGift,
+        _ assignment: SliceAssignment,
         knownIndex: UInt64,
         at index: UInt64,
         changed: inout [Int]
     ) {
-        let owners = gift.owners.compactMap { admit($0, at: index, changed: &changed) }
+        let owners = assignment.owners.compactMap { admit($0, at: index, changed: &changed) }
         guard let first = owners.first else { return }
-        update(gift.slices, at: index, changed: &changed) { [rules] row in
+        update(assignment.slices, at: index, changed: &changed) { [rules] row in
             guard row.inSync.isEmpty, row.isUnchanged(since: knownIndex, rules) else { return }
             row.startEmpty(primary: first, inSync: SlotSet(owners), at: index)
         }

@@ -24,11 +24,11 @@ extension ByteReader {
         return first..<end
     }
 
-    fileprivate mutating func gifts() throws(MalformedBytes) -> [SliceGift] {
-        var result: [SliceGift] = []
+    fileprivate mutating func assignments() throws(MalformedBytes) -> [SliceAssignment] {
+        var result: [SliceAssignment] = []
         for _ in 0..<(try count(ofBytes: 8)) {
             let run = try run()
-            result.append(SliceGift(run, to: try lives()))
+            result.append(SliceAssignment(run, to: try lives()))
         }
         return result
     }
@@ -69,11 +69,11 @@ extension ByteBuffer {
         appendInteger(UInt16(run.upperBound))
     }
 
-    fileprivate mutating func append(_ gifts: [SliceGift]) {
-        appendInteger(UInt32(gifts.count))
-        for gift in gifts {
-            append(gift.slices)
-            append(gift.owners)
+    fileprivate mutating func append(_ assignments: [SliceAssignment]) {
+        appendInteger(UInt32(assignments.count))
+        for assignment in assignments {
+            append(assignment.slices)
+            append(assignment.owners)
         }
     }
 
@@ -148,14 +148,14 @@ extension TableEntry {
         buffer.append(kind.rawValue)
         switch self {
         case .change(let change): buffer.append(change)
-        case .end(let life, let isOver, let heirs):
+        case .end(let life, let isOver, let reassignments):
             buffer.append(life)
             buffer.append(isOver ? 1 as UInt8 : 0)
-            buffer.append(heirs)
+            buffer.append(reassignments)
         case .over(let life), .begin(let life): buffer.append(life)
-        case .startEmpty(let gifts, let knownIndex):
+        case .startEmpty(let assignments, let knownIndex):
             buffer.appendInteger(knownIndex)
-            buffer.append(gifts)
+            buffer.append(assignments)
         case .weigh(let other, let slices):
             buffer.appendInteger(other)
             buffer.appendInteger(slices)
@@ -182,12 +182,12 @@ extension TableEntry {
                 let life = try reader.life()
                 let isOver: UInt8 = try reader.integer()
                 guard isOver < 2 else { throw MalformedBytes() }
-                result.append(.end(life, isOver: isOver == 1, heirs: try reader.gifts()))
+                result.append(.end(life, isOver: isOver == 1, reassignments: try reader.assignments()))
             case .over: result.append(.over(try reader.life()))
             case .begin: result.append(.begin(try reader.life()))
             case .startEmpty:
                 let knownIndex: UInt64 = try reader.integer()
-                result.append(.startEmpty(try reader.gifts(), knownIndex: knownIndex))
+                result.append(.startEmpty(try reader.assignments(), knownIndex: knownIndex))
             case .weigh:
                 let other: UInt64 = try reader.integer()
                 result.append(.weigh(other, slices: try reader.integer()))

@@ -8,12 +8,12 @@ package enum TableEntry: Hashable, Sendable {
     /// Who serves slices changes who has them.
     case change(SliceChange)
     /// The leader ends a life, or a life itself once it serves nothing: then `isOver`, and nobody waits for its lease.
-    /// Its slices go to the heirs, where these have a replica; elsewhere to any replica.
-    case end(Life, isOver: Bool, heirs: [SliceGift])
+    /// Its slices go to the nodes of `reassignments`, where these have a replica; elsewhere to any replica.
+    case end(Life, isOver: Bool, reassignments: [SliceAssignment])
     /// The leader knows that the last lease of an ended life has run out.
     case over(Life)
     /// Slices of which no replica is left, or that nobody had yet, begin with nothing.
-    case startEmpty([SliceGift], knownIndex: UInt64)
+    case startEmpty([SliceAssignment], knownIndex: UInt64)
     /// Another branch of the log was met, which is named by its mark; so many slices this one has. The first such entry
     /// counts, so that both sides compare the same numbers whenever they look.
     case weigh(UInt64, slices: UInt32)
@@ -29,7 +29,7 @@ package enum TableEntry: Hashable, Sendable {
     case configure(ClusterProfile)
 }
 
-/// What the primary of slices wants, or the one before that has not let go.
+/// What the primary of slices wants, or the one before that has not released the slice.
 package struct SliceChange: Hashable, Sendable {
     package enum Action: Hashable, Sendable {
         /// That replica is waited for no more.
@@ -38,7 +38,7 @@ package struct SliceChange: Hashable, Sendable {
         case add(Life)
         /// That replica is to serve.
         case transfer(to: Life)
-        /// The sender has let go of what it transferred.
+        /// The sender has released what it transferred.
         case settle
     }
 
@@ -59,7 +59,7 @@ package struct SliceChange: Hashable, Sendable {
 }
 
 /// Who gets a run of slices.
-package struct SliceGift: Hashable, Sendable {
+package struct SliceAssignment: Hashable, Sendable {
     package var slices: Range<Int>
     /// The first is to serve.
     package var owners: [Life]

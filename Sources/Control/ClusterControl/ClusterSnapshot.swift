@@ -8,9 +8,9 @@ package struct MemberView: Sendable {
     package var report: NodeReport
     package var number: PeerNumber
     package var isOwn: Bool
-    package var wantedPrimaries: Int
+    package var desiredPrimaries: Int
     package var desiredSlices: Int
-    /// It is down since it was stopped on purpose, and the fill delay is not over.
+    /// It is down since it was stopped on purpose, and the re-replication delay is not over.
     package var isExpectedBack = false
     /// How often writes went on without its replica.
     package var lateCount: UInt64 = 0
@@ -30,7 +30,7 @@ package struct ClusterSnapshot: Sendable {
     package var ringSize: Int
     package var settled: Int
     package var moving: Int
-    package var short: Int
+    package var underReplicated: Int
     package var unavailable: Int
     package var members: [MemberView]
     /// Of all nodes, the newest last; and the last one of this node.
@@ -83,5 +83,5 @@ package struct KeyPlacement: Sendable {
     /// Replicas that have every acknowledged write, the primary's own included.
     package var inSync: Int
     /// Who is to have a replica by the ring, and has none that counts.
-    package var learners: [String]
+    package var resyncing: [String]
 }

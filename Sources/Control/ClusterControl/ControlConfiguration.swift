@@ -4,10 +4,10 @@ package import ClusterLog
 /// Settings of the control plane that may change while it runs.
 package struct ChangeableSettings: Hashable, Sendable {
     /// How long after a member went down its slices are copied elsewhere.
-    package var fillDelayMilliseconds: UInt64 = 30_000
+    package var rereplicationDelayMilliseconds: UInt64 = 30_000
     /// The limit on the resync data that this node receives; 0 is none.
     package var rebalanceBytesPerSecond = 0
-    /// How long a node that is told to stop reports that it is not ready, before it begins to hand over.
+    /// How long a node that is told to stop reports that it is not ready, before it begins to hand off.
     package var stopDelayMilliseconds: UInt64 = 0
     /// Whether a stop ends with a checkpoint that the shell saves.
     package var savesOnStop = false
@@ -52,7 +52,7 @@ package struct ControlConfiguration: Sendable {
     package var branchMilliseconds: UInt64 = 3000
     /// Settings of the cluster log.
     package var log = ClusterLogConfiguration()
-    /// How long a stop hands slices over before it ends anyway.
+    /// How long a stop hands slices off before it ends anyway.
     package var stopMilliseconds: UInt64 = 10_000
     /// How long clients have to finish what they sent before their connections are closed anyway.
     package var closeMilliseconds: UInt64 = 5000

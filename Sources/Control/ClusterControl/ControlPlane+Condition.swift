@@ -104,7 +104,7 @@ extension ControlPlane {
     /// For how much longer a member that said that it would stop is waited for; nil where it is not.
     func expectedMilliseconds(_ index: Int, _ now: Instant) -> UInt64? {
         let waited = now.milliseconds(since: peers[index].downSince ?? now)
-        let delay = configuration.changeable.fillDelayMilliseconds
+        let delay = configuration.changeable.rereplicationDelayMilliseconds
         return peers[index].isStopping && waited < delay ? delay - waited : nil
     }
 }

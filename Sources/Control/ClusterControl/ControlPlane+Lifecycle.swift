@@ -12,9 +12,9 @@ import SliceTable
 package enum StopSignalAction: Hashable, Sendable {
     /// Report that the node is stopping.
     case reportStopping
-    /// The node could not be drained, and hands its slices over instead.
+    /// The node could not be drained, and hands its slices off instead.
     case reportDrainRefused(AdminRefusal)
-    /// Exit with 0, without a hand-over.
+    /// Exit with 0, without a handoff.
     case exit
     /// Exit with an error, without any cleanup.
     case abort
@@ -37,7 +37,7 @@ extension ControlPlane {
     /// The shell has opened the client listeners at the start, and accepts nothing yet.
     package mutating func queueClients(now: Instant) { lifecycle.queueClients(now: now) }
 
-    /// Sets what the first stop signal does. The default is a hand-over.
+    /// Sets what the first stop signal does. The default is a handoff.
     package mutating func setStopAction(_ action: NodeLifecycle.StopAction) { lifecycle.setStopAction(action) }
 
     package mutating func receiveStopSignal(_ call: inout ControlCall) -> [StopSignalAction] {
@@ -46,7 +46,7 @@ extension ControlPlane {
         case .begin(.none):
             guard configuration.changeable.savesOnStop else { return [.reportStopping, .exit] }
             carryOut(lifecycle.saveAndFinish(), &call)
-        case .begin(.handOver): stop(&call)
+        case .begin(.handOff): stop(&call)
         case .begin(.drain):
             if case .refused(let refusal) = carryOut(.drain, by: "a signal, with --on-stop drain", &call) {
                 stop(&call)
@@ -85,12 +85,12 @@ extension ControlPlane {
             hasLifeEnded: log.table.hasEnded(peers.own.life),
             isLogWriting: log.isWriting
         )
-        if lifecycle.isHandingOver, lifecycle.isDeparting {
+        if lifecycle.isHandingOff, lifecycle.isDeparting {
             primaryCount = log.table.primaryCount(by: peers.own.life)
-            progress.isHandOverDone = (primaryCount == 0 && !log.hasVoteToPassOn) || !peers.isAnyoneLeft
+            progress.isHandoffDone = (primaryCount == 0 && !log.hasVoteToPassOn) || !peers.isAnyoneLeft
             progress.canOnlyForward = primaryCount == 0 && peers.isAnyoneLeft
-        } else if lifecycle.isHandingOver {
-            progress.isHandOverDone = (log.leader != log.id || log.appliedVoters.all == [log.id]) && !log.isWriting
+        } else if lifecycle.isHandingOff {
+            progress.isHandoffDone = (log.leader != log.id || log.appliedVoters.all == [log.id]) && !log.isWriting
         }
         guard let action = lifecycle.advance(to: call.now.instant, progress) else { return }
         if primaryCount > 0 { call.effects.append(.log(.leftBehind(slices: primaryCount))) }
@@ -100,7 +100,7 @@ extension ControlPlane {
     mutating func carryOut(_ action: NodeLifecycle.Action?, _ call: inout ControlCall) {
         switch action {
         case nil: break
-        case .handOver:
+        case .handOff:
             call.effects.append(.log(.handingOver(slices: replication.summary.census.primaries)))
             for index in peers.others where peers[index].isControlConnected && !peers[index].isGone {
                 call.turn.send(.stopping, to: PeerNumber(UInt32(index)))
@@ -108,9 +108,9 @@ extension ControlPlane {
             call.send(.stop)
             hasten(call.now.instant)
             advanceLifecycle(&call)
-        case .handOverLead:
+        case .handOffLead:
             localLog.log.compactSoon()
-            withLog(&call) { $0.handOverLead(now: $1, effects: &$2) }
+            withLog(&call) { $0.handOffLead(now: $1, effects: &$2) }
             hasten(call.now.instant)
             advanceLifecycle(&call)
         case .closeClients: call.effects.append(.closeClients)
@@ -158,7 +158,7 @@ extension ControlPlane {
     /// there: what is acknowledged in a cluster's first second would else be lost with one node, or nobody could serve it.
     /// Later on, a missing replica is no reason to turn clients away.
     ///
-    /// Who formed the cluster looks at all slices; who comes to it, at what it serves: others may be short of replicas for
+    /// Who formed the cluster looks at all slices; who comes to it, at what it serves: others may be under-replicated for
     /// reasons that do not concern it. Owners that are away are not waited for, and nobody for longer than absent
     /// replicas are before they are made elsewhere.
     private mutating func awaitReplicas(_ now: Now) {
@@ -166,7 +166,7 @@ extension ControlPlane {
             !publisher.primaries.contains(.none),
             replication.summary.census.primaries == publisher.primaries.count(where: { $0 == Self.own })
         else { return }
-        if lifecycle.awaitReplicas(now: now.instant) < configuration.changeable.fillDelayMilliseconds {
+        if lifecycle.awaitReplicas(now: now.instant) < configuration.changeable.rereplicationDelayMilliseconds {
             guard log.hasItsVoters, ring.isCurrent || !recovery.hasFormed else { return }
             for slice in 0..<Slice.count where recovery.hasFormed || publisher.primaries[slice] == Self.own {
                 let inSync = log.table[slice].inSync

@@ -114,7 +114,7 @@ extension ControlPlane {
 
     // MARK: - Lives
 
-    /// The others gave this node up. It begins again, and what it has is a base for learning.
+    /// The others gave this node up. It begins again, and what it has is a base for a resync.
     private mutating func endLife(_ call: inout ControlCall) {
         guard !lifecycle.isStopping else { return }
         count(.lifeEnded, &call)
@@ -125,8 +125,8 @@ extension ControlPlane {
     mutating func endOwnLife(_ call: inout ControlCall) {
         let life = peers.own.life
         withLog(&call) { log, now, effects in
-            log.propose([.end(life, isOver: true, heirs: [])], now: now, effects: &effects)
-            log.handOverLead(now: now, effects: &effects)
+            log.propose([.end(life, isOver: true, reassignments: [])], now: now, effects: &effects)
+            log.handOffLead(now: now, effects: &effects)
         }
     }
 
@@ -135,7 +135,7 @@ extension ControlPlane {
         peers.beginOwnGeneration(generation)
         let life = peers.own.life
         call.send(.begin(life))
-        ring.invalidateWish()
+        ring.invalidateDesiredOwners()
         withLog(&call) { log, now, _ in log.beginNextLife(generation: generation, now: now) }
         // Others may have heard of the life before, and given it slices.
         followAll(&call)
@@ -209,14 +209,16 @@ extension ControlPlane {
                 isSettled: record.lifecycle == .up,
                 isDown: record.liveness == .down,
                 isGone: isStopping || record.lifecycle == .draining
-                    || downSince.map { now.milliseconds(since: $0) >= configuration.changeable.fillDelayMilliseconds }
+                    || downSince.map {
+                        now.milliseconds(since: $0) >= configuration.changeable.rereplicationDelayMilliseconds
+                    }
                         ?? false
             )
         }
         localLog.log.mayBranch = !isSafe
-        let wish = ring.currentWish { peers[$0].life }
-        guard members != log.members || wish != log.wish else { return }
-        localLog.log.update(members: members, wish: wish, now: now)
+        let desired = ring.currentDesiredOwners { peers[$0].life }
+        guard members != log.members || desired != log.desired else { return }
+        localLog.log.update(members: members, desired: desired, now: now)
         refreshLease(&call)
     }
 }

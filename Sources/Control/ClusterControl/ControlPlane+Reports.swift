@@ -32,7 +32,7 @@ extension ControlPlane {
         report.storedSlices = UInt32(census.storedSlices)
         report.settled = UInt32(census.settled)
         report.moving = UInt32(census.moving)
-        report.short = UInt32(census.short)
+        report.underReplicated = UInt32(census.underReplicated)
         report.items = UInt64(summary.items)
         report.bytes = UInt64(summary.bytes)
         report.hasDiskFailed = log.hasStorageFailed

@@ -24,7 +24,7 @@ extension ControlPlane {
             primary: primary == .none ? nil : peers[primary].name,
             successors: others.map { peers[$0].name },
             inSync: row.inSync.count,
-            learners: ring.owners(of: slice).filter { $0 != .none && $0 != primary && !others.contains($0) }
+            resyncing: ring.owners(of: slice).filter { $0 != .none && $0 != primary && !others.contains($0) }
                 .map { peers[$0].name }
         )
     }
@@ -40,7 +40,7 @@ extension ControlPlane {
                 report: peers[index].report,
                 number: number,
                 isOwn: number == Self.own,
-                wantedPrimaries: share.primaries,
+                desiredPrimaries: share.primaries,
                 desiredSlices: share.ownedSlices,
                 isExpectedBack: !record.isLiving && expectedMilliseconds(index, now.instant) != nil,
                 lateCount: peers[index].lateCount
@@ -52,11 +52,11 @@ extension ControlPlane {
     /// The cluster as this node knows it.
     package mutating func snapshot(now: Now) -> ClusterSnapshot {
         let members = memberViews(now)
-        var totals = (settled: 0, moving: 0, short: 0)
+        var totals = (settled: 0, moving: 0, underReplicated: 0)
         for member in members where member.isOwn || member.record.isLiving {
             totals.settled += Int(member.report.settled)
             totals.moving += Int(member.report.moving)
-            totals.short += Int(member.report.short)
+            totals.underReplicated += Int(member.report.underReplicated)
         }
         let away = peers.indices.map { peers.isAway($0) }
         let unavailable = publisher.primaries.count { away[Int($0.value)] }
@@ -89,7 +89,7 @@ extension ControlPlane {
             ringSize: ring.members.count,
             settled: totals.settled,
             moving: totals.moving,
-            short: totals.short,
+            underReplicated: totals.underReplicated,
             unavailable: unavailable,
             members: members,
             drains: drains.all,

@@ -29,7 +29,7 @@ package struct ControlPlane: ~Copyable {
 
     var peers: PeerTable
     var localLog: LocalLog
-    var ring: WantedRing
+    var ring: DesiredRing
     var publisher: TopologyPublisher
     var profiles: ProfileTracker
     var recovery: RecoveryState
@@ -96,7 +96,7 @@ package struct ControlPlane: ~Copyable {
         self.configuration = configuration
         commonDigests = CommonSettings.digests(of: configuration.changeable)
         journal = MembershipJournal(entriesMax: configuration.membershipEventsMax)
-        ring = WantedRing(brakeMilliseconds: configuration.brakeMilliseconds, now: now)
+        ring = DesiredRing(brakeMilliseconds: configuration.brakeMilliseconds, now: now)
         lifecycle = NodeLifecycle(configuration)
         recovery = RecoveryState(memory: memory)
         let life = Life(node: own.id, generation: own.generation)
@@ -132,7 +132,7 @@ package struct ControlPlane: ~Copyable {
             membership.wasMember = memory.members != nil || stored.snapshot.index > 0
             membership.hasQuorumAlone = voters == [own.id]
         }
-        membership.ringAbsenceMilliseconds = configuration.changeable.fillDelayMilliseconds
+        membership.ringAbsenceMilliseconds = configuration.changeable.rereplicationDelayMilliseconds
         self.membership = Membership(
             configuration: membership,
             own: own,
@@ -150,7 +150,7 @@ package struct ControlPlane: ~Copyable {
         publisher = TopologyPublisher(own: Self.own, version: version, replicas: Int(settings.replicas))
         localLog.log.mayBranch = !isSafe
         if configuration.changeable.savesOnStop, configuration.rules.awaitsSavedSlices, memory.members != nil {
-            let until = now.advanced(byMilliseconds: configuration.changeable.fillDelayMilliseconds)
+            let until = now.advanced(byMilliseconds: configuration.changeable.rereplicationDelayMilliseconds)
             localLog.log.savedSlices = SavedSliceWait(until: until)
         }
         if version > .first {
@@ -171,7 +171,7 @@ package struct ControlPlane: ~Copyable {
     package mutating func adopt(_ settings: ChangeableSettings) {
         configuration.changeable = settings
         commonDigests = CommonSettings.digests(of: settings)
-        membership.waitForAbsent(milliseconds: settings.fillDelayMilliseconds)
+        membership.waitForAbsent(milliseconds: settings.rereplicationDelayMilliseconds)
     }
 
     mutating func drawRandom() -> UInt64 { random.next() }

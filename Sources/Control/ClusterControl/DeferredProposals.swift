@@ -10,12 +10,12 @@ struct DeferredProposals: Sendable {
     /// The delay is this part of the time that the rebalance has lasted.
     private static let delayShare: UInt64 = 6
 
-    private var proposals: [(proposal: SliceTenure.Proposal, slice: Int)] = []
+    private var proposals: [(proposal: ServingState.Proposal, slice: Int)] = []
     private var began = Instant(nanoseconds: 0)
     private var lastBatch = Instant(nanoseconds: 0)
     private(set) var nextDeadline = Instant.distantFuture
 
-    mutating func add(_ proposal: SliceTenure.Proposal, of slice: Int, now: Instant) {
+    mutating func add(_ proposal: ServingState.Proposal, of slice: Int, now: Instant) {
         proposals.append((proposal, slice))
         guard proposals.count == 1 else { return }
         let range = Self.delayMilliseconds
@@ -30,7 +30,7 @@ struct DeferredProposals: Sendable {
         if !proposals.isEmpty { nextDeadline = now }
     }
 
-    mutating func takeDue(now: Instant) -> [(proposal: SliceTenure.Proposal, slice: Int)] {
+    mutating func takeDue(now: Instant) -> [(proposal: ServingState.Proposal, slice: Int)] {
         guard nextDeadline <= now else { return [] }
         (lastBatch, nextDeadline) = (now, .distantFuture)
         return exchange(&proposals, with: [])

@@ -16,10 +16,10 @@ package struct DrainPlan: Sendable {
 
     /// What is assumed of the network: a gigabit.
     package static let bytesPerSecond = 100 << 20
-    /// Slices that change their owner in a second where they are empty: each is offered, learned and recorded.
+    /// Slices that change their owner in a second where they are empty: each is offered, resynced and recorded.
     private static let slicesPerSecond = 4000
 
-    /// Replicas of slices that others have to learn, and their bytes.
+    /// Replicas of slices that others have to resync, and their bytes.
     package var resyncCount = 0
     package var bytes = 0
     package var seconds: Int
@@ -39,11 +39,11 @@ package struct DrainPlan: Sendable {
         let sliceBytes = Int(clamping: member.report.bytes) / max(1, Int(member.report.storedSlices))
         for (index, place) in places.enumerated() {
             let (record, report) = (others[place].record, others[place].report)
-            let learned = max(0, ring.ownedSlices(of: index) - Int(report.storedSlices))
+            let resynced = max(0, ring.ownedSlices(of: index) - Int(report.storedSlices))
             let memory = Int(clamping: record.memoryBytes)
-            let free = memory - Int(clamping: report.bytes) - learned * sliceBytes
+            let free = memory - Int(clamping: report.bytes) - resynced * sliceBytes
             takers.append(Taker(name: record.name, freeBytes: free, memoryBytes: memory))
-            resyncCount += learned
+            resyncCount += resynced
         }
         takers.sort { $0.name < $1.name }
         bytes = resyncCount * sliceBytes

@@ -76,7 +76,7 @@ package struct GatewayLifecycle: Sendable {
         case .resumeClients: actions.append(.resumeClients)
         case .finish: actions.append(.finish)
         case .restart: actions.append(.restart)
-        case .handOver, .handOverLead, .stopServing, .stepBack, .checkpoint:
+        case .handOff, .handOffLead, .stopServing, .stepBack, .checkpoint:
             preconditionFailure("a gateway has no slices and no store, and cannot \(action)")
         }
     }

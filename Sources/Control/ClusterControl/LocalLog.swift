@@ -71,13 +71,13 @@ struct LocalLog: ~Copyable {
     // MARK: - Proposals
 
     /// Notes what a shard wants recorded for a slice. The shard may be behind the log.
-    mutating func note(_ proposal: SliceTenure.Proposal, of slice: Int, now: Instant) {
+    mutating func note(_ proposal: ServingState.Proposal, of slice: Int, now: Instant) {
         guard log.table.slot(of: log.life) != nil, log.table[slice].revision <= proposal.knownIndex else { return }
         proposals.note(proposal, of: slice, now: now)
         if proposal.kind == .drop { nextBatch = now }
     }
 
-    /// Forgets the proposals that the log has decided, by the same rule as `SliceTenure.apply`.
+    /// Forgets the proposals that the log has decided, by the same rule as `ServingState.apply`.
     mutating func removeDecidedProposals(among slices: [Int], now: Instant) {
         let hasEnded = log.table.slot(of: log.life) == nil
         for slice in slices {

@@ -3,18 +3,18 @@ import ClusterCore
 /// The life cycle of a node's process. It decides when clients are accepted, when they are disconnected, and when the
 /// process exits. Shells report events to it through `ControlPlane`, and carry out its actions.
 ///
-///     starting ─▶ ready ─▶ announcing ─▶ handingOver ─▶ endingLife ─▶ checkpointing ─▶ forwarding
+///     starting ─▶ ready ─▶ announcing ─▶ handingOff ─▶ endingLife ─▶ checkpointing ─▶ forwarding
 ///
 ///     a stop:     forwarding ─▶ drainingClients ─▶ finished
 ///     a restart:  forwarding ◀▶ pausingClients ─▶ finished
 ///
-/// A node that still has slices after `handingOver` must serve them as long as it has clients. It deals with its clients
-/// first, and comes to `farewell` (in a stop) and `checkpointing` last. So does a drained node, which skips `handingOver`.
+/// A node that still has slices after `handingOff` must serve them as long as it has clients. It deals with its clients
+/// first, and comes to `farewell` (in a stop) and `checkpointing` last. So does a drained node, which skips `handingOff`.
 /// A gateway begins where a node only forwards; see `GatewayLifecycle`.
 package struct NodeLifecycle: Sendable {
     /// What the first stop signal does.
     package enum StopAction: Hashable, Sendable {
-        case handOver
+        case handOff
         case drain
         case none
     }
@@ -26,7 +26,7 @@ package struct NodeLifecycle: Sendable {
         /// The node reports that it is not ready and works on, so that load balancers can stop sending clients.
         case announcing(until: Instant)
         /// The node passes its slices to in-sync replicas, and keeps serving the clients that it has.
-        case handingOver(until: Instant)
+        case handingOff(until: Instant)
         /// The node only forwards. It still acknowledges writes as a replica, until the log has ended its generation.
         case endingLife(until: Instant)
         /// The shards are giving up the store. The node forwards until `forwardsUntil` afterwards; nil: it finishes.
@@ -45,9 +45,9 @@ package struct NodeLifecycle: Sendable {
     /// What the control plane has to do after a transition.
     enum Action: Hashable, Sendable {
         /// Tell the members and the shards that this node stops.
-        case handOver
+        case handOff
         /// Pass on only the leadership of the log.
-        case handOverLead
+        case handOffLead
         case closeClients
         /// Give up the lease, and announce that the node has left the cluster or is down.
         case stopServing(isLeaving: Bool)
@@ -69,8 +69,8 @@ package struct NodeLifecycle: Sendable {
 
     /// How far the cluster has come with this node's departure.
     struct Progress {
-        /// Nothing is left to hand over, or no member is left to take it.
-        var isHandOverDone = false
+        /// Nothing is left to hand off, or no member is left to take it.
+        var isHandoffDone = false
         /// Other nodes serve all slices.
         var canOnlyForward = false
         var hasLifeEnded = false
@@ -104,25 +104,25 @@ package struct NodeLifecycle: Sendable {
     private var hasStoppedServing = false
     private var hasCheckpoint = false
     private var lastPauseAt: Instant?
-    private var stopAction = StopAction.handOver
+    private var stopAction = StopAction.handOff
     private var wasSignalled = false
-    private let handOverMilliseconds: UInt64
+    private let handoffMilliseconds: UInt64
     private let closeMilliseconds: UInt64
     private let farewellMilliseconds: UInt64
     private let lastPauseMilliseconds: UInt64
 
     init(_ configuration: ControlConfiguration) {
-        handOverMilliseconds = configuration.stopMilliseconds
+        handoffMilliseconds = configuration.stopMilliseconds
         closeMilliseconds = configuration.closeMilliseconds
         farewellMilliseconds = configuration.farewellMilliseconds
         lastPauseMilliseconds = Self.lastPauseMilliseconds
     }
 
-    /// For a process that accepts clients, and has nothing to hand over or to checkpoint.
+    /// For a process that accepts clients, and has nothing to hand off or to checkpoint.
     ///
     /// - Parameter clientMilliseconds: how long a stop, and the last pause of a restart, wait for the requests in flight.
     init(onlyForwardingFrom now: Instant, clientMilliseconds: UInt64) {
-        (handOverMilliseconds, farewellMilliseconds) = (0, 0)
+        (handoffMilliseconds, farewellMilliseconds) = (0, 0)
         (closeMilliseconds, lastPauseMilliseconds) = (clientMilliseconds, clientMilliseconds)
         (state, hasStoppedServing, hasCheckpoint) = (.ready, true, true)
         _ = port.advance(to: now, canAnswer: true)
@@ -147,7 +147,7 @@ package struct NodeLifecycle: Sendable {
     /// When `advance` leaves the present state at the latest.
     var deadline: Instant {
         switch state {
-        case .announcing(let until), .handingOver(let until), .endingLife(let until), .forwarding(let until),
+        case .announcing(let until), .handingOff(let until), .endingLife(let until), .forwarding(let until),
             .pausingClients(let until, _), .drainingClients(let until, _), .farewell(let until, _):
             until
         case .starting, .ready, .checkpointing, .finished: .distantFuture
@@ -165,7 +165,7 @@ package struct NodeLifecycle: Sendable {
 
     var isStarting: Bool { state == .starting }
     var isAnnouncing: Bool { if case .announcing = state { true } else { false } }
-    var isHandingOver: Bool { if case .handingOver = state { true } else { false } }
+    var isHandingOff: Bool { if case .handingOff = state { true } else { false } }
     /// Whether the node has given up its lease and has not finished.
     var isInFarewell: Bool { hasStoppedServing && !isFinished }
     var isFinished: Bool { state == .finished }
@@ -207,7 +207,7 @@ package struct NodeLifecycle: Sendable {
     /// The first signal begins the configured stop, and a second one aborts it.
     mutating func receiveStopSignal() -> SignalResponse {
         defer { wasSignalled = true }
-        return wasSignalled ? .abort : .begin(isRestarting ? .handOver : stopAction)
+        return wasSignalled ? .abort : .begin(isRestarting ? .handOff : stopAction)
     }
 
     /// Begins an orderly stop, unless one has begun. A hot restart that is under way becomes a stop.
@@ -223,10 +223,10 @@ package struct NodeLifecycle: Sendable {
             state = .announcing(until: now.advanced(byMilliseconds: delayMilliseconds))
             return nil
         }
-        return handOver(now: now)
+        return handOff(now: now)
     }
 
-    /// Stops without a hand-over, as soon as the store has a checkpoint.
+    /// Stops without a handoff, as soon as the store has a checkpoint.
     mutating func saveAndFinish() -> Action? {
         if isFinished { return nil }
         savesStore = true
@@ -239,14 +239,14 @@ package struct NodeLifecycle: Sendable {
 
     /// Begins a hot restart. The node must not be stopping.
     ///
-    /// - Parameter keepsSlices: the successor resumes the slices, so they are not handed over.
+    /// - Parameter keepsSlices: the successor resumes the slices, so they are not handed off.
     mutating func restart(now: Instant, keepsSlices: Bool) -> Action {
         precondition(!isStopping && !isAnnouncing, "a restart in the state \(state)")
         isRestarting = true
         self.keepsSlices = keepsSlices
-        guard keepsSlices else { return handOver(now: now) }
-        state = .handingOver(until: now.advanced(byMilliseconds: Self.logMilliseconds))
-        return .handOverLead
+        guard keepsSlices else { return handOff(now: now) }
+        state = .handingOff(until: now.advanced(byMilliseconds: Self.logMilliseconds))
+        return .handOffLead
     }
 
     /// This node's drain has moved all slices.
@@ -283,8 +283,8 @@ package struct NodeLifecycle: Sendable {
     /// Leaves a state whose condition is met or whose deadline has passed.
     mutating func advance(to now: Instant, _ progress: Progress) -> Action? {
         switch state {
-        case .announcing(let until) where until <= now: return handOver(now: now)
-        case .handingOver(let until) where progress.isHandOverDone || until <= now:
+        case .announcing(let until) where until <= now: return handOff(now: now)
+        case .handingOff(let until) where progress.isHandoffDone || until <= now:
             guard progress.canOnlyForward, acceptsClients || isRestarting else { return endService(now: now) }
             hasStoppedServing = true
             let wait = isRestarting ? Self.logMilliseconds : farewellMilliseconds
@@ -307,10 +307,10 @@ package struct NodeLifecycle: Sendable {
         }
     }
 
-    private mutating func handOver(now: Instant) -> Action {
+    private mutating func handOff(now: Instant) -> Action {
         if hasStoppedServing { return endService(now: now) }
-        state = .handingOver(until: now.advanced(byMilliseconds: handOverMilliseconds))
-        return .handOver
+        state = .handingOff(until: now.advanced(byMilliseconds: handoffMilliseconds))
+        return .handOff
     }
 
     /// Pauses the clients for a restart, or disconnects them.

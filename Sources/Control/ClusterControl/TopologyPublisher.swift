@@ -27,7 +27,7 @@ struct TopologyPublisher: Sendable {
             primaries: primaries,
             epochs: epochs,
             ownerCount: 1,
-            wanted: Array(repeating: .none, count: Slice.count),
+            desired: Array(repeating: .none, count: Slice.count),
             clusterVersion: version,
             replicas: replicas
         )
@@ -53,7 +53,7 @@ struct TopologyPublisher: Sendable {
     /// Makes the next topology. Call it when `nextDeadline` has come.
     mutating func publish(
         peers: PeerTable,
-        ring: WantedRing,
+        ring: DesiredRing,
         clusterVersion: ClusterVersion,
         replicas: Int,
         isDeparting: Bool = false,
@@ -86,7 +86,7 @@ struct TopologyPublisher: Sendable {
             primaries: primaries,
             epochs: epochs,
             ownerCount: ring.ownerCount,
-            wanted: ring.owners,
+            desired: ring.owners,
             clients: clients,
             clusterVersion: clusterVersion,
             replicas: replicas,

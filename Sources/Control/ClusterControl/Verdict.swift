@@ -83,7 +83,7 @@ package struct ClusterCondition: Hashable, Sendable {
     /// Slices without a primary that lives, and for how long.
     package var withoutPrimary = 0
     package var unheldMilliseconds: UInt64 = 0
-    /// Slices on their way, or with fewer replicas than wanted.
+    /// Slices on their way, or with fewer replicas than desired.
     package var unsettled = 0
     package var replicas = 1
     package var hasLease = true
@@ -95,7 +95,7 @@ package struct ClusterCondition: Hashable, Sendable {
     package var seeking: String?
     /// The cluster, or this node, has started a moment ago.
     package var isYoung = false
-    /// This node has handed everything over, its lease too.
+    /// This node has handed everything off, its lease too.
     package var isEnding = false
     /// Why this node has no lease, if known.
     package var quorumTrouble: QuorumTrouble?

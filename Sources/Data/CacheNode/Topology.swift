@@ -80,7 +80,7 @@ package final class Topology: Sendable {
     /// How many owners each slice should have.
     package let ownerCount: Int
     /// The owners that each slice should have, `ownerCount` a slice, primary first; nobody where a member is missing.
-    package let wanted: [PeerNumber]
+    package let desired: [PeerNumber]
     package let clients: Clients
     /// Links to programs that do not support it are refused.
     package let clusterVersion: ClusterVersion
@@ -100,7 +100,7 @@ package final class Topology: Sendable {
         primaries: [PeerNumber],
         epochs: [UInt32],
         ownerCount: Int,
-        wanted: [PeerNumber],
+        desired: [PeerNumber],
         clients: Clients = Clients(),
         clusterVersion: ClusterVersion = .first,
         replicas: Int = 1,
@@ -114,7 +114,7 @@ package final class Topology: Sendable {
         self.primaries = primaries
         self.epochs = epochs
         self.ownerCount = ownerCount
-        self.wanted = wanted
+        self.desired = desired
         self.clients = clients
         self.clusterVersion = clusterVersion
         self.replicas = replicas
@@ -140,7 +140,7 @@ package final class Topology: Sendable {
     }
 
     /// The owners that the slice should have, primary first.
-    package func wantedOwners(of slice: Int) -> ArraySlice<PeerNumber> {
-        wanted[(slice * ownerCount)..<((slice + 1) * ownerCount)]
+    package func desiredOwners(of slice: Int) -> ArraySlice<PeerNumber> {
+        desired[(slice * ownerCount)..<((slice + 1) * ownerCount)]
     }
 }

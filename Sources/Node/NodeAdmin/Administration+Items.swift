@@ -15,7 +15,7 @@ extension Administration {
         if reach == .cluster, !nodeSettings.isWitness { try check(tenant: key.tenant) }
         let own = nodeSettings.name
         let inSync = (place.primary.map { [$0] } ?? []) + place.successors
-        let names = reach == .node ? [own] : inSync + place.learners.filter { !inSync.contains($0) }
+        let names = reach == .node ? [own] : inSync + place.resyncing.filter { !inSync.contains($0) }
         let reports: [String: KeyReport] = await others.ask("/v1/key?" + key.query, of: names.filter { $0 != own })
         let owners = names.map { name in
             KeyReport.Owner(

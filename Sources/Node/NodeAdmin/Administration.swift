@@ -90,7 +90,7 @@ package final class Administration: NodeAdministration {
                     total: Slice.count,
                     settled: snapshot?.settled ?? 0,
                     moving: snapshot?.moving ?? 0,
-                    short: snapshot?.short ?? 0,
+                    short: snapshot?.underReplicated ?? 0,
                     unavailable: condition?.unserved ?? 0
                 ),
                 brake: snapshot?.brake.map { brake in
@@ -168,7 +168,7 @@ package final class Administration: NodeAdministration {
             members: (snapshot?.members ?? []).map {
                 RingReport.Member(
                     name: $0.record.name,
-                    primaries: RingReport.Share(now: Int($0.report.primaries), wanted: $0.wantedPrimaries),
+                    primaries: RingReport.Share(now: Int($0.report.primaries), wanted: $0.desiredPrimaries),
                     copies: RingReport.Share(now: Int($0.report.storedSlices), wanted: $0.desiredSlices)
                 )
             },

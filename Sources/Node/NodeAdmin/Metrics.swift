@@ -410,7 +410,7 @@ enum Metrics {
             "Slices in the cluster, by state. 'moving' means rebalancing and 'short' means under-replicated."
         )
         let conditions = [
-            ("settled", snapshot.settled), ("moving", snapshot.moving), ("short", snapshot.short),
+            ("settled", snapshot.settled), ("moving", snapshot.moving), ("short", snapshot.underReplicated),
             ("unavailable", snapshot.unavailable),
         ]
         for (state, count) in conditions { page.sample("henge_slices", [("state", state)], UInt64(count)) }
@@ -438,7 +438,7 @@ enum Metrics {
         page.counter(
             "henge_slices_handed_over_total",
             "Slices that this node handed off to a new primary.",
-            counters.handedOver
+            counters.handedOff
         )
         page.counter(
             "henge_slices_lost_total",
@@ -468,7 +468,7 @@ enum Metrics {
         page.counter(
             "henge_slices_learned_total",
             "Slices that this node resynced from their primary.",
-            counters.learned
+            counters.resynced
         )
         page.counter(
             "henge_stream_sum_mismatches_total",

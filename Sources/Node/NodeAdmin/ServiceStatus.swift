@@ -20,7 +20,7 @@ package final class ServiceStatus: Sendable {
         self.notifier = notifier
         stopStatus =
             switch settings.onStop {
-            case .handOver: "handing off slices"
+            case .handOff: "handing off slices"
             case .drain: "draining"
             case .none: "stopping"
             }

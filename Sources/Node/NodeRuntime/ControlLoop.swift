@@ -105,7 +105,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
             case .inquire(_, _, let reply): reply(.some(nil))
             case .restart(_, _, let reply): reply("\(AdminRefusal.nodeStopped)")
             case .signals, .connection, .interruption, .stored, .logStored, .logReplaced, .logFailed, .confirmed,
-                .answered, .begin, .stop, .stopByHandOver, .reload, .settings, .paused, .log:
+                .answered, .begin, .stop, .stopByHandoff, .reload, .settings, .paused, .log:
                 break
             }
         }
@@ -201,7 +201,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
         case .releaseBrake(let reply):
             reply(tell { $0.releaseBrake(&$1) })
         case .log(let event): observer.log(event)
-        case .reload(let asker): shared.reload(for: asker, by: observer.reload)
+        case .reload(let requester): shared.reload(for: requester, by: observer.reload)
         case .settings(let settings):
             Node.raiseDescriptorLimit(for: settings, observer.log)
             shared.gateways.linksMax.store(Node.makeRoomForGateways(beside: settings), ordering: .relaxed)
@@ -212,7 +212,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
         case .examine(let reply):
             examinations.append(reply)
             tell { $0.examine(&$1) }
-        case .stopByHandOver: plane.setStopAction(.handOver)
+        case .stopByHandoff: plane.setStopAction(.handOff)
         case .paused(let number): if pause.noteWorker(pausedIn: number) { tell { $0.clientsPaused(&$1) } }
         case .restart(let keepsStore, let mayLoseItems, let reply):
             let obstacle = plane.restartObstacle(keepsStore: keepsStore, mayLoseItems: mayLoseItems)

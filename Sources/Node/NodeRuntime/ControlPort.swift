@@ -44,13 +44,13 @@ final class ControlPort: Sendable {
         /// The word that removals from the ring wait no longer, and who was told.
         case releaseBrake(reply: @Sendable (BrakeRelease) -> Void)
         /// Read the settings again; and the request that asks for it, where one does.
-        case reload(asker: UInt64?)
+        case reload(requester: UInt64?)
         /// These hold now; the control plane follows.
         case settings(LiveSettings)
         /// The wish to examine all members; nil where the node has stopped.
         case examine(reply: @Sendable (Examination?) -> Void)
-        /// The next stop hands over, whatever the settings say.
-        case stopByHandOver
+        /// The next stop hands off, whatever the settings say.
+        case stopByHandoff
         /// A worker has no request in flight in the pause with that number.
         case paused(number: Int)
         /// Begins a hot restart; the reply says why not.

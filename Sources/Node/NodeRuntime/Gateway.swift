@@ -91,7 +91,7 @@ package final class Gateway: Restartable {
                 var isStopRequested = false
                 let signals = try SignalWatcher(on: loop) { signal in
                     switch signal {
-                    case .hangUp: shared.control.post(.reload(asker: nil))
+                    case .hangUp: shared.control.post(.reload(requester: nil))
                     case .user1: break
                     case .user2: observer.restartRequested()
                     case .terminate, .interrupt:
@@ -137,5 +137,5 @@ package final class Gateway: Restartable {
 
     package func keptConnections() -> [KeptConnection] { shared.workers.flatMap { $0.kept.wait() } }
 
-    package func stopByHandOver() { shared.control.post(.stop) }
+    package func stopByHandoff() { shared.control.post(.stop) }
 }

@@ -91,7 +91,7 @@ final class GatewayLoop {
             reply(obstacle)
         case .paused(let number): if pause.noteWorker(pausedIn: number) { lifecycle.clientsPaused(actions: &actions) }
         case .log(let event): observer.log(event)
-        case .reload(let asker): shared.reload(for: asker, by: observer.reload)
+        case .reload(let requester): shared.reload(for: requester, by: observer.reload)
         case .settings(let settings):
             Node.raiseDescriptorLimit(for: settings, observer.log)
             stopDelayMilliseconds = settings.control.stopDelayMilliseconds

@@ -207,9 +207,9 @@ package final class Node: Restartable {
                 var isStopRequested = false
                 let signals = try SignalWatcher(on: loop) { signal in
                     switch signal {
-                    case .hangUp: shared.control.post(.reload(asker: nil))
+                    case .hangUp: shared.control.post(.reload(requester: nil))
                     case .user1:
-                        shared.control.post(.stopByHandOver)
+                        shared.control.post(.stopByHandoff)
                         guard observer.stopsOnUserSignal() else { return }
                         isStopRequested = true
                         shared.control.post(.stop)
@@ -259,7 +259,7 @@ package final class Node: Restartable {
         let turn = RestartTurn(
             of: shared.configuration.own.name,
             among: snapshot.members.map(\.record),
-            isUnderReplicated: snapshot.short + snapshot.unavailable > 0,
+            isUnderReplicated: snapshot.underReplicated + snapshot.unavailable > 0,
             isForced: false
         )
         return RestartFacts(
@@ -288,8 +288,8 @@ package final class Node: Restartable {
     }
 
     /// Stops as after SIGUSR1 and SIGTERM.
-    package func stopByHandOver() {
-        if post(.stopByHandOver) { _ = post(.stop) }
+    package func stopByHandoff() {
+        if post(.stopByHandoff) { _ = post(.stop) }
     }
 
     /// Posts to the control loop unless it has ended; returns whether it was posted.

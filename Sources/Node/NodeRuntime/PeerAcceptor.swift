@@ -100,7 +100,7 @@ final class PeerAcceptor {
         if caller.lane == .exchange { return }
         if caller.lane == .gossip {
             release(greeting)
-            owner.acceptGossip(greeting.descriptor, bytes: rest, seal: seal.map { SealedConnection($0.handOver()) })
+            owner.acceptGossip(greeting.descriptor, bytes: rest, seal: seal.map { SealedConnection($0.handOff()) })
             return
         }
         let peer = owner.admit(caller)
@@ -111,12 +111,12 @@ final class PeerAcceptor {
         release(greeting)
         switch caller.lane {
         case .control:
-            owner.acceptLink(greeting.descriptor, peer: peer, hello: caller, bytes: rest, seal: seal?.handOver())
+            owner.acceptLink(greeting.descriptor, peer: peer, hello: caller, bytes: rest, seal: seal?.handOff())
         case .data where caller.worker == Hello.replicationWorker:
-            shared.replication.post(.link(greeting.descriptor, peer, caller, rest, seal?.handOver()))
+            shared.replication.post(.link(greeting.descriptor, peer, caller, rest, seal?.handOff()))
         case .data:
             let worker = shared.workers[Int(caller.worker) % shared.workers.count]
-            worker.post(.link(greeting.descriptor, peer, caller, rest, seal?.handOver()))
+            worker.post(.link(greeting.descriptor, peer, caller, rest, seal?.handOff()))
         case .exchange, .gossip, .gateway: break
         }
     }
@@ -134,7 +134,7 @@ final class PeerAcceptor {
             hello: caller,
             key: key,
             bytes: rest,
-            seal: seal?.handOver()
+            seal: seal?.handOff()
         )
         shared.workers[caller.gatewayWorker(of: shared.workers.count)].post(.gateway(arriving))
     }

@@ -11,7 +11,7 @@ package protocol Restartable: AnyObject, Sendable {
     /// After it has ended for a restart: waits for the workers, and returns the client connections. Call it once.
     func keptConnections() -> [KeptConnection]
     /// Stops in order, without a drain.
-    func stopByHandOver()
+    func stopByHandoff()
 }
 
 /// What a hot restart has to know about the running process.

@@ -92,10 +92,10 @@ final class RuntimeStatistics: StatisticsSource {
             ("node_name", shared.configuration.name),
             ("replicas", "\(shared.replicas.load(ordering: .relaxed))"),
             ("serving_lease", until > SystemClock.monotonic() ? "1" : "0"),
-            ("slices_handed_over", "\(census.handedOver)"),
+            ("slices_handed_over", "\(census.handedOff)"),
             ("slices_begun", "\(census.begun)"),
             ("slices_emptied", "\(census.emptied)"),
-            ("slices_learned", "\(census.learned)"),
+            ("slices_learned", "\(census.resynced)"),
             ("slices_lost", "\(census.lost)"),
             ("writes_lost", "\(census.lostWrites)"),
             // Aliases: the names of an earlier release.

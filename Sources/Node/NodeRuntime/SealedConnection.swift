@@ -39,7 +39,7 @@ final class SealedConnection {
         fileprivate var output: [UInt8]
     }
 
-    func handOver() -> Handed { Handed(sealer: sealer, input: input.array(), output: output.array()) }
+    func handOff() -> Handed { Handed(sealer: sealer, input: input.array(), output: output.array()) }
 
     /// The cluster key that the other side has shown to have last; nil before the handshake is done.
     var keyID: ClusterKeyID? { sealer.keyID }

@@ -151,15 +151,17 @@ package final class SharedState: Sendable {
 
     /// Has the settings read again, on another thread: disks may be slow.
     ///
-    /// - Parameter asker: the client's request that waits for it.
-    func reload(for asker: UInt64?, by read: (@escaping @Sendable (LiveSettings?) -> Void) -> Void) {
+    /// - Parameter requester: the client's request that waits for it.
+    func reload(for requester: UInt64?, by read: (@escaping @Sendable (LiveSettings?) -> Void) -> Void) {
         read { [self] settings in
             if let settings {
                 // Before anybody is told that they were read.
                 adopt(settings)
                 control.post(.settings(settings))
             }
-            if let asker { workers[Int(asker >> 48)].post(.refreshed(asker, isDone: settings?.certificates != nil)) }
+            if let requester {
+                workers[Int(requester >> 48)].post(.refreshed(requester, isDone: settings?.certificates != nil))
+            }
         }
     }
 

@@ -549,7 +549,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     private func run(_ errands: [Errand]) {
         for errand in errands {
             switch errand {
-            case .refreshCertificates(let id): shared.control.post(.reload(asker: id))
+            case .refreshCertificates(let id): shared.control.post(.reload(requester: id))
             case .logIn(var attempt):
                 attempt.address = plane.pointee.session(of: attempt.id).flatMap { ClientConnection.of($0) }
                     .flatMap { try? Socket.peerEndpoint(of: $0.descriptor).address }

@@ -100,13 +100,13 @@ package final class HotRestart: Sendable {
     /// Restarts an interim process into the unit's next main process. The preflight of the first restart covers this one.
     package func complete(_ interim: InterimProcess, _ process: any Restartable, flags: String?) async {
         let isReady = { await process.restartFacts()?.isReady ?? true }
-        guard await interim.waitForSuccessor(isReady: isReady, stop: { process.stopByHandOver() }) else { return }
+        guard await interim.waitForSuccessor(isReady: isReady, stop: { process.stopByHandoff() }) else { return }
         do throws(CommandError) {
             let reply = Preflight.Reply(keepsStore: memory?.arena != nil, flags: flags)
             try await begin(process, reply, mayLoseItems: true, isBySystemd: true)
         } catch {
             logger.error("restart refused", metadata: ["reason": "\(error)"])
-            process.stopByHandOver()
+            process.stopByHandoff()
         }
     }
 

@@ -60,7 +60,7 @@ package final class OwnRestarts: Sendable {
     package func startBySignal(isBySystemd: Bool) {
         let request = RestartRequest(node: nil, isForced: isBySystemd, caller: isBySystemd ? "systemd" : "SIGUSR2")
         let task = begin(request, isBySystemd: isBySystemd)
-        if isBySystemd, task.state == .failed { process.stopByHandOver() }
+        if isBySystemd, task.state == .failed { process.stopByHandoff() }
     }
 
     /// Ends the tasks that the previous process has left running, once this one has completed its start.
@@ -100,7 +100,7 @@ package final class OwnRestarts: Sendable {
             } catch {
                 logger.error("restart refused", metadata: ["reason": "\(error)"])
                 end(id, failure: error.description)
-                if isBySystemd { process.stopByHandOver() }
+                if isBySystemd { process.stopByHandoff() }
             }
         }
         return task

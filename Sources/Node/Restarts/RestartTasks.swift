@@ -111,7 +111,7 @@ package final class RestartTasks: Sendable {
         while true {
             guard let snapshot = await node.snapshot() else { return "has stopped" }
             let member = snapshot.members.first(where: \.isOwn)
-            let hasItsSlices = member.map { Int($0.report.primaries) >= $0.wantedPrimaries } ?? false
+            let hasItsSlices = member.map { Int($0.report.primaries) >= $0.desiredPrimaries } ?? false
             // Slices of a member that is down stay under-replicated, whatever this node does.
             let isWhole = snapshot.members.allSatisfy(\.record.isLiving)
             if snapshot.isReady, hasItsSlices, !isWhole || snapshot.settled >= Slice.count { return nil }
@@ -199,7 +199,7 @@ package final class RestartTasks: Sendable {
         return RestartTurn(
             of: member,
             among: snapshot.members.map(\.record),
-            isUnderReplicated: snapshot.short + snapshot.unavailable > 0,
+            isUnderReplicated: snapshot.underReplicated + snapshot.unavailable > 0,
             isForced: isForced
         )
     }

@@ -134,7 +134,7 @@ package final class RunningSettings: Sendable {
         live.users = access.users
         live.certificates = access.certificates
         (live.gatewayKeys, live.gatewayKey) = (access.gatewayKeys, access.gatewayKey)
-        live.control.fillDelayMilliseconds = UInt64(settings.fillDelaySeconds) * 1000
+        live.control.rereplicationDelayMilliseconds = UInt64(settings.rereplicationDelaySeconds) * 1000
         live.control.finalizeDelayMilliseconds = UInt64(settings.finalizeDelaySeconds) * 1000
         live.control.rebalanceBytesPerSecond = settings.rebalanceBytesPerSecond
         live.control.stopDelayMilliseconds = UInt64(settings.stopDelaySeconds) * 1000
@@ -146,7 +146,7 @@ package final class RunningSettings: Sendable {
         // Earlier releases compare this text as a whole, so its words cannot change.
         var compared = [
             "version=\(Release.version)", "replicas=\(settings.replicas)", "partition=\(settings.partition.rawValue)",
-            "gossip=\(settings.gossip.rawValue)", "fill-delay=\(settings.fillDelaySeconds)s",
+            "gossip=\(settings.gossip.rawValue)", "fill-delay=\(settings.rereplicationDelaySeconds)s",
             // As it was given: a witness needs less.
             "max-item-size=\(resolved.settings.itemBytesMax)",
         ]

@@ -79,7 +79,7 @@ extension RuntimeConfiguration {
             verbosity: settings.logLevel == .debug || settings.logLevel == .trace ? 1 : 0,
             onStop: {
                 switch settings.onStop {
-                case .handOver: .handOver
+                case .handOff: .handOff
                 case .drain: .drain
                 case .none: .none
                 }

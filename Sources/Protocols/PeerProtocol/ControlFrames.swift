@@ -167,10 +167,10 @@ package struct NodeReport: Hashable, Sendable {
     /// Slices that it is the primary of, and slices of which it has an in-sync replica, those included.
     package var primaries: UInt32 = 0
     package var storedSlices: UInt32 = 0
-    /// Of the slices that it is the primary of: as the ring wants them, on their way there, short of replicas.
+    /// Of the slices that it is the primary of: as the ring wants them, on their way there, under-replicated.
     package var settled: UInt32 = 0
     package var moving: UInt32 = 0
-    package var short: UInt32 = 0
+    package var underReplicated: UInt32 = 0
     package var items: UInt64 = 0
     package var bytes: UInt64 = 0
     /// A drain: slices that it was engaged in at the start, and is still; bytes that have moved. 0 in all: none.
@@ -204,7 +204,7 @@ package struct NodeReport: Hashable, Sendable {
     package init() {}
 
     func appendFields(to buffer: inout ByteBuffer) {
-        for count in [primaries, storedSlices, settled, moving, short, drainTotal, drainLeft] {
+        for count in [primaries, storedSlices, settled, moving, underReplicated, drainTotal, drainLeft] {
             buffer.appendInteger(count)
         }
         for count in [items, bytes, sentBytes] { buffer.appendInteger(count) }
@@ -230,7 +230,7 @@ package struct NodeReport: Hashable, Sendable {
         storedSlices = try fields.integer()
         settled = try fields.integer()
         moving = try fields.integer()
-        short = try fields.integer()
+        underReplicated = try fields.integer()
         drainTotal = try fields.integer()
         drainLeft = try fields.integer()
         items = try fields.integer()
@@ -405,7 +405,7 @@ extension ControlMessage {
             let id = try fields.integer(UInt64.self)
             let status = try fields.integer(UInt16.self)
             self = .answer(id: id, PeerAnswer(status: status, body: Array(try reader.rest())))
-        case .hello, .request, .response, .entry, .acknowledgement, .offer, .learn, .refusal, .end, .exchange,
+        case .hello, .request, .response, .entry, .acknowledgement, .offer, .resyncRequest, .refusal, .end, .exchange,
             .exchangeReply, .accesses, .pull, .evictions, .gossip, .topologyRequest, .topology:
             return nil
         }

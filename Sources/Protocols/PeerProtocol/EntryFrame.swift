@@ -75,7 +75,7 @@ public struct WireItem {
 /// is asked for again must know.
 public struct CarriedOut: Hashable, Sendable {
     /// See `RequestFrame`; not 0.
-    public var ticket: UInt64
+    public var requestID: UInt64
     /// As in `ReplyHead`.
     public var number: UInt64
     public var unique: UInt64
@@ -83,8 +83,8 @@ public struct CarriedOut: Hashable, Sendable {
     public var status: ReplyStatus
 
     @inlinable
-    public init(ticket: UInt64, _ head: ReplyHead) {
-        self.ticket = ticket
+    public init(requestID: UInt64, _ head: ReplyHead) {
+        self.requestID = requestID
         status = head.status
         number = head.number
         unique = head.unique
@@ -92,17 +92,17 @@ public struct CarriedOut: Hashable, Sendable {
 
     @inlinable
     public func append(to buffer: inout ByteBuffer) {
-        buffer.appendInteger(ticket)
+        buffer.appendInteger(requestID)
         buffer.append(status.rawValue)
         buffer.appendInteger(number)
         buffer.appendInteger(unique)
     }
 
-    /// Nil where only the ticket stands there, and is 0.
+    /// Nil where only the request id stands there, and is 0.
     @inlinable
     public init?(_ reader: inout ByteReader) throws(MalformedBytes) {
-        ticket = try reader.integer()
-        if ticket == 0 { return nil }
+        requestID = try reader.integer()
+        if requestID == 0 { return nil }
         guard let status = ReplyStatus(rawValue: try reader.integer()) else { throw MalformedBytes() }
         self.status = status
         number = try reader.integer()
@@ -111,7 +111,7 @@ public struct CarriedOut: Hashable, Sendable {
 }
 
 /// Who waits for a write that a replica may answer in the primary's place.
-package struct Asker: Hashable, Sendable {
+package struct Requester: Hashable, Sendable {
     /// Where the cluster log's table has the node that asked.
     package var slot: NodeSlot
     /// Tells its life from others that have had that place.
@@ -171,9 +171,9 @@ package struct EntryFrame {
         case snapshot = 5
         /// The end of the content: what the replica holds beyond it is dropped.
         case snapshotEnd = 6
-        /// The last entry of the stream: its sender has let go of the slice to the replica, in an epoch. From cluster
+        /// The last entry of the stream: its sender has released the slice to the replica, in an epoch. From cluster
         /// version 3 on it ends with the slice's recent writes.
-        case handOver = 8
+        case handOff = 8
         /// The log has dropped the replica, with an entry.
         case dismiss = 9
         /// A write that left an item its value: the version before it, then the item without value.
@@ -194,7 +194,7 @@ package struct EntryFrame {
     /// Of a write that another node had asked for.
     package var request: CarriedOut?
     /// Whom the replica answers as soon as it has the write.
-    package var asker: Asker?
+    package var requester: Requester?
     package var kind: Kind
     /// The primary is adding a replica, which may lack this entry when the log adds it. From cluster version 2 on.
     package var isTentative: Bool
@@ -210,7 +210,7 @@ package struct EntryFrame {
         sequence: UInt64,
         mark: SliceMark,
         request: CarriedOut? = nil,
-        asker: Asker? = nil,
+        requester: Requester? = nil,
         kind: Kind,
         isTentative: Bool = false,
         in buffer: inout ByteBuffer
@@ -221,7 +221,7 @@ package struct EntryFrame {
         buffer.appendInteger(sequence)
         buffer.append(mark)
         if let request { request.append(to: &buffer) } else { buffer.appendInteger(UInt64(0)) }
-        if let asker { asker.append(to: &buffer) } else { buffer.append(0) }
+        if let requester { requester.append(to: &buffer) } else { buffer.append(0) }
         // Last, where `replaceKind` looks for it.
         buffer.append(isTentative ? kind.rawValue | tentativeBit : kind.rawValue)
         Frame.endFields(start, in: &buffer)
@@ -244,7 +244,7 @@ package struct EntryFrame {
         sequence = try fields.integer()
         mark = try fields.mark()
         request = try CarriedOut(&fields)
-        asker = try Asker(&fields)
+        requester = try Requester(&fields)
         let code = try fields.integer(UInt8.self)
         guard let kind = Kind(rawValue: code & ~Self.tentativeBit) else { throw MalformedBytes() }
         self.kind = kind

@@ -35,7 +35,7 @@ public enum Frame {
         case entry = 4
         case acknowledgement = 5
         case offer = 6
-        case learn = 7
+        case resyncRequest = 7
         case refusal = 8
         case report = 9
         case log = 10

@@ -39,7 +39,7 @@ public struct RequestFrame {
     /// The epoch of the slice that the coordinator knows.
     public var epoch: UInt32
     /// Names a request that primaries must know again, in all nodes and however often it is asked for; 0: none needs to.
-    public var ticket: UInt64 = 0
+    public var requestID: UInt64 = 0
     /// Where it may have been carried out already, how long ago it was asked for the first time, in milliseconds; else 0.
     public var ageMilliseconds: UInt32 = 0
     /// Identifies the client's connection, whose own writes do not count as changes of a key; 0: unknown.
@@ -134,7 +134,7 @@ public struct RequestFrame {
         buffer.appendInteger(id)
         buffer.append(answerableTo)
         buffer.appendInteger(epoch)
-        buffer.appendInteger(ticket)
+        buffer.appendInteger(requestID)
         buffer.appendInteger(ageMilliseconds)
         buffer.append(verb.rawValue)
         buffer.appendInteger(flags)
@@ -170,7 +170,7 @@ public struct RequestFrame {
         id = try fields.integer()
         answerableTo = try fields.integer()
         epoch = try fields.integer()
-        ticket = try fields.integer()
+        requestID = try fields.integer()
         ageMilliseconds = try fields.integer()
         guard let verb = Verb(rawValue: try fields.integer()) else { throw MalformedBytes() }
         self.verb = verb
@@ -205,7 +205,7 @@ public struct RequestFrame {
     /// The key in an encoded frame of this node's own making.
     @inlinable
     public static func key(inFrame frame: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
-        // Its length stands behind id, who may be answered, epoch, ticket, age, verb, flags, exptime, unique and delta.
+        // Its length stands behind id, who may be answered, epoch, request id, age, verb, flags, exptime, unique and delta.
         let length = Int(frame[Frame.fieldsOffset + 8 + 1 + 4 + 8 + 4 + 1 + 4 + 8 + 8 + 8])
         let start = Frame.fieldsOffset + Int(frame[Frame.headerBytes])
         return UnsafeRawBufferPointer(rebasing: frame[start..<(start + length)])
@@ -223,7 +223,7 @@ public struct RequestFrame {
     @inlinable public static var idOffset: Int { Frame.fieldsOffset }
     @inlinable public static var answerableOffset: Int { Frame.fieldsOffset + 8 }
     @inlinable public static var epochOffset: Int { Frame.fieldsOffset + 9 }
-    @inlinable public static var ticketOffset: Int { Frame.fieldsOffset + 13 }
+    @inlinable public static var requestIDOffset: Int { Frame.fieldsOffset + 13 }
     @inlinable public static var ageOffset: Int { Frame.fieldsOffset + 21 }
     @inlinable public static var allowanceOffset: Int { Frame.fieldsOffset + 46 }
     @inlinable static var optionsOffset: Int { Frame.fieldsOffset + 55 }

@@ -15,10 +15,10 @@ package struct InventoryEntry: Hashable, Sendable {
 /// What two nodes say to each other about a slice beside its entries, on any connection.
 package enum SliceMessage: Hashable, Sendable {
     /// Who serves the slice, or is about to, offers its writes from a mark on. Who has the same acknowledges that; who has
-    /// not says what it has. With a `size` it replies with `pull`, otherwise with `learn`.
+    /// not says what it has. With a `size` it replies with `pull`, otherwise with `resyncRequest`.
     case offer(slice: Int, epoch: UInt32, stream: UInt64, mark: SliceMark, size: SliceSize? = nil)
-    /// The offer is taken, and the content is wanted first; `inventory` is what the learner has of the slice.
-    case learn(slice: Int, stream: UInt64, inventory: [InventoryEntry])
+    /// The offer is taken, and the content is wanted first; `inventory` is what the resyncing replica has of the slice.
+    case resyncRequest(slice: Int, stream: UInt64, inventory: [InventoryEntry])
     /// The offer is taken, and the replica asks for the content part by part.
     case pull(slice: Int, stream: UInt64, PullRequest)
     /// The sender takes nothing from that stream of the receiver's.
@@ -28,7 +28,7 @@ package enum SliceMessage: Hashable, Sendable {
 
     package var slice: Int {
         switch self {
-        case .offer(let slice, _, _, _, _), .learn(let slice, _, _), .pull(let slice, _, _): slice
+        case .offer(let slice, _, _, _, _), .resyncRequest(let slice, _, _), .pull(let slice, _, _): slice
         case .refusal(let slice, _), .end(let slice, _): slice
         }
     }
@@ -36,7 +36,7 @@ package enum SliceMessage: Hashable, Sendable {
     private var kind: Frame.Kind {
         switch self {
         case .offer: .offer
-        case .learn: .learn
+        case .resyncRequest: .resyncRequest
         case .pull: .pull
         case .refusal: .refusal
         case .end: .end
@@ -59,17 +59,20 @@ package enum SliceMessage: Hashable, Sendable {
         case .pull(_, let stream, let request):
             buffer.appendInteger(stream)
             request.appendFields(to: &buffer)
-        case .learn(_, let stream, _), .refusal(_, let stream), .end(_, let stream): buffer.appendInteger(stream)
+        case .resyncRequest(_, let stream, _), .refusal(_, let stream), .end(_, let stream):
+            buffer.appendInteger(stream)
         }
         Frame.endFields(start, in: &buffer)
-        if case .learn(_, _, let inventory) = self { buffer.append(inventory: inventory[...]) }
+        if case .resyncRequest(_, _, let inventory) = self { buffer.append(inventory: inventory[...]) }
         if case .pull(_, _, let request) = self { buffer.append(inventory: request.inventory[...]) }
         Frame.end(start, in: &buffer)
     }
 
     /// Reads the body of a frame about a slice; nil for a frame of another family.
     package init?(_ kind: Frame.Kind, _ body: UnsafeRawBufferPointer) throws(MalformedBytes) {
-        guard kind == .offer || kind == .learn || kind == .pull || kind == .refusal || kind == .end else { return nil }
+        guard kind == .offer || kind == .resyncRequest || kind == .pull || kind == .refusal || kind == .end else {
+            return nil
+        }
         var reader = ByteReader(body)
         var fields = try reader.fields()
         let slice = try fields.slice()
@@ -96,7 +99,7 @@ package enum SliceMessage: Hashable, Sendable {
             if kind == .pull {
                 self = .pull(slice: slice, stream: stream, try PullRequest(fields: &fields, inventory: inventory))
             } else {
-                self = .learn(slice: slice, stream: stream, inventory: inventory)
+                self = .resyncRequest(slice: slice, stream: stream, inventory: inventory)
             }
         }
         guard reader.remaining == 0 else { throw MalformedBytes() }

@@ -12,7 +12,7 @@ package import Membership
 // that is derived from the cluster key and both sides' start bits, with a counter for a nonce. So it opens at one node,
 // in one run of it, and once: a replay window per sender's start sees to the last. A node that does not know the start
 // bits at an address asks for them with a *hello*, sealed under a key of its own start bits alone; nothing is learned
-// from a hello, since it may be old. The answer is sealed for the asker, and so proves that it is fresh. The first
+// from a hello, since it may be old. The answer is sealed for the requester, and so proves that it is fresh. The first
 // packet that opens under the pair's key proves the other direction.
 //
 // Since a session knows who is at both ends, the part of a datagram that says so (48 bytes) need not travel: with all
@@ -378,7 +378,7 @@ package struct GossipSealer: Sendable {
         return GossipDatagram.withHeader(GossipDatagram.Header(origin: session.peer, target: target), body)
     }
 
-    /// Tells whoever asks this node's start bits, sealed for that asker.
+    /// Tells whoever asks this node's start bits, sealed for that requester.
     private mutating func answerHello(
         _ header: Header,
         _ keyID: ClusterKeyID,

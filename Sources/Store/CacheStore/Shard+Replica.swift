@@ -1,6 +1,6 @@
 public import ClusterCore
 
-// What a replica (successor, learner) does: it takes results, unconditionally and in the order of the stream.
+// What a replica (in sync or resyncing) does: it takes results, unconditionally and in the order of the stream.
 extension Shard {
     /// Stores an item, or leaves a tombstone, as the primary has it, whatever was there before. The bytes of `item` must
     /// not lie in this shard.

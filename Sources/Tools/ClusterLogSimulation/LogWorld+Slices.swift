@@ -36,7 +36,7 @@ extension LogWorld {
 
     private func situation(_ slice: Int, at node: LogNode) -> SliceKeeper.Situation? {
         guard let applied = node.log?.appliedIndex else { return nil }
-        let owners = node.log?.wish.owners(of: slice) ?? []
+        let owners = node.log?.desired.owners(of: slice) ?? []
         let since = node.slices[slice].waitingSince
         return SliceKeeper.Situation(
             owners: SlotList(owners.compactMap { node.log?.table.slot(of: $0) }),
@@ -67,9 +67,9 @@ extension LogWorld {
             if let branch = node.log?.table.branches.all.last, view.row.revision > branch.sharedIndex + 1 {
                 node.slices[slice].writtenAt = max(node.slices[slice].writtenAt, view.row.revision)
             }
-        case .release(let heir, let epoch):
+        case .release(let nextPrimary, let epoch):
             tell("n\(node.index) lets go of \(slice) for epoch \(epoch)")
-            say(.yours(epoch: epoch, writtenAt: node.slices[slice].writtenAt), slice, from: node, toSlot: heir)
+            say(.yours(epoch: epoch, writtenAt: node.slices[slice].writtenAt), slice, from: node, toSlot: nextPrimary)
         }
     }
 
@@ -209,16 +209,16 @@ extension LogWorld {
         }
     }
 
-    /// What is not as the ring wishes; nil where all is.
+    /// What is not in the desired placement; nil where all is.
     func unrest() -> String? {
         for slice in 0..<sliceCount {
             guard let primary = nodes.first(where: { $0.slices[slice].keeper.servingEpoch > 0 && hasLease($0) }) else {
                 return "nobody serves slice \(slice)"
             }
             guard let row = primary.log?.table[slice] else { return "n\(primary.index) is down" }
-            let wanted = primary.log?.wish.owners(of: slice) ?? []
-            let slots = wanted.compactMap { primary.log?.table.slot(of: $0) }
-            if slots.count < wanted.count || row.inSync != SlotSet(slots) || row.previous != nil {
+            let desired = primary.log?.desired.owners(of: slice) ?? []
+            let slots = desired.compactMap { primary.log?.table.slot(of: $0) }
+            if slots.count < desired.count || row.inSync != SlotSet(slots) || row.previous != nil {
                 let previous = row.previous.map { ", and was not let go by \($0)" } ?? ""
                 return "slice \(slice) has copies \(row.inSync.slots), not \(slots)\(previous)"
             }

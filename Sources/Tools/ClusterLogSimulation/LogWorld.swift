@@ -8,7 +8,7 @@ package import SliceTable
 /// late, nodes crash, pause and are cut off, lives end though they are well. A seed is one course of events.
 ///
 /// What must hold: no two nodes serve a slice, no client sees an older write than one that any client has seen, and after
-/// the faults everybody serves what the ring wishes.
+/// the faults everybody serves what the ring assigns.
 package final class LogWorld {
     private enum Event {
         case message(ClusterLogMessage, from: Life, to: Int, run: Int)
@@ -80,7 +80,7 @@ package final class LogWorld {
         configuration.snapshotBytes = Int.random(in: 200...5000, using: &random)
         configuration.raft.messageBytesMax = 2000
         configuration.sliceCount = sliceCount
-        configuration.giftsMax = sliceCount
+        configuration.assignmentsMax = sliceCount
         configuration.rules = rules
         configuration.branchMilliseconds = branches ? 3000 : nil
         configuration.raft.retainedEntriesMax = Int.random(in: 0...20, using: &random)
@@ -157,7 +157,7 @@ package final class LogWorld {
         if harm == nil { now = end }
     }
 
-    /// Runs until all is as the ring wishes.
+    /// Runs until all is in the desired placement.
     ///
     /// - Returns: what went wrong, or still is not so; nil where all is well.
     package func settle(milliseconds: UInt64) -> String? {
@@ -444,12 +444,12 @@ package final class LogWorld {
             guard hasSplits else { return crash(index, milliseconds: UInt64.random(in: 10...9000, using: &random)) }
             split(UInt16.random(in: 0..<(1 << UInt16(nodes.count)), using: &random))
         case 7: split(0)
-        case 8: act(nodes[index]) { log, now, effects in log.handOverLead(now: now, effects: &effects) }
+        case 8: act(nodes[index]) { log, now, effects in log.handOffLead(now: now, effects: &effects) }
         default:
             // A life that is well, and is ended all the same.
             let other = nodes[Int.random(in: nodes.indices, using: &random)].life
             act(nodes[index]) { log, now, effects in
-                log.propose([.end(other, isOver: false, heirs: [])], now: now, effects: &effects)
+                log.propose([.end(other, isOver: false, reassignments: [])], now: now, effects: &effects)
             }
         }
     }
@@ -482,9 +482,9 @@ package final class LogWorld {
         for slice in 0..<sliceCount {
             for offset in 0..<width { places.append(UInt16((slice + offset) % owners.count)) }
         }
-        let wish = SliceWish(owners: owners.map(\.life), width: width, places: places)
-        if node.log?.members != members || node.log?.wish != wish {
-            node.log?.update(members: members, wish: wish, now: now)
+        let desired = DesiredOwners(owners: owners.map(\.life), width: width, places: places)
+        if node.log?.members != members || node.log?.desired != desired {
+            node.log?.update(members: members, desired: desired, now: now)
         }
     }
 }

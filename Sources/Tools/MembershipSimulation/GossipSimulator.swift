@@ -445,7 +445,7 @@ package struct GossipSimulator {
         }
         let before = nodes[index].hash
         // Pings and acknowledgements, most of all, carry nothing to look for; who seeks a cluster keeps nothing yet.
-        let mayTeach =
+        let mayHaveNews =
             isLookingAtDeliveries && bytes.count >= Self.bytesWithRecordMin
             && nodes[index].membership?.phase == .joined
         call(index) { membership, now, effects in
@@ -460,8 +460,8 @@ package struct GossipSimulator {
                 )
             }
         }
-        if isLookingAtDeliveries, mayTeach || nodes[index].hash != before {
-            look(at: bytes, receivedBy: index, whoseHashWas: before, mayTeach: mayTeach)
+        if isLookingAtDeliveries, mayHaveNews || nodes[index].hash != before {
+            look(at: bytes, receivedBy: index, whoseHashWas: before, mayHaveNews: mayHaveNews)
         }
     }
 
@@ -482,7 +482,7 @@ package struct GossipSimulator {
         at bytes: [UInt8],
         receivedBy index: Int,
         whoseHashWas before: UInt64,
-        mayTeach: Bool
+        mayHaveNews: Bool
     ) {
         let tag = GossipDatagram.tag(ofCluster: nodes[index].configuration.clusterName)
         guard let datagram = bytes.withUnsafeBytes({ try? GossipDatagram(decoding: $0) }), datagram.clusterTag == tag
@@ -492,7 +492,7 @@ package struct GossipSimulator {
             }
             return
         }
-        guard mayTeach, let membership = nodes[index].membership, membership.phase == .joined,
+        guard mayHaveNews, let membership = nodes[index].membership, membership.phase == .joined,
             datagram.target == nil || datagram.target == membership.ownRecord.id
         else { return }
         for case .record(let record, _) in datagram.entries where record.id != membership.ownRecord.id {

@@ -272,7 +272,7 @@ package struct RaftSimulation {
         case 4, 5: split(0)
         case 6: if let leader { crash(leader, forMicroseconds: UInt64.random(in: 100...400_000, using: &random)) }
         case 7: if let leader { split(1 << leader) }
-        case 8: if let leader { handOver(leader) }
+        case 8: if let leader { handOff(leader) }
         case 9, 10, 11: changeVoters()
         case 12: if hasSnapshots { compact(index) }
         default: proposeSomewhere()
@@ -288,8 +288,8 @@ package struct RaftSimulation {
     /// One of the nodes that lead.
     var leader: Int? { nodes.firstIndex { $0.raft?.isLeader == true } }
 
-    mutating func handOver(_ leader: Int) {
-        act(leader) { raft, now, effects in raft.handOver(to: nil, now: now, effects: &effects) }
+    mutating func handOff(_ leader: Int) {
+        act(leader) { raft, now, effects in raft.handOff(to: nil, now: now, effects: &effects) }
     }
 
     private mutating func changeVoters() {

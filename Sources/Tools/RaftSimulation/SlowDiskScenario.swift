@@ -4,7 +4,7 @@ package import Raft
 /// Checks that the log stays safe and live while syncs take up to 2 s on all or some nodes.
 ///
 /// A seed draws the sync times and runs the random faults of `RaftSimulation`. Then only the disks stay slow: the log
-/// must recover, keep its leader under load, and commit again soon after a leader crash, a hand-over or a full restart.
+/// must recover, keep its leader under load, and commit again soon after a leader crash, a handoff or a full restart.
 package struct SlowDiskScenario {
     private enum Disruption: CaseIterable { case leaderCrash, orderlyStop, fullRestart }
 
@@ -44,7 +44,7 @@ package struct SlowDiskScenario {
         wait(2000)
         guard wait(atMost: 3000 + 8 * slowest, until: \.hasConverged) else { return "no leader after the faults" }
 
-        // One hand-over to a faster disk is allowed here, but none after that.
+        // One handoff to a faster disk is allowed here, but none after that.
         proposeSteadily(for: 2000 + 3 * slowest)
         let term = leaderTerm
         proposeSteadily(for: 1000 + 3 * slowest)
@@ -76,7 +76,7 @@ package struct SlowDiskScenario {
         switch Disruption.allCases.randomElement(using: &simulation.random) ?? .leaderCrash {
         case .leaderCrash: simulation.crash(leader, forMicroseconds: pause)
         case .orderlyStop:
-            simulation.handOver(leader)
+            simulation.handOff(leader)
             wait(20)
             simulation.crash(leader, forMicroseconds: pause)
         case .fullRestart: for index in simulation.nodes.indices { simulation.crash(index, forMicroseconds: 100_000) }

@@ -63,7 +63,7 @@ package final class ClientFuzzer {
                 primaries: Array(repeating: own, count: Slice.count),
                 epochs: Array(repeating: 1, count: Slice.count),
                 ownerCount: 1,
-                wanted: Array(repeating: own, count: Slice.count)
+                desired: Array(repeating: own, count: Slice.count)
             )
         )
         shards.serveAlone(&turn)

@@ -23,7 +23,7 @@ enum Event {
         case began(Process, generation: UInt64)
         /// A process that has become a new node starts again.
         case restart(node: Int)
-        case startGateway(SimulatedNode, GatewayHandOver?)
+        case startGateway(SimulatedNode, GatewayHandoff?)
         case clientInput(Client, life: Int)
         case clientTurn(Client)
         case check

@@ -16,7 +16,7 @@ package struct Load: Hashable, Sendable {
     package var memoryBytes = 16 * 1024 * 1024
     /// The most that a shard's tombstones may take in bytes; nil: the usual part of the memory.
     package var tombstoneBytesMax: Int?
-    /// The most bytes of content that a learner is sent at once; with few, writes come in between. If it is set,
+    /// The most bytes of content that a resyncing replica is sent at once; with few, writes come in between. If it is set,
     /// inventories and lists of changed keys are short too.
     package var snapshotBytesMax: Int?
     /// Each worker's memory for buffers in bytes; with little of it, reads are deferred and writes wait. Nil: the default.

@@ -184,7 +184,7 @@ extension World {
             guard monitor.topologies[process.number] != topology.version else { continue }
             let names = Dictionary(uniqueKeysWithValues: topology.peers.map { ($0.number, $0.life.node) })
             // A member whose life is over here is about to be replaced.
-            guard let owners = Self.owners(topology.wanted, names) else { continue }
+            guard let owners = Self.owners(topology.desired, names) else { continue }
             monitor.topologies[process.number] = topology.version
             if let known = monitor.rings[topology.ringHash] {
                 guard known.owners == owners else {
@@ -198,10 +198,10 @@ extension World {
     }
 
     /// A hash of all owners by their ids; nil where one has none.
-    private static func owners(_ wanted: [PeerNumber], _ names: [PeerNumber: NodeID]) -> UInt64? {
+    private static func owners(_ desired: [PeerNumber], _ names: [PeerNumber: NodeID]) -> UInt64? {
         var sum: UInt64 = 0
         var last: (number: PeerNumber, id: NodeID)?
-        for number in wanted {
+        for number in desired {
             if last?.number != number {
                 guard let id = names[number] else { return nil }
                 last = (number, id)
@@ -239,14 +239,14 @@ extension World {
     private func checkDrain(_ process: Process) {
         var lacking = 0
         let others = runningMembers.filter { $0.isAlive && $0 !== process }
-        let wanted = min(monitor.replicas, others.count - 1)
+        let desired = min(monitor.replicas, others.count - 1)
         process.shards.withEach { shard in shard.servedSlices { _, _ in lacking += 1 } }
         process.awaitedSlices = Set(0..<Slice.count)
         for other in others {
             other.shards.withEach { shard in
                 shard.servedSlices { slice, _ in
                     process.awaitedSlices.remove(slice)
-                    if (shard.replicas(of: slice)?.count ?? 0) < wanted { lacking += 1 }
+                    if (shard.replicas(of: slice)?.count ?? 0) < desired { lacking += 1 }
                 }
             }
         }
@@ -306,7 +306,7 @@ extension World {
             if census.settled != census.primaries {
                 return
                     "\(process.node.name): of \(census.primaries) slices \(census.settled) settled, \(census.moving) moving,"
-                    + " \(census.short) short"
+                    + " \(census.underReplicated) short"
             }
             held += census.primaries
         }
@@ -316,12 +316,12 @@ extension World {
 
     /// The removal of a late replica that is proposed but not applied yet. Its slice is about to be under-replicated.
     private func pendingRemoval(at process: Process) -> String? {
-        let wanted = process.control.topology.ownerCount
+        let desired = process.control.topology.ownerCount
         var found: Int?
         process.shards.withEach { shard in
             shard.servedSlices { slice, _ in
                 guard shard.proposal(of: slice)?.kind == .drop, let replicas = shard.replicas(of: slice) else { return }
-                if replicas.count < wanted { found = slice }
+                if replicas.count < desired { found = slice }
             }
         }
         return found.map { "\(process.node.name) is removing a replica that slice \($0) needs" }
@@ -384,7 +384,7 @@ extension World {
             let unsettled = held.indices.first { slice in
                 process.shards.withShard(process.shards.index(of: slice)) { shard in
                     shard.replicas(of: slice).map { $0.count + 1 != topology.ownerCount } ?? false
-                        || (shard.serves(slice) && topology.wantedOwners(of: slice).first != topology.own)
+                        || (shard.serves(slice) && topology.desiredOwners(of: slice).first != topology.own)
                 }
             }
             if let unsettled { describe(unsettled, alive) }

@@ -269,7 +269,7 @@ final class SimulatedNode {
     var savesOnStop = false
     /// What the last process has left for the next one.
     var keptMemory: KeptMemory?
-    var handOver: HandOver?
+    var handoff: Handoff?
     /// How long a sync takes at least.
     var syncMilliseconds: UInt64 = 0
 

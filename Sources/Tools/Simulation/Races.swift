@@ -2,7 +2,7 @@
 // item and answers `W` to its maker, `Z` to everybody else. Whoever serves the key next knows who has won, so that a second
 // one is named only where all replicas are lost.
 
-/// What the askers for one key were told.
+/// What the requesters for one key were told.
 struct Race {
     /// When the first winner asked.
     var wonSince: UInt64?

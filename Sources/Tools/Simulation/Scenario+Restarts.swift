@@ -11,7 +11,7 @@ extension Scenario {
 
     private static func strict(_ steps: [Step]) -> [Step] { [.beginStrict] + steps + [.endStrict] }
 
-    /// Kills a node at ever later moments of its restart, from the hand-over to the resync.
+    /// Kills a node at ever later moments of its restart, from the handoff to the resync.
     private static func killed(_ index: Int) -> [Step] {
         [1, 10, 20, 35, 50, 70, 100, 150, 250].flatMap { (delay: UInt64) -> [Step] in
             [.restart(index), .run(delay), .crash(index), .run(100), .start(index), settled]

@@ -5,7 +5,7 @@ import ClusterCore
 // How gateways end: kills, orderly stops and hot restarts. A supervisor starts each of them again.
 
 /// What a gateway's hot restart passes to the next process.
-struct GatewayHandOver {
+struct GatewayHandoff {
     var nodes: KnownNodes
     var clients: [KeptClient]
 }
@@ -66,21 +66,21 @@ extension World {
             case .resumeClients: setClientsPaused(false, process)
             case .finish: replaceGateway(process, with: nil)
             case .restart:
-                let next = GatewayHandOver(nodes: gateway.follower.knownNodes, clients: takeClients(of: process))
+                let next = GatewayHandoff(nodes: gateway.follower.knownNodes, clients: takeClients(of: process))
                 replaceGateway(process, with: next)
             case .abort: preconditionFailure("\(process.node.name) got a second signal")
             }
         }
     }
 
-    private func replaceGateway(_ process: Process, with handOver: GatewayHandOver?) {
-        log("\(process.node.name) \(handOver == nil ? "has finished" : "is replaced")")
+    private func replaceGateway(_ process: Process, with handoff: GatewayHandoff?) {
+        log("\(process.node.name) \(handoff == nil ? "has finished" : "is replaced")")
         // During a fault, pipelined requests can each wait for their deadline, one after the other.
         if !process.clients.isEmpty, monitor.impaired.isEmpty {
             fail("P9: \(process.node.name) closed \(process.clients.count) busy connections")
         }
         end(process, isOrderly: true)
         let delay = UInt64.random(in: 5...60, using: &random) * 1_000_000
-        schedule(.startGateway(process.node, handOver), after: delay)
+        schedule(.startGateway(process.node, handoff), after: delay)
     }
 }

@@ -35,8 +35,8 @@ extension World {
         for machine in gatewayMachines where machine.process == nil { startGateway(on: machine) }
     }
 
-    func startGateway(on machine: SimulatedNode, after handOver: GatewayHandOver? = nil) {
-        guard machine.process == nil else { return lose(handOver?.clients ?? []) }
+    func startGateway(on machine: SimulatedNode, after handoff: GatewayHandoff? = nil) {
+        guard machine.process == nil else { return lose(handoff?.clients ?? []) }
         let seeds = (gatewaySeeds ?? seeds).map { nodes[$0] }
         machine.directory.id = NodeID(using: &random)
         let (now, zone) = (machine.instant(at: time), options.zones == 0 ? "" : "z\(machine.index % options.zones)")
@@ -45,7 +45,7 @@ extension World {
             name: machine.name,
             zone: zone,
             seeds: seeds.map { HostAndPort(host: $0.host, port: 11_311) },
-            previous: handOver?.nodes ?? KnownNodes(),
+            previous: handoff?.nodes ?? KnownNodes(),
             rules: options.rules.cluster,
             now: now,
             randomSeed: random.next()
@@ -100,7 +100,7 @@ extension World {
         processes.append(process)
         machine.process = process
         log("\(machine.name) starts")
-        adopt(handOver?.clients ?? [], process)
+        adopt(handoff?.clients ?? [], process)
         finishTurn(process, process.threads[0])
     }
 

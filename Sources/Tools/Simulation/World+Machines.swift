@@ -65,7 +65,7 @@ extension World {
         if let timeout = options.load.writeTimeoutMilliseconds { dataPlane.writeMilliseconds = timeout }
         dataPlane.buffers = replication.buffers
         dataPlane.rules = options.rules.replication
-        let (kept, handOver) = (node.keptMemory.take(), node.handOver.take())
+        let (kept, handoff) = (node.keptMemory.take(), node.handoff.take())
         let arena = SimulatedArena(contents: kept?.contents ?? [])
         let shards = ShardTable(
             count: Self.shardsPerNode,
@@ -104,7 +104,7 @@ extension World {
             randomSeed: random.next()
         )
         if let kept { control.inherit(KeptStore(origin: kept.checkpoint.origin, validUntil: .distantFuture)) }
-        if let handOver { control.inherit(handOver.routes) }
+        if let handoff { control.inherit(handoff.routes) }
         let process = Process(
             node: node,
             number: processes.count,
@@ -113,7 +113,7 @@ extension World {
             shards: shards,
             control: control
         )
-        if handOver == nil { process.savedStore = kept }
+        if handoff == nil { process.savedStore = kept }
         for worker in 0..<options.workers {
             process.workers.append(
                 WorkerBox(
@@ -132,7 +132,7 @@ extension World {
         processes.append(process)
         node.process = process
         log("\(node.name) starts in generation \(generation)")
-        adopt(handOver?.clients ?? [], process)
+        adopt(handoff?.clients ?? [], process)
         for thread in process.threads { finishTurn(process, thread) }
         release()
     }
@@ -153,7 +153,7 @@ extension World {
 
     /// The process is gone at once. With the power off, nobody tells its peers.
     package func crash(_ index: Int, isPowerLoss: Bool = false) {
-        if dropHandOver(nodes[index]) {
+        if dropHandoff(nodes[index]) {
             monitor.stopped.remove(index)
             hurt(index)
         }
@@ -296,7 +296,7 @@ extension World {
     /// Resets every connection between two machines.
     package func resetConnections(_ left: Int, _ right: Int) {
         log("connections between \(nodes[left].name) and \(nodes[right].name) are reset")
-        // What each has of the other proves nothing until it has learned again.
+        // What each has of the other proves nothing until it has resynced.
         doubt(left)
         doubt(right)
         for connection in connections {
@@ -357,7 +357,7 @@ extension World {
         return isOn ? release : nil
     }
 
-    /// SIGTERM: hands over what it serves and ends.
+    /// SIGTERM: hands off what it serves and ends.
     package func stop(_ index: Int) {
         guard let process = nodes[index].process, process.isAlive else { return }
         log("\(nodes[index].name) is told to stop")

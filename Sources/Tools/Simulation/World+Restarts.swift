@@ -12,7 +12,7 @@ struct KeptMemory {
 }
 
 /// What a hot restart passes to the next process, apart from the memory.
-struct HandOver {
+struct Handoff {
     var routes: KeptRoutes
     var clients: [KeptClient]
 }
@@ -84,11 +84,11 @@ extension World {
             && process.clients.allSatisfy { $0.session?.isExportable ?? true }
     }
 
-    func handOver(_ routes: KeptRoutes, _ process: Process) {
+    func handOff(_ routes: KeptRoutes, _ process: Process) {
         log("\(process.node.name) is replaced")
-        let next = HandOver(routes: routes, clients: takeClients(of: process))
+        let next = Handoff(routes: routes, clients: takeClients(of: process))
         end(process, isOrderly: true)
-        process.node.handOver = next
+        process.node.handoff = next
         process.node.keptMemory = process.checkpoint
         schedule(.restart(node: process.node.index), after: UInt64.random(in: 5...60, using: &random) * 1_000_000)
     }
@@ -112,8 +112,8 @@ extension World {
     }
 
     /// A kill between two programs. Returns false if the node is not there.
-    func dropHandOver(_ node: SimulatedNode) -> Bool {
-        guard let lost = node.handOver.take() else { return false }
+    func dropHandoff(_ node: SimulatedNode) -> Bool {
+        guard let lost = node.handoff.take() else { return false }
         node.keptMemory = nil
         lose(lost.clients)
         return true

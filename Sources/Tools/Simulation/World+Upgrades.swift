@@ -63,7 +63,7 @@ extension World {
 
     func changeableSettings(of node: SimulatedNode) -> ChangeableSettings {
         var settings = ChangeableSettings()
-        settings.fillDelayMilliseconds = options.fillDelayMilliseconds
+        settings.rereplicationDelayMilliseconds = options.rereplicationDelayMilliseconds
         if let delay = options.finalizeDelayMilliseconds { settings.finalizeDelayMilliseconds = delay }
         settings.replicas = node.replicas
         settings.savesOnStop = node.savesOnStop

@@ -44,7 +44,7 @@ package struct WorldOptions: Sendable {
     /// Clients that ask for keys which nobody has made yet.
     package var racers = 0
     package var skewMilliseconds: Int64 = 5000
-    package var fillDelayMilliseconds: UInt64 = 5000
+    package var rereplicationDelayMilliseconds: UInt64 = 5000
     /// Rules that no node keeps.
     package var rules = NodeRules()
     /// Called with a line for each event that a reader of the run wants to see.
@@ -115,7 +115,7 @@ package final class World {
 
     /// Processes, their connections and their clients know each other, and would keep each other.
     deinit {
-        for node in nodes + gatewayMachines { (node.process, node.handOver) = (nil, nil) }
+        for node in nodes + gatewayMachines { (node.process, node.handoff) = (nil, nil) }
         for process in processes {
             (process.threads, process.gateway) = ([], nil)
             process.clients = []
@@ -236,7 +236,7 @@ package final class World {
                 finishTurn(process, thread)
             }
         case .restart(let index): start(index)
-        case .startGateway(let machine, let handOver): startGateway(on: machine, after: handOver)
+        case .startGateway(let machine, let handoff): startGateway(on: machine, after: handoff)
         case .clientInput(let client, let life):
             guard client.life == life, let process = client.process, isRunning(process, kind) else { return }
             note(5, UInt64(client.index), UInt64(life))
@@ -589,7 +589,7 @@ package final class World {
         case .resumeClients: setClientsPaused(false, process)
         case .checkpointed(let checkpoint):
             process.checkpoint = KeptMemory(checkpoint: checkpoint, contents: process.arena.frozen)
-        case .restart(let routes): handOver(routes, process)
+        case .restart(let routes): handOff(routes, process)
         case .finished:
             if process.node.savesOnStop { process.node.keptMemory = process.checkpoint }
             if process.control.isKeptStoreUnused { process.node.keptMemory = process.savedStore }

@@ -78,7 +78,11 @@ struct PrimaryAndReplica: ~Copyable {
         var table = SliceTable()
         var changed: [Int] = []
         let owners = [primary.life, replica.life]
-        table.apply(.startEmpty([SliceGift(0..<Slice.count, to: owners)], knownIndex: 0), at: 1, changed: &changed)
+        table.apply(
+            .startEmpty([SliceAssignment(0..<Slice.count, to: owners)], knownIndex: 0),
+            at: 1,
+            changed: &changed
+        )
         for (side, other) in [(replica, primary), (primary, replica)] {
             side.shards.withEach {
                 $0.begin(side.life)

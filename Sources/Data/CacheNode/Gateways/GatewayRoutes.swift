@@ -16,7 +16,7 @@ struct GatewayRoutes {
     private var nodes: [TopologyUpdate.Node] = []
     private var primaries = [PeerNumber](repeating: .none, count: Slice.count)
     private var epochs = [UInt32](repeating: 0, count: Slice.count)
-    private var wanted = [PeerNumber](repeating: .none, count: Slice.count)
+    private var desired = [PeerNumber](repeating: .none, count: Slice.count)
     private var ownerCount = 1
     private var clusterVersion = ClusterVersion.first
 
@@ -35,12 +35,12 @@ struct GatewayRoutes {
         (nodes, clusterVersion) = (update.nodes, update.clusterVersion)
         if ownerCount != update.ownerCount {
             ownerCount = update.ownerCount
-            wanted = Array(repeating: .none, count: Slice.count * ownerCount)
+            desired = Array(repeating: .none, count: Slice.count * ownerCount)
         }
         for (index, route) in update.routes.enumerated() {
             (primaries[route.slice], epochs[route.slice]) = (route.primary, route.epoch)
             for place in 0..<ownerCount {
-                wanted[route.slice * ownerCount + place] = update.owners[index * ownerCount + place]
+                desired[route.slice * ownerCount + place] = update.owners[index * ownerCount + place]
             }
         }
     }
@@ -49,7 +49,7 @@ struct GatewayRoutes {
     mutating func publish(isCutOff: Bool) -> Topology {
         var peers = [own]
         var translation: [(theirs: PeerNumber, ours: PeerNumber)] = []
-        for node in nodes where primaries.contains(node.number) || wanted.contains(node.number) {
+        for node in nodes where primaries.contains(node.number) || desired.contains(node.number) {
             let number = numbers[node.life] ?? PeerNumber(lastNumber.value + 1)
             lastNumber = max(lastNumber, number)
             translation.append((node.number, number))
@@ -75,7 +75,7 @@ struct GatewayRoutes {
             primaries: primaries.map(translate),
             epochs: epochs,
             ownerCount: ownerCount,
-            wanted: wanted.map(translate),
+            desired: desired.map(translate),
             clients: clients,
             clusterVersion: clusterVersion,
             replicas: ownerCount - 1,

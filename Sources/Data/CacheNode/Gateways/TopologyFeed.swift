@@ -66,7 +66,7 @@ package struct TopologyFeed: Sendable {
         }
         for slice in changedIn.indices where changedIn[slice] > known {
             update.routes.append(.init(slice: slice, primary: topology.primaries[slice], epoch: topology.epochs[slice]))
-            update.owners += topology.wantedOwners(of: slice)
+            update.owners += topology.desiredOwners(of: slice)
         }
     }
 
@@ -81,8 +81,8 @@ package struct TopologyFeed: Sendable {
         where old.primaries[slice] != topology.primaries[slice] || old.epochs[slice] != topology.epochs[slice] {
             changedIn[slice] = topology.version
         }
-        guard old.wanted != topology.wanted else { return }
-        for place in topology.wanted.indices where old.wanted[place] != topology.wanted[place] {
+        guard old.desired != topology.desired else { return }
+        for place in topology.desired.indices where old.desired[place] != topology.desired[place] {
             changedIn[place / topology.ownerCount] = topology.version
         }
     }

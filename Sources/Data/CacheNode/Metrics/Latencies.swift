@@ -110,7 +110,7 @@ package struct Latencies: Sendable {
 package struct PeerFigures: Sendable {
     /// How long answers waited whose last replica was the member's.
     package var waits = LatencyHistogram()
-    /// Of slices that it learned from this node.
+    /// Of slices that it resynced from this node.
     package var sentBytes: UInt64 = 0
 
     package init() {}

@@ -5,7 +5,7 @@ import SliceTable
 /// take them.
 struct DesiredPlacement {
     /// Who should have the slices by the ring; nil where this node has heard of none.
-    private var wish: (own: PeerNumber, ownerCount: Int, owners: [PeerNumber])?
+    private var desired: (own: PeerNumber, ownerCount: Int, owners: [PeerNumber])?
     /// The node is about to end, and gives away what it has.
     private var isStopping = false
     private let substitutesOwners: Bool
@@ -17,23 +17,23 @@ struct DesiredPlacement {
     /// Takes a new ring.
     ///
     /// - Parameter owners: `ownerCount` nodes for each slice of the cluster, the preferred primary first.
-    mutating func follow(own: PeerNumber, ownerCount: Int, owners: [PeerNumber]) { wish = (own, ownerCount, owners) }
+    mutating func follow(own: PeerNumber, ownerCount: Int, owners: [PeerNumber]) { desired = (own, ownerCount, owners) }
 
     /// Hands off every slice from now on.
     mutating func stop() { isStopping = true }
 
     /// Whether the ring gives each slice more than one node.
-    var wantsReplicas: Bool { (wish?.ownerCount ?? 1) > 1 }
+    var wantsReplicas: Bool { (desired?.ownerCount ?? 1) > 1 }
 
     /// Whether the ring puts the slice on this node; true while there is no ring.
     func isOwner(_ slice: Int) -> Bool {
-        guard let wish else { return true }
-        return (0..<wish.ownerCount).contains { wish.owners[slice * wish.ownerCount + $0] == wish.own }
+        guard let desired else { return true }
+        return (0..<desired.ownerCount).contains { desired.owners[slice * desired.ownerCount + $0] == desired.own }
     }
 
     /// Whether two rings differ in these slices at most by other members that the table does not name.
     func isEquivalent(to other: DesiredPlacement, in slices: Range<Int>, _ peers: PeerDirectory) -> Bool {
-        guard let new = wish, let old = other.wish, new.own == old.own, new.ownerCount == old.ownerCount else {
+        guard let new = desired, let old = other.desired, new.own == old.own, new.ownerCount == old.ownerCount else {
             return false
         }
         func isUnnamed(_ peer: PeerNumber) -> Bool { peer != .none && peer != new.own && peers.slot(of: peer) == nil }
@@ -52,24 +52,24 @@ struct DesiredPlacement {
     /// not know all of them yet.
     func owners(of slice: Int, _ own: NodeSlot, inSync: SlotSet, _ peers: PeerDirectory) -> SlotList {
         // Who ends gives the slice to whoever has it already, if anybody does.
-        if isStopping, let heir = inSync.first(where: { $0 != own && peers[slot: $0].canLearn }) {
-            return SlotList(first: heir, inSync.removing(own))
+        if isStopping, let nextPrimary = inSync.first(where: { $0 != own && peers[slot: $0].canResync }) {
+            return SlotList(first: nextPrimary, inSync.removing(own))
         }
-        guard let wish else { return SlotList(first: own, inSync) }
+        guard let desired else { return SlotList(first: own, inSync) }
         let mayGo = !isOwner(slice)
         var owners = SlotList()
-        for place in (slice * wish.ownerCount)..<((slice + 1) * wish.ownerCount) {
-            let peer = wish.owners[place]
+        for place in (slice * desired.ownerCount)..<((slice + 1) * desired.ownerCount) {
+            let peer = desired.owners[place]
             if peer == .none { continue }
-            if peer == wish.own {
+            if peer == desired.own {
                 owners.append(own)
             } else if let slot = peers.slot(of: peer) {
                 owners.append(slot)
-            } else if !mayGo || peers[peer]?.canLearn == true {
+            } else if !mayGo || peers[peer]?.canResync == true {
                 return SlotList(first: own, inSync)
             }
         }
-        let isTaken = owners.contains { $0 == own ? !isStopping : peers[slot: $0].canLearn }
+        let isTaken = owners.contains { $0 == own ? !isStopping : peers[slot: $0].canResync }
         if !isTaken, mayGo, isStopping, let substitute = substitute(for: slice, peers) {
             return SlotList(first: substitute, SlotSet())
         }
@@ -78,12 +78,12 @@ struct DesiredPlacement {
 
     /// The next live member of the ring, for a slice whose owners are all gone or stopping.
     private func substitute(for slice: Int, _ peers: PeerDirectory) -> NodeSlot? {
-        guard let wish, substitutesOwners else { return nil }
+        guard let desired, substitutesOwners else { return nil }
         // The owners of the following slices are a sample of the ring, so the search is short and spreads the load.
-        let start = (slice + 1) * wish.ownerCount
+        let start = (slice + 1) * desired.ownerCount
         for place in start..<(start + Self.substituteSearchMax) {
-            guard let slot = peers.slot(of: wish.owners[place % wish.owners.count]) else { continue }
-            if peers[slot: slot].canLearn { return slot }
+            guard let slot = peers.slot(of: desired.owners[place % desired.owners.count]) else { continue }
+            if peers[slot: slot].canResync { return slot }
         }
         return nil
     }

@@ -30,7 +30,7 @@ struct OutStream {
         if case .offered = state { false } else { true }
     }
 
-    var isLearning: Bool {
+    var isResyncing: Bool {
         if case .following = state { false } else { true }
     }
 }
@@ -54,7 +54,7 @@ struct OutStreams {
     private var retryAt = Instant(nanoseconds: 0)
 
     /// The number of replicas that are not known to have the content from before their streams.
-    var resyncCount: Int { all.reduce(into: 0) { $0 += $1.isLearning ? 1 : 0 } }
+    var resyncCount: Int { all.reduce(into: 0) { $0 += $1.isResyncing ? 1 : 0 } }
 
     var hasOpenOffer: Bool { all.contains { !$0.isFlowing } }
 
@@ -135,13 +135,13 @@ struct OutStreams {
 
     /// Puts a write into every flowing stream.
     ///
-    /// - Parameter answerer: the slot, plus one, of the replica that replies to `asker`.
+    /// - Parameter answerer: the slot, plus one, of the replica that replies to `requester`.
     @inline(__always)
     mutating func sendWrite(
         _ slice: Int,
         mark: SliceMark,
         request: CarriedOut?,
-        asker: Asker?,
+        requester: Requester?,
         answerer: NodeSlot,
         _ turn: inout Turn,
         _ write: (inout ByteBuffer) -> EntryFrame.Kind
@@ -159,7 +159,7 @@ struct OutStreams {
                     sequence: sequence,
                     mark: mark,
                     request: request,
-                    asker: all[index].replica + 1 == answerer ? asker : nil,
+                    requester: all[index].replica + 1 == answerer ? requester : nil,
                     kind: kind,
                     isTentative: areEntriesTentative,
                     in: &buffer

@@ -20,21 +20,21 @@ struct PeerDirectory: Sendable {
         var isLate = false
 
         /// Whether it can be given slices that it does not have.
-        var canLearn: Bool { isReachable && !isStopping }
+        var canResync: Bool { isReachable && !isStopping }
     }
 
     /// What slices ask of the member in a slot.
     struct Place: Sendable {
         /// Nobody where this node does not know the life in the slot.
         var number = PeerNumber.none
-        /// See `Asker`.
+        /// See `Requester`.
         var tag: UInt32 = 0
         var isReachable = false
         var isStopping = false
         var isLate = false
 
         /// As for `Peer`.
-        var canLearn: Bool { isReachable && !isStopping }
+        var canResync: Bool { isReachable && !isStopping }
     }
 
     private(set) var members: [PeerNumber: Peer] = [:] { didSet { refresh() } }
@@ -132,7 +132,7 @@ struct PeerDirectory: Sendable {
             guard places[Int(slot)].number < number else { continue }
             places[Int(slot)] = Place(
                 number: number,
-                tag: Asker.tag(of: peer.life),
+                tag: Requester.tag(of: peer.life),
                 isReachable: peer.isReachable,
                 isStopping: peer.isStopping,
                 isLate: peer.isLate

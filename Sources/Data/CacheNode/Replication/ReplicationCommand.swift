@@ -101,7 +101,7 @@ package struct ShardSummary: Equatable, Sendable {
 /// What the replication plane, or a shard on any thread, tells the control plane.
 package enum ReplicationSignal: Sendable {
     /// A slice wants something recorded. Signals of different threads may overtake each other.
-    case proposes(SliceTenure.Proposal, slice: Int, logNumber: Int)
+    case proposes(ServingState.Proposal, slice: Int, logNumber: Int)
     /// A reply has waited too long for a replica on that member.
     case late(PeerNumber)
     /// Something waits for the next renewal of the lease.

@@ -76,9 +76,9 @@ struct RequestMemory: Sendable {
         links.append(Link(entry: entry, distance: UInt32(clamping: number - previous)))
     }
 
-    func find(_ ticket: UInt64, slice: Int) -> CarriedOut? {
+    func find(_ requestID: UInt64, slice: Int) -> CarriedOut? {
         var index = newest[slice - firstSlice] - firstNumber
-        while index >= 0, links[index].entry.request.ticket != ticket { index -= Int(links[index].distance) }
+        while index >= 0, links[index].entry.request.requestID != requestID { index -= Int(links[index].distance) }
         return index >= 0 ? links[index].entry.request : nil
     }
 

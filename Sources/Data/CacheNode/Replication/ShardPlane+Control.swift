@@ -77,7 +77,7 @@ extension ShardPlane {
     }
 
     /// What the slice wants recorded.
-    package func proposal(of slice: Int) -> SliceTenure.Proposal? {
+    package func proposal(of slice: Int) -> ServingState.Proposal? {
         states[slice - slices.lowerBound].keeper.proposal
     }
 
@@ -110,7 +110,7 @@ extension ShardPlane {
         package var storedSlices = 0
         package var settled = 0
         package var moving = 0
-        package var short = 0
+        package var underReplicated = 0
         /// Slices for which the log names this node in any way.
         package var engaged = 0
 
@@ -127,8 +127,8 @@ extension ShardPlane {
             if roles.isReplica(local) { census.storedSlices += 1 }
             guard services.epoch(local) > 0 else { continue }
             census.primaries += 1
-            if roles.inSyncCount(local) < desiredOwnerCount { census.short += 1 }
-            let isFirst = topology.wanted[(slices.lowerBound + local) * topology.ownerCount] == topology.own
+            if roles.inSyncCount(local) < desiredOwnerCount { census.underReplicated += 1 }
+            let isFirst = topology.desired[(slices.lowerBound + local) * topology.ownerCount] == topology.own
             if resyncs.isResyncing(local) || !isFirst || !roles.isPrimary(local) {
                 census.moving += 1
             } else if roles.inSyncCount(local) >= desiredOwnerCount {
@@ -144,7 +144,7 @@ extension ShardPlane {
         let row = state.view.row
         return "own \(state.view.own.map { "\($0)" } ?? "-"), serves \(state.keeper.servingEpoch), row \(row.epoch): "
             + "holder \(row.primary.map { "\($0)" } ?? "-"), previous \(row.previous.map { "\($0)" } ?? "-"), "
-            + "copies \(row.inSync.slots)\(state.view.areEarlierOver ? "" : ", earlier ones not over"), streams \(state.streams.all.map { "\($0.replica):\($0.isLearning ? "l" : "f")" }), "
+            + "copies \(row.inSync.slots)\(state.view.areEarlierOver ? "" : ", earlier ones not over"), streams \(state.streams.all.map { "\($0.replica):\($0.isResyncing ? "l" : "f")" }), "
             + "proposal \(state.keeper.proposal.map { "\($0.kind) \($0.replica)" } ?? "-"), "
             + "source \(state.source.map { "\($0.peer.value)\($0.resync == nil ? "" : " l")" } ?? "-"), "
             + "mark \(state.keeper.mark.position), answers \(state.answers.count), due \(schedule[slice - slices.lowerBound].rawValue), "

@@ -110,7 +110,7 @@ extension ShardPlane {
         let (slice, now) = (Slice.index(of: hash), turn.now)
         let local = slice - slices.lowerBound
         guard !turn.isCongested(peer, limit: AccessReports.backlogBytesMax),
-            let stream = states[local].streams.all.firstIndex(where: { $0.peer == peer && !$0.isLearning })
+            let stream = states[local].streams.all.firstIndex(where: { $0.peer == peer && !$0.isResyncing })
         else {
             counters.evictionsDropped += 1
             return

@@ -51,7 +51,7 @@ extension ShardPlane {
     private func refusalByAge(of frame: RequestFrame, hash: UInt64, _ context: Context) -> LateWrite? {
         let (slice, now) = (Slice.index(of: hash), context.steadyMilliseconds)
         let isRetry = frame.ageMilliseconds > 0 && frame.isCarriedOutOnce
-        guard serves(slice), !isRetry || requests.find(frame.ticket, slice: slice) == nil else { return nil }
+        guard serves(slice), !isRetry || requests.find(frame.requestID, slice: slice) == nil else { return nil }
         let delay = frame.sentAt == 0 ? 0 : now - min(now, frame.sentAt)
         if isRetry, configuration.rules.countsDelayOfRetries, wouldRecall(frame, slice, delay: 0, context.now),
             !wouldRecall(frame, slice, delay: delay, context.now)

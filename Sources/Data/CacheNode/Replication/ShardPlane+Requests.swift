@@ -95,20 +95,20 @@ extension ShardPlane {
             }
             change = .removed
         }
-        let isNoted = frame.ticket != 0 && (frame.isCarriedOutOnce || outcome.isWin)
-        let request = isNoted ? CarriedOut(ticket: frame.ticket, outcome.head) : nil
+        let isNoted = frame.requestID != 0 && (frame.isCarriedOutOnce || outcome.isWin)
+        let request = isNoted ? CarriedOut(requestID: frame.requestID, outcome.head) : nil
         if let request { requests.note(RequestMemory.Entry(slice: slice, request: request, at: now.instant)) }
         guard level == .replicated else { return .done(outcome) }
         if case .notFound = outcome, !configuration.rules.replicatesAbsentDeletes {
             return .done(outcome)
         }
-        let asker = peer == .none ? nil : asker(frame, outcome.head, slice, origin, peer)
+        let requester = peer == .none ? nil : requester(frame, outcome.head, slice, origin, peer)
         let isWaited = emit(
             slice,
             hash: hash,
             version: version,
             request: request,
-            asker: asker,
+            requester: requester,
             &turn
         ) { store, buffer in
             // A stored item whose expiry is this very second is gone again already.
@@ -133,7 +133,7 @@ extension ShardPlane {
             Reply(outcome.head, value: outcome.value(for: frame)),
             origin,
             now.instant,
-            answerer: asker == nil ? nil : services.answerer(local) - 1
+            answerer: requester == nil ? nil : services.answerer(local) - 1
         )
         return .pending
     }
@@ -176,26 +176,26 @@ extension ShardPlane {
 
     /// Whom the only replica is to answer in this node's place, as soon as it has the write: that saves a message, and
     /// this node a turn. Nobody where the replica could not say all, or might not reach who asks.
-    private func asker(
+    private func requester(
         _ frame: RequestFrame,
         _ head: ReplyHead,
         _ slice: Int,
         _ origin: Origin,
         _ peer: PeerNumber
-    ) -> Asker? {
-        guard frame.answerableTo > 0, services.answerer(slice - slices.lowerBound) > 0, frame.ticket != 0,
+    ) -> Requester? {
+        guard frame.answerableTo > 0, services.answerer(slice - slices.lowerBound) > 0, frame.requestID != 0,
             head.flags == 0,
             frame.isCarriedOutOnce, head.facts == nil, let slot = peers.slot(of: peer)
         else { return nil }
         let place = peers[slot: slot]
         return place.number == peer
-            ? Asker(slot: slot, tag: place.tag, worker: frame.answerableTo, id: origin.id) : nil
+            ? Requester(slot: slot, tag: place.tag, worker: frame.answerableTo, id: origin.id) : nil
     }
 
     /// The answer to a request that may have been carried out already; nil where it was not.
     private func recall(_ frame: RequestFrame, _ slice: Int, hash: UInt64, _ now: Now) -> Reply? {
         guard configuration.rules.executesOnce else { return nil }
-        let known = requests.find(frame.ticket, slice: slice)
+        let known = requests.find(frame.requestID, slice: slice)
         guard frame.isCarriedOutOnce else { return known.flatMap { recallWin(frame, $0, hash: hash, now) } }
         guard let known else { return wouldRecall(frame, slice, delay: 0, now) ? nil : Reply(ReplyHead(.forgotten)) }
         var head = ReplyHead(known.status, number: known.number, unique: known.unique)

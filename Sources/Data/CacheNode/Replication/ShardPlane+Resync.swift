@@ -75,7 +75,7 @@ extension ShardPlane {
         set(marks, of: slice)
         state.pointee.source?.resync = nil
         state.pointee.keeper.complete(mark)
-        counters.learned += 1
+        counters.resynced += 1
         invalidateCensus()
         refreshService(slice - slices.lowerBound)
     }

@@ -74,11 +74,13 @@ extension ShardPlane {
                 guard let step = state.pointee.keeper.next(view, situation) else { break }
                 carryOut(step, slice, &turn)
             }
-            // A learner may catch up without an event here once its resync is over. One that stops is not to be added.
-            let hasLearner = state.pointee.streams.all.contains { stream in
-                !stream.isLearning && !view.row.inSync.contains(stream.replica) && peers[slot: stream.replica].canLearn
+            // A resyncing replica may catch up without an event here once its resync is over. One that stops is not to
+            // be added.
+            let hasCandidate = state.pointee.streams.all.contains { stream in
+                !stream.isResyncing && !view.row.inSync.contains(stream.replica)
+                    && peers[slot: stream.replica].canResync
             }
-            if hasLearner, state.pointee.keeper.proposal == nil {
+            if hasCandidate, state.pointee.keeper.proposal == nil {
                 waiting = .time
             }
         } else if store.row(slice).pointee.count > 0, view.own != nil, state.pointee.source == nil, !isWanted(slice) {
@@ -185,7 +187,7 @@ extension ShardPlane {
             let mark = state.pointee.keeper.mark
             state.pointee.streams.open(follower.stream, to: follower.replica, peer: peer, at: mark, now: now)
             peers.noteStream(to: peer)
-            // Counts towards the learners at once.
+            // Counts towards the resyncs at once.
             refreshService(slice - slices.lowerBound)
             let row = store.row(slice).pointee
             let size = pullsResyncs ? SliceSize(items: row.count, bytes: row.bytes) : nil
@@ -220,11 +222,11 @@ extension ShardPlane {
             readers.serve(slice, now: turn.now.instant)
             refreshReaders(slice, &turn)
             counters.begun += 1
-        case .release(let heir, let epoch):
+        case .release(let nextPrimary, let epoch):
             if configuration.rules.sendsHintsBeforeHandoff { sendAccessesNow(&turn) }
-            if let stream = state.pointee.streams.flowing(to: heir) {
+            if let stream = state.pointee.streams.flowing(to: nextPrimary) {
                 let marks = marks(of: slice)
-                emit(slice, stream: stream, kind: .handOver, &turn) {
+                emit(slice, stream: stream, kind: .handOff, &turn) {
                     $0.appendInteger(epoch)
                     marks.append(to: &$0)
                     guard passesRecentWrites, configuration.rules.handsOffRecentWrites else { return }
@@ -233,7 +235,7 @@ extension ShardPlane {
             }
             endRecentWrites(slice)
             state.pointee.streams.removeAll()
-            counters.handedOver += 1
+            counters.handedOff += 1
         case .propose(let proposal):
             turn.signals.append(.proposes(proposal, slice: slice, logNumber: applied[slice].logNumber))
         }
@@ -258,11 +260,11 @@ extension ShardPlane {
             } else {
                 take(offer, slice, target: target, &turn)
             }
-        case .learn(_, let stream, let inventory):
+        case .resyncRequest(_, let stream, let inventory):
             guard let index = state.pointee.streams.index(of: stream, to: peer),
                 !state.pointee.streams.all[index].isFlowing
             else {
-                // The offer is over; the other must not learn for ever.
+                // The offer is over; the other must not resync for ever.
                 turn.send(to: target) { SliceMessage.end(slice: slice, stream: stream).append(to: &$0) }
                 return
             }
@@ -332,7 +334,7 @@ extension ShardPlane {
                     countMax: configuration.inventoryMax,
                     now: now
                 )
-                SliceMessage.learn(slice: slice, stream: offer.stream, inventory: inventory).append(to: &buffer)
+                SliceMessage.resyncRequest(slice: slice, stream: offer.stream, inventory: inventory).append(to: &buffer)
             }
         }
         if isEqual { reportMissing(of: slice, to: target, &turn) }

@@ -11,14 +11,14 @@ extension ShardPlane {
     /// Counts a write and puts it into every flowing stream of the slice. Returns whether some replica that counts may
     /// lack it.
     ///
-    /// `hash` is 0 where the write is of no single key; `version` is the number that stands first in the payload. `asker`: whom
-    /// the slice's answerer tells.
+    /// `hash` is 0 where the write is of no single key; `version` is the number that stands first in the payload.
+    /// `requester`: whom the slice's answerer tells.
     mutating func emit(
         _ slice: Int,
         hash: UInt64,
         version: UInt64,
         request: CarriedOut? = nil,
-        asker: Asker? = nil,
+        requester: Requester? = nil,
         _ turn: inout Turn,
         _ write: (borrowing Shard, inout ByteBuffer) -> EntryFrame.Kind
     ) -> Bool {
@@ -28,15 +28,15 @@ extension ShardPlane {
             slice,
             mark: mark,
             request: request,
-            asker: asker,
+            requester: requester,
             answerer: services.answerer(slice - slices.lowerBound),
             &turn
         ) { write(store, &$0) }
         recordChange(hash, at: mark, state)
         state.pointee.keeper.write(
             EntryFrame.digest(hash: hash, version: version),
-            // A replica acknowledges it to the `asker`, or shows it during a failover, before this node hears of that.
-            isAnsweredByReplica: (asker != nil || pullsResyncs) && configuration.rules.countsReplicaReplies
+            // A replica acknowledges it to the `requester`, or shows it during a failover, before this node hears of that.
+            isAnsweredByReplica: (requester != nil || pullsResyncs) && configuration.rules.countsReplicaReplies
         )
         return state.pointee.awaitsReaders
             || state.pointee.acknowledgedPosition < state.pointee.keeper.mark.position
@@ -168,7 +168,7 @@ extension ShardPlane {
         if !isComplete, state.pointee.source?.resync?.progress != nil { return }
         let position = isComplete ? state.pointee.keeper.mark.position : nil
         // Who asked has been told already.
-        turn.send(to: target, isUrgent: entry.asker == nil) {
+        turn.send(to: target, isUrgent: entry.requester == nil) {
             AcknowledgementFrame(slice: slice, stream: entry.stream, sequence: sequence, position: position)
                 .append(to: &$0)
         }
@@ -260,7 +260,7 @@ extension ShardPlane {
         case .snapshotEnd:
             try finishResync(&reader, slice, at: entry.mark, now: turn.now)
             state.pointee.noteApplied(from: 0, isTentative: entry.isTentative)
-        case .handOver:
+        case .handOff:
             let epoch = try reader.epoch()
             let marks = try SliceMarks(&reader)
             guard isComplete else { throw MalformedBytes() }
@@ -281,7 +281,7 @@ extension ShardPlane {
         state.pointee.source?.applied = entry.sequence
         if let request = entry.request {
             requests.note(RequestMemory.Entry(slice: slice, request: request, at: turn.now.instant))
-            if let asker = entry.asker { answer(asker, request, &turn) }
+            if let requester = entry.requester { answer(requester, request, &turn) }
         }
         if let written {
             state.pointee.noteApplied(from: written.version, isTentative: entry.isTentative)
@@ -289,19 +289,19 @@ extension ShardPlane {
             // A key that the stream names is as the primary has it, whatever the base says.
             if written.hash != 0 { state.pointee.source?.resync?.confirm(written.hash) }
         }
-        if case .handOver = entry.kind { settle(slice, &turn) }
+        if case .handOff = entry.kind { settle(slice, &turn) }
         return true
     }
 
     /// Tells who asked the primary what became of a write that all have now. Where this node does not know that one, it asks
     /// the primary again.
-    private func answer(_ asker: Asker, _ request: CarriedOut, _ turn: inout Turn) {
-        let place = peers[slot: asker.slot]
-        let isOwn = asker.tag == Asker.tag(of: life)
-        guard isOwn || place.tag == asker.tag else { return }
+    private func answer(_ requester: Requester, _ request: CarriedOut, _ turn: inout Turn) {
+        let place = peers[slot: requester.slot]
+        let isOwn = requester.tag == Requester.tag(of: life)
+        guard isOwn || place.tag == requester.tag else { return }
         let head = ReplyHead(request.status, number: request.number, unique: request.unique)
         let peer = isOwn ? PeerNumber.none : place.number
-        let origin = Origin(worker: UInt16(asker.worker) - 1, link: 0, id: asker.id, peer: peer)
+        let origin = Origin(worker: UInt16(requester.worker) - 1, link: 0, id: requester.id, peer: peer)
         turn.completions.append(Turn.Completion(origin: origin, reply: Reply(head)))
     }
 

@@ -20,7 +20,7 @@ import SliceTable
 //
 // The shard is the unit that one lock protects. A write is decided, stamped, stored and put into its slice's streams
 // under one hold of that lock, so that the order of a stream is the order of the writes. What a node does for a slice (serve
-// it, teach others, learn, let go) follows from the cluster log, and `SliceKeeper` says it; here it is done.
+// it, resync others, resync itself, release it) follows from the cluster log, and `SliceKeeper` says it; here it is done.
 
 package struct ShardPlane: ~Copyable {
     /// How many slices the replication thread works on under one hold of the lock, at one or two microseconds each.
@@ -70,13 +70,13 @@ package struct ShardPlane: ~Copyable {
     package var counters = Counters()
 
     package struct Counters: Counts {
-        /// Slices that this node let go of to another, began to serve, and gave up.
-        package var handedOver: UInt64 = 0
+        /// Slices that this node handed off to another, began to serve, and gave up.
+        package var handedOff: UInt64 = 0
         package var begun: UInt64 = 0
         package var lost: UInt64 = 0
         /// Slices whose items were thrown away, since the log had them begin with nothing.
         package var emptied: UInt64 = 0
-        package var learned: UInt64 = 0
+        package var resynced: UInt64 = 0
         /// Of those, slices of which only the changed keys were fetched; and attempts that needed an inventory instead.
         package var repaired: UInt64 = 0
         package var repairsUnavailable: UInt64 = 0
@@ -121,7 +121,7 @@ package struct ShardPlane: ~Copyable {
         self.store = Shard(slices: slices, configuration: store, memory: memory, isBlank: isBlank)
         services = SliceServices(slices: slices.count)
         accesses = AccessReports(slices: slices)
-        resyncs = ResyncSlots(slices: slices.count, totalMax: configuration.learnersMax)
+        resyncs = ResyncSlots(slices: slices.count, totalMax: configuration.pushedResyncsMax)
         roles = SliceRoles(slices: slices.count)
         // The list takes at most a sixteenth as much memory as the items.
         let changesMax = store.memoryBytes / 16 / ChangedKeys.entryBytes
@@ -160,7 +160,7 @@ package struct ShardPlane: ~Copyable {
     /// The ring has changed.
     package mutating func follow(_ topology: Topology) {
         let before = placement
-        placement.follow(own: topology.own, ownerCount: topology.ownerCount, owners: topology.wanted)
+        placement.follow(own: topology.own, ownerCount: topology.ownerCount, owners: topology.desired)
         store.recordsEvictions = sharesEvictions
         missing.keepSlices(where: placement.isOwner)
         if !placement.isEquivalent(to: before, in: slices, peers) || leadsUnownedSlices { schedule.markAllDue() }
@@ -182,7 +182,7 @@ package struct ShardPlane: ~Copyable {
         pullsResyncs = version > .first
         passesRecentWrites = version >= .third
         if !pullsResyncs { missing = MissingItems() }
-        resyncs.totalMax = pullsResyncs ? configuration.pulledResyncsMax : configuration.learnersMax
+        resyncs.totalMax = pullsResyncs ? configuration.pulledResyncsMax : configuration.pushedResyncsMax
         store.recordsEvictions = sharesEvictions
         schedule.markAllDue()
     }

@@ -8,7 +8,11 @@ extension ShardTable {
         let life = Life(node: NodeID(high: 0, low: 1), generation: 1)
         var table = SliceTable()
         var changed: [Int] = []
-        table.apply(.startEmpty([SliceGift(0..<Slice.count, to: [life])], knownIndex: 0), at: 1, changed: &changed)
+        table.apply(
+            .startEmpty([SliceAssignment(0..<Slice.count, to: [life])], knownIndex: 0),
+            at: 1,
+            changed: &changed
+        )
         for slice in slices {
             withShard(index(of: slice)) { $0.apply(table.view(of: slice, as: life), to: slice, &turn) }
         }

@@ -4,7 +4,7 @@ struct SliceSchedule: ~Copyable {
     enum Waiting: UInt8 {
         case nothing = 0
         case time = 1
-        /// A replica is to learn the slice, and too many learn others.
+        /// A replica is to resync the slice, and too many resync others.
         case place = 2
     }
 

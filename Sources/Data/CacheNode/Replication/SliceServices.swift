@@ -60,8 +60,8 @@ struct SliceServices: ~Copyable {
         var level = Level.none
         let awaited = epoch > 0 ? state.awaitedReplicas : SlotSet()
         if epoch > 0 {
-            // A replica that counts takes part from here on, or nobody knows what it has. And who lets go takes no more
-            // writes.
+            // A replica that counts takes part from here on, or nobody knows what it has. And who releases the slice
+            // takes no more writes.
             let areAllFlowing = awaited.allSatisfy { state.streams.flowing(to: $0) != nil }
             if !state.view.isPrimary || !areAllFlowing {
                 level = .reads
@@ -86,7 +86,7 @@ struct SliceServices: ~Copyable {
     {
         if state.awaitsReaders { return 0 }
         guard awaited.count == 1, let replica = awaited.first, !peers[slot: replica].isLate,
-            state.streams.all.contains(where: { $0.replica == replica && !$0.isLearning })
+            state.streams.all.contains(where: { $0.replica == replica && !$0.isResyncing })
         else { return 0 }
         return replica + 1
     }

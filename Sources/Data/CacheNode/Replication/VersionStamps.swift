@@ -9,7 +9,7 @@ struct VersionStamps {
     /// The version of a write: later than everything that the slice has seen, and by the clock where that is later.
     ///
     /// The lowest bits are the epoch's. A primary that was replaced may have made writes that nobody else has; were one
-    /// of its versions given again, it would pass for the other value when that node learns what it lacks.
+    /// of its versions given again, it would pass for the other value when that node resyncs.
     /// The bits above them rise with every write, because short CAS uniques derive from those alone.
     func next(_ row: UnsafeMutablePointer<SliceRow>, epoch: UInt32, _ now: Now) -> UInt64 {
         let least = max(

@@ -18,7 +18,7 @@ struct FailoverReads {
         var hopCount = 0
     }
 
-    /// A parked read gets its second attempt after this long. Most hand-offs are over by then.
+    /// A parked read gets its second attempt after this long. Most handoffs are over by then.
     static let parkedMilliseconds: UInt64 = 4
     /// How often a replica is asked while it waits for the voters.
     private static let pollMilliseconds: UInt64 = 2
@@ -77,7 +77,7 @@ struct FailoverReads {
     ) -> (peer: PeerNumber, check: ReplicaCheck)? {
         guard var attempt = attempts[id] else { return nil }
         var owners: [PeerNumber] = []
-        for owner in attempt.peer.map({ [$0] }) ?? Array(routes.topology.wantedOwners(of: attempt.slice)) {
+        for owner in attempt.peer.map({ [$0] }) ?? Array(routes.topology.desiredOwners(of: attempt.slice)) {
             guard owner == routes.own || (routes.isConnected(to: owner) && !silent.contains(owner)) else { continue }
             owners.insert(owner, at: owner == routes.primary(of: attempt.slice) ? owners.count : 0)
         }

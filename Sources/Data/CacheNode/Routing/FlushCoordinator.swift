@@ -16,7 +16,7 @@ import PeerProtocol
 
 /// One flush, asked for by a client, or by another node for the slices that this one serves.
 private struct Flush<Tag> {
-    enum Asker {
+    enum Requester {
         case client(Tag)
         case node(link: UInt32, id: UInt64)
     }
@@ -43,7 +43,7 @@ private struct Flush<Tag> {
     static var itemsPerTurnMax: Int { 4096 }
 
     let number: UInt64
-    let asker: Asker
+    let requester: Requester
     /// Whose items go; 0 are nobody's, nil is everything.
     let tenant: UInt32?
     /// As the client gave it, made absolute, or the slices would be flushed at different moments.
@@ -208,7 +208,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
 
     /// A flush of which so many slices, all or none, are this node's to see to.
     private mutating func newFlush(
-        _ asker: Flush<Tag>.Asker,
+        _ requester: Flush<Tag>.Requester,
         exptime: Int64,
         tenant: UInt32?,
         missing: Int,
@@ -217,7 +217,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
         flushCounter += 1
         return Flush(
             number: flushCounter,
-            asker: asker,
+            requester: requester,
             tenant: tenant,
             exptime: exptime,
             deadline: context.now.instant.advanced(byMilliseconds: timeoutMilliseconds),
@@ -292,7 +292,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
         guard flushes[index].slices[slice] == .here else { return }
         if status == .done {
             flushes[index].change(slice, to: .flushed)
-        } else if case .client = flushes[index].asker {
+        } else if case .client = flushes[index].requester {
             flushes[index].change(slice, to: .missing)
         } else {
             flushes[index].change(slice, to: .elsewhere)
@@ -310,7 +310,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
                 flushes[index].change(slice, to: .flushed)
             }
         }
-        if let denial = Denial(response.head), case .client(let tag) = flushes[index].asker {
+        if let denial = Denial(response.head), case .client(let tag) = flushes[index].requester {
             flushes.remove(at: index)
             return finish(tag, .denied(denial))
         }
@@ -354,7 +354,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
     }
 
     private static func answer(_ flush: Flush<Tag>, _ turn: inout Turn, _ finish: Finish) {
-        switch flush.asker {
+        switch flush.requester {
         case .client(let tag): finish(tag, flush.isSettled ? nil : .timedOut)
         case .node(let link, let id):
             var list = ByteBuffer(capacity: Slice.count * 2)

@@ -4,9 +4,9 @@ import PeerProtocol
 
 /// What a gateway's key allows. Nodes apply it to every request, because they do not trust the gateway's host.
 package struct GatewayAccess: Hashable, Sendable {
-    /// Set in the tickets of gateways and in no node's. A node's tickets follow from its id, so a gateway could otherwise ask
-    /// for the result of another tenant's write.
-    static let ticketBit: UInt64 = 1 << 63
+    /// Set in the request ids of gateways and in no node's. A node's request ids follow from its id, so a gateway could
+    /// otherwise ask for the result of another tenant's write.
+    static let requestIDBit: UInt64 = 1 << 63
     /// `StoredKey.prefix(of: 0)`.
     private static let prefixWithoutTenant: StaticString = "\n\0\0\0\0"
 
@@ -23,7 +23,7 @@ package struct GatewayAccess: Hashable, Sendable {
     /// Returns whether the request is allowed, and removes from it what only a node may ask for.
     func admit(_ frame: inout RequestFrame) -> Bool {
         frame.answerableTo = 0
-        if frame.ticket != 0 { frame.ticket |= Self.ticketBit }
+        if frame.requestID != 0 { frame.requestID |= Self.requestIDBit }
         guard rights.isSuperset(of: Self.rights(for: frame)) else { return false }
         guard let tenants else { return true }
         if frame.verb == .list {

@@ -35,7 +35,7 @@ struct PendingRequest<Tag> {
     private var isSuperseded = false
     /// The caller has had its answer, and `tag` is no longer valid.
     private(set) var isDetached = false
-    /// This node's steady time when the request got its ticket, before any node could execute it.
+    /// This node's steady time when the request got its request id, before any node could execute it.
     private var signedAt: UInt64 = 0
     /// How often a primary has responded `overtaken`.
     private var refusalCount: UInt8 = 0
@@ -98,7 +98,7 @@ struct PendingRequest<Tag> {
         if case .execute = substitute { mayBeDone && isCarriedOutOnce } else { true }
     }
 
-    /// The request as it is to be executed now. A substitute keeps the ticket, so a primary that has executed the write
+    /// The request as it is to be executed now. A substitute keeps the request id, so a primary that has executed the write
     /// already leaves the key alone.
     ///
     /// - Parameter sentAt: see `RequestFrame`; nil if this node is the primary.
@@ -171,11 +171,15 @@ struct PendingRequest<Tag> {
     }
 
     /// Writes into the frame by what primaries know the request, and whether some may.
-    mutating func sign(after lastTicket: inout UInt64, _ context: Context) {
-        if bytes.loadUnaligned(fromByteOffset: RequestFrame.ticketOffset, as: UInt64.self) == 0 {
+    mutating func sign(after lastRequestID: inout UInt64, _ context: Context) {
+        if bytes.loadUnaligned(fromByteOffset: RequestFrame.requestIDOffset, as: UInt64.self) == 0 {
             // 0 stands for none.
-            lastTicket = max(lastTicket &+ 1, 1)
-            bytes.storeBytes(of: lastTicket.littleEndian, toByteOffset: RequestFrame.ticketOffset, as: UInt64.self)
+            lastRequestID = max(lastRequestID &+ 1, 1)
+            bytes.storeBytes(
+                of: lastRequestID.littleEndian,
+                toByteOffset: RequestFrame.requestIDOffset,
+                as: UInt64.self
+            )
             signedAt = context.steadyMilliseconds
         }
         guard mayBeDone else { return }

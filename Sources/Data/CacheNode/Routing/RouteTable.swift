@@ -112,7 +112,7 @@ struct RouteTable: ~Copyable {
         }
         hasBeenPrimary = hasBeenPrimary || topology.primaries.contains(own)
         guard reads == .nearest else { return }
-        for (place, owner) in topology.wanted.enumerated() where owner == own {
+        for (place, owner) in topology.desired.enumerated() where owner == own {
             let slice = place / topology.ownerCount
             if roles[slice] == .none { roles[slice] = .replica }
         }
@@ -128,7 +128,7 @@ struct RouteTable: ~Copyable {
             inZone.insert(peer.number)
             if peer.readsReplicas { readers.insert(peer.number) }
         }
-        for (place, owner) in topology.wanted.enumerated() where readers.contains(owner) {
+        for (place, owner) in topology.desired.enumerated() where readers.contains(owner) {
             let slice = place / topology.ownerCount
             if roles[slice] == .none, !inZone.contains(routes[slice].primary) { routes[slice].zoneReplica = owner }
         }

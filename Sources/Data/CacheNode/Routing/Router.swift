@@ -9,7 +9,7 @@ import PeerProtocol
 //                                └─▶ parked: nobody serves it ┘   (tried again, then given up)
 //
 // A request that leaves the call stack lives in one table until it is answered. Being wrong about who is the primary of
-// a slice costs a hop: the asked node says who does. While nobody serves a slice (a cut over, a crash that is not yet
+// a slice costs a hop: the asked node says who does. While nobody serves a slice (a handoff, a crash that is not yet
 // certain) requests wait here. Plain reads also try the replicas then (`FailoverReads`).
 //
 // Large values first wait for the window to their primary (`TransferWindows`). A read whose value fits neither the link nor
@@ -48,8 +48,8 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     private var progress = ProgressReporter()
     /// Only its counts of deferred reads and of waits for a window.
     private(set) var buffers = BufferStatistics()
-    /// The last ticket of a request; other workers and nodes begin elsewhere.
-    private var lastTicket: UInt64 = 0
+    /// The last request id of a request; other workers and nodes begin elsewhere.
+    private var lastRequestID: UInt64 = 0
     /// What the last `drawWriter` was derived from; 0 while this node has no generation.
     private var lastWriter: UInt64 = 0
     /// Until then no replica is asked for a read, or responds to a write, because one was silent.
@@ -80,7 +80,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         requests = RequestTable(firstUse: firstUse)
         flushes = Flushes(worker: worker, shards: shards, timeoutMilliseconds: configuration.requestMilliseconds)
         listings = Listings(shards: shards, timeoutMilliseconds: configuration.requestMilliseconds)
-        restartTickets(topology)
+        restartRequestIDs(topology)
     }
 
     deinit {
@@ -113,12 +113,12 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     // MARK: - Topology and connections
 
-    /// Tickets must differ between the workers of all nodes and gateways, and between their generations.
-    private mutating func restartTickets(_ topology: Topology) {
+    /// Request ids must differ between the workers of all nodes and gateways, and between their generations.
+    private mutating func restartRequestIDs(_ topology: Topology) {
         guard let life = topology.ownLife else { return }
-        // Far enough below `GatewayAccess.ticketBit` never to reach it.
-        lastTicket = KeyHash.mix(life.node.low ^ KeyHash.mix(life.generation ^ KeyHash.mix(UInt64(worker) + 1))) >> 2
-        lastWriter = lastTicket
+        // Far enough below `GatewayAccess.requestIDBit` never to reach it.
+        lastRequestID = KeyHash.mix(life.node.low ^ KeyHash.mix(life.generation ^ KeyHash.mix(UInt64(worker) + 1))) >> 2
+        lastWriter = lastRequestID
     }
 
     /// A new value for `RequestFrame.writer`.
@@ -130,7 +130,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     /// A new topology: whoever waits for a node that is no longer the primary is sent on.
     mutating func adopt(_ topology: Topology, _ delegate: inout Delegate, _ turn: inout Turn) {
-        if routes.topology.ownLife != topology.ownLife { restartTickets(topology) }
+        if routes.topology.ownLife != topology.ownLife { restartRequestIDs(topology) }
         routes.adopt(topology)
         retry(&delegate, &turn)
         for id in requests.identifiers {
@@ -539,7 +539,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             replyWorker: isAnswerable ? UInt8(worker) : nil,
             turn.now.instant
         )
-        if request.pointee.isRemembered { request.pointee.sign(after: &lastTicket, turn.context) }
+        if request.pointee.isRemembered { request.pointee.sign(after: &lastRequestID, turn.context) }
         if request.pointee.isAbandonable {
             let endsByTimeout = configuration.rules.writesAreOverdueAtTimeout
             request.pointee.setAbandonableTime(at: peer, &clocks, endsByTimeout: endsByTimeout, turn.now.instant)
@@ -634,7 +634,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             return
         }
         if request.pointee.mayBeDone, request.pointee.isRemembered {
-            request.pointee.sign(after: &lastTicket, turn.context)
+            request.pointee.sign(after: &lastRequestID, turn.context)
         }
         let frame = request.pointee.currentFrame(sentAt: nil, turn.context)
         let hash = KeyHash.hash(frame.key)

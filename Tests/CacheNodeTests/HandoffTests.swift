@@ -6,10 +6,10 @@ import Testing
 @testable import CacheNode
 
 /// Changes of primary, by the entries of the log.
-@Suite struct HandOverTests {
+@Suite struct HandoffTests {
     private let keys = Keys.all
 
-    @Test func `the wanted primary gets the slice, with all that is in it`() throws {
+    @Test func `the preferred primary gets the slice, with all that is in it`() throws {
         let cluster = try TestCluster.inSync(3)
         for (number, key) in keys.enumerated() { cluster.request(0, .set, key, "\(number)") }
         try cluster.run()
@@ -24,11 +24,11 @@ import Testing
         for index in [0, 2] {
             #expect(cluster.isInSync(index))
             #expect(cluster.content(index) == cluster.content(1))
-            #expect(cluster.look(index) { $0.counters.learned } == 0, "nothing has to be learned again")
+            #expect(cluster.look(index) { $0.counters.resynced } == 0, "nothing has to be learned again")
         }
     }
 
-    @Test func `a hand over waits for what is under way, and new writes for the hand over`() throws {
+    @Test func `a handoff waits for what is under way, and new writes for the handoff`() throws {
         let cluster = try TestCluster.inSync(2)
         cluster.request(0, .set, keys[0], "a")
         let entries = cluster.take(to: 1)
@@ -53,7 +53,7 @@ import Testing
         try cluster.run()
         for (number, key) in keys.enumerated() { cluster.request(0, .set, key, "\(number)") }
         try cluster.run()
-        cluster.record(.end(cluster.nodes[1].life, isOver: true, heirs: []))
+        cluster.record(.end(cluster.nodes[1].life, isOver: true, reassignments: []))
         cluster.setPeer(cluster.nodes[0], cluster.nodes[1], isReachable: false)
         try cluster.settle([0, 1])
         #expect(cluster.serves(0), "it stays where it is wanted")
@@ -64,7 +64,7 @@ import Testing
     @Test func `nothing is served without a lease`() throws {
         let cluster = try TestCluster.inSync(2)
         cluster.leaseUntil = cluster.now.instant
-        cluster.record(.end(cluster.nodes[0].life, isOver: true, heirs: []))
+        cluster.record(.end(cluster.nodes[0].life, isOver: true, reassignments: []))
         cluster.advance(1)
         #expect(!cluster.serves(1))
         cluster.leaseUntil = .distantFuture
@@ -79,7 +79,7 @@ import Testing
         for message in cluster.take(to: 1) { try cluster.deliver(message) }
         _ = cluster.take(to: 0)
         _ = cluster.take(to: 2)
-        cluster.record(.end(cluster.nodes[0].life, isOver: false, heirs: []))
+        cluster.record(.end(cluster.nodes[0].life, isOver: false, reassignments: []))
         try cluster.run()
         #expect(!cluster.serves(1) && !cluster.serves(2), "the lease may last")
         #expect(cluster.answers(0) == [.unknown])
@@ -96,7 +96,7 @@ import Testing
         let cluster = try TestCluster.inSync(2)
         cluster.request(0, .set, keys[0], "never acknowledged")
         _ = cluster.take(to: 1)
-        cluster.record(.end(cluster.nodes[0].life, isOver: true, heirs: []))
+        cluster.record(.end(cluster.nodes[0].life, isOver: true, reassignments: []))
         // In the same millisecond, and as the first write after the same one.
         #expect(cluster.request(1, .set, keys[0], "acknowledged") == .done(.stored, []))
         cluster.begin(0, generation: 2)
@@ -107,7 +107,7 @@ import Testing
 
     @Test func `writes that nobody was told of make a replica another than all`() throws {
         let cluster = try TestCluster.inSync(2)
-        cluster.record(.end(cluster.nodes[1].life, isOver: true, heirs: []))
+        cluster.record(.end(cluster.nodes[1].life, isOver: true, reassignments: []))
         #expect(cluster.request(0, .set, keys[0], "alone") == .done(.stored, []))
         cluster.begin(1, generation: 2)
         try cluster.settle([0, 1])
@@ -119,7 +119,7 @@ import Testing
         let cluster = try TestCluster.inSync(2)
         cluster.request(0, .set, keys[0], "of the past")
         try cluster.run()
-        for node in cluster.nodes { cluster.record(.end(node.life, isOver: true, heirs: [])) }
+        for node in cluster.nodes { cluster.record(.end(node.life, isOver: true, reassignments: [])) }
         cluster.begin(0, generation: 2)
         cluster.begin(1, generation: 2)
         cluster.start([0, 1])
@@ -206,7 +206,8 @@ import Testing
         #expect(doubtful == (isDoubtful ? [cluster.slice] : []))
     }
 
-    @Test func `a replica that the ring does not want goes once the wanted one is there, and drops its content`() throws
+    @Test func `a replica that the ring does not want goes once the desired one is there, and drops its content`()
+        throws
     {
         let cluster = try TestCluster.inSync(2)
         let third = TestCluster(3)

@@ -4,14 +4,14 @@ import Testing
 
 @testable import ClusterControl
 
-@Suite struct WantedRingTests {
+@Suite struct DesiredRingTests {
     private static let start = Instant(nanoseconds: 1_000_000_000)
 
     private func members(_ ids: [UInt64]) -> [RingMember] { ids.map { RingMember(id: NodeID(high: 0, low: $0)) } }
 
     /// A ring of these members, whose numbers are ten times their ids.
-    private func ring(_ ids: [UInt64], replicas: Int = 1) -> WantedRing {
-        var ring = WantedRing(brakeMilliseconds: 1000, now: Self.start)
+    private func ring(_ ids: [UInt64], replicas: Int = 1) -> DesiredRing {
+        var ring = DesiredRing(brakeMilliseconds: 1000, now: Self.start)
         let numbers = ids.map { PeerNumber(UInt32($0 * 10)) }
         // Changes wait for others that come with them, but not for ever.
         for second in 0..<60 as Range<UInt64> {
@@ -22,7 +22,7 @@ import Testing
     }
 
     @Test func `before there are members nobody should have anything`() {
-        var ring = WantedRing(brakeMilliseconds: 1000, now: Self.start)
+        var ring = DesiredRing(brakeMilliseconds: 1000, now: Self.start)
         #expect(ring.follow([], [], replicas: 1, now: Self.start) == .none)
         #expect(!ring.isMade)
         #expect(ring.owners(of: 0).elementsEqual([PeerNumber.none]))

@@ -4,7 +4,7 @@ import Testing
 
 @testable import CacheNode
 
-@Suite struct LearningTests {
+@Suite struct ResyncStreamTests {
     private let keys = Keys.all
 
     /// The items and the mere hashes in the snapshots under way to a node.
@@ -28,7 +28,7 @@ import Testing
         return counts
     }
 
-    @Test func `a learner takes the differences and drops what the primary does not have`() throws {
+    @Test func `a resyncing replica takes the differences and drops what the primary does not have`() throws {
         let cluster = TestCluster(2)
         cluster.start([0])
         for index in 0..<6 { cluster.request(0, .set, keys[index], "new\(index)") }
@@ -48,7 +48,7 @@ import Testing
         cluster.offer([0, 1])
         #expect(cluster.network.map(\.kind) == [.offer])
         try cluster.deliver(cluster.network.removeFirst())
-        #expect(cluster.network.map(\.kind) == [.learn])
+        #expect(cluster.network.map(\.kind) == [.resyncRequest])
         try cluster.deliver(cluster.network.removeFirst())
         let counts = try snapshot(cluster)
         #expect(counts.items == 3)
@@ -57,10 +57,10 @@ import Testing
         #expect(cluster.recordProposals())
         #expect(cluster.isInSync(1))
         #expect(cluster.content(1) == cluster.content(0))
-        #expect(cluster.look(1) { $0.counters.learned } == 1)
+        #expect(cluster.look(1) { $0.counters.resynced } == 1)
     }
 
-    @Test func `a learner whose inventory is too long learns from nothing`() throws {
+    @Test func `a resyncing replica whose inventory is too long resyncs from nothing`() throws {
         var configuration = ReplicationConfiguration()
         configuration.inventoryMax = 2
         let cluster = TestCluster(2, configuration: configuration)
@@ -92,7 +92,7 @@ import Testing
         #expect(cluster.content(1) == cluster.content(0))
     }
 
-    @Test func `writes while a replica learns do not wait for it, and reach it`() throws {
+    @Test func `writes while a replica resyncs do not wait for it, and reach it`() throws {
         for seed in 1...30 as ClosedRange<UInt64> {
             var random = Xoshiro256(seed: seed)
             var configuration = ReplicationConfiguration()
@@ -161,7 +161,7 @@ import Testing
         #expect(cluster.request(0, .get, keys[0]) == .done(.hit, Array("new".utf8)))
     }
 
-    @Test func `who learns by an offer that is over is told, and leaves`() throws {
+    @Test func `who resyncs by an offer that is over is told, and leaves`() throws {
         let cluster = TestCluster(2)
         cluster.start([0])
         cluster.request(0, .set, keys[0], "a")
@@ -171,7 +171,7 @@ import Testing
         cluster.advance(0)
         let again = cluster.take(to: 1)
         try cluster.deliver(offer)
-        #expect(cluster.network.map(\.kind) == [.learn])
+        #expect(cluster.network.map(\.kind) == [.resyncRequest])
         try cluster.run()
         #expect(!cluster.look(1) { $0.isEqual(cluster.slice) })
         for message in again { try cluster.deliver(message) }

@@ -25,11 +25,11 @@ package struct SliceView: Hashable, Sendable {
     package var isPrevious: Bool { own != nil && row.previous == own }
 }
 
-/// What a node does for one slice: prepares to serve, serves, lets go.
+/// What a node does for one slice: prepares to serve, serves, releases the slice.
 ///
 /// Writes, streams and leases are others' work; this says when they may begin and whom they wait for. All calls but
 /// `apply` take the view of the entries that the node has applied.
-package struct SliceTenure: Hashable, Sendable {
+package struct ServingState: Hashable, Sendable {
     /// An entry of this node that may or may not be recorded.
     package struct Proposal: Hashable, Sendable {
         package enum Kind: Hashable, Sendable {
@@ -54,9 +54,9 @@ package struct SliceTenure: Hashable, Sendable {
 
     /// The epoch in which the node serves; 0 where it does not.
     package private(set) var servingEpoch: UInt32 = 0
-    /// The epoch to whose primary the node has let go, the last time.
+    /// The epoch to whose primary the node has released the slice, the last time.
     package private(set) var releasedEpoch: UInt32 = 0
-    /// The epoch for which the last primary said that it has let go to this node.
+    /// The epoch for which the last primary said that it has released the slice to this node.
     package private(set) var grantedEpoch: UInt32 = 0
     /// The newest epoch that the node has prepared to serve, or has served.
     private var ownEpoch: UInt32 = 0
@@ -75,12 +75,12 @@ package struct SliceTenure: Hashable, Sendable {
         let row = view.row
         if let proposal, row.revision > proposal.knownIndex { self.proposal = nil }
         if view.own == nil { proposal = nil }
-        // Who gets the slice back before it has let go has served all the time, and serves on.
+        // Who gets the slice back before it has released it has served all the time, and serves on.
         if servingEpoch > 0 { servingEpoch = view.isPrimary ? row.epoch : view.isPrevious ? servingEpoch : 0 }
         if ownEpoch != row.epoch || !view.isPrimary { equalReplicas = SlotSet() }
         guard row.emptyEpoch > emptyEpoch else { return false }
         emptyEpoch = row.emptyEpoch
-        // Whoever served what is thrown away has let go with that.
+        // Whoever served what is thrown away has released the slice with that.
         if view.isPrevious { releasedEpoch = row.epoch }
         servingEpoch = 0
         return view.rules.clearsAtEmptyStart
@@ -88,7 +88,7 @@ package struct SliceTenure: Hashable, Sendable {
 
     // MARK: Beginning
 
-    /// Whether the slice is this node's to prepare: all who served it have let go, or are over.
+    /// Whether the slice is this node's to prepare: all who served it have released it, or are over.
     ///
     /// The old primary's word is enough, for it had begun only when all before it were.
     package func isNext(_ view: SliceView) -> Bool {
@@ -98,7 +98,7 @@ package struct SliceTenure: Hashable, Sendable {
 
     private func isGranted(_ view: SliceView) -> Bool { grantedEpoch == view.row.epoch }
 
-    /// The last primary has let go to this node, in that epoch.
+    /// The last primary has released the slice to this node, in that epoch.
     package mutating func grant(epoch: UInt32) { grantedEpoch = max(grantedEpoch, epoch) }
 
     /// From now on the node's content is what the others are made equal to: it takes no earlier primary's writes any more.
@@ -113,8 +113,8 @@ package struct SliceTenure: Hashable, Sendable {
         if isNext(view), ownEpoch == view.row.epoch { equalReplicas.insert(replica) }
     }
 
-    /// Whether the node may answer clients, given a lease. After a hand over all replicas are equal: the old primary had no
-    /// write under way when it let go.
+    /// Whether the node may answer clients, given a lease. After a handoff all replicas are equal: the old primary had no
+    /// write under way when it released the slice.
     package func mayBegin(_ view: SliceView) -> Bool {
         guard isNext(view), let own = view.own else { return false }
         return isGranted(view) || view.row.inSync.removing(own).isSubset(of: equalReplicas)
@@ -141,9 +141,9 @@ package struct SliceTenure: Hashable, Sendable {
         return result
     }
 
-    /// Whether a node learns from, or takes writes of, a stream that began in an epoch. Not of one from before the slice
+    /// Whether a node resyncs from, or takes writes of, a stream that began in an epoch. Not of one from before the slice
     /// began empty, whose writes are gone; not of one that this node's log does not know yet, for an empty start on the
-    /// way there would throw away what it learned; and of none that is older than what it prepared itself.
+    /// way there would throw away what it resynced; and of none that is older than what it prepared itself.
     package func takesStream(of epoch: UInt32, _ view: SliceView) -> Bool {
         if epoch <= ownEpoch, view.rules.ignoresEarlierPrimaries { return false }
         return (epoch >= view.row.emptyEpoch && epoch <= view.row.epoch) || !view.rules.ignoresOldStreams
@@ -170,10 +170,10 @@ package struct SliceTenure: Hashable, Sendable {
         self.proposal = proposal
     }
 
-    // MARK: Letting go
+    // MARK: Releasing
 
     /// Whether the node may stop serving and say so to the next primary, once no write is under way. Not while a proposal
-    /// is: a drop that is recorded then could bring the slice back to a node that has let go.
+    /// is: a drop that is recorded then could bring the slice back to a node that has released the slice.
     package func mayRelease(_ view: SliceView) -> Bool {
         guard servingEpoch > 0, view.isPrevious, !view.isPrimary else { return false }
         return proposal == nil || !view.rules.decidesBeforeRelease

@@ -4,7 +4,7 @@ import HashRing
 import Membership
 
 /// Who should have each slice: the ring of the members, made anew at a pace, with a brake on removals.
-struct WantedRing: Sendable {
+struct DesiredRing: Sendable {
     enum Change {
         case none
         /// The same members have other numbers, since one of them has restarted.
@@ -19,7 +19,7 @@ struct WantedRing: Sendable {
     private(set) var owners: [PeerNumber] = Array(repeating: .none, count: Slice.count)
     private var pace: RingPace<[RingMember]>
     /// The ring as the log reads it; nil if it has to be made anew.
-    private var cachedWish: SliceWish?
+    private var cachedDesiredOwners: DesiredOwners?
     var brake: RingBrake
     /// How often it was made anew.
     private(set) var changes: UInt64 = 0
@@ -48,21 +48,21 @@ struct WantedRing: Sendable {
     func owners(of slice: Int) -> ArraySlice<PeerNumber> { owners[(slice * ownerCount)..<((slice + 1) * ownerCount)] }
 
     /// The same for the cluster log, which names lives.
-    func wish(_ life: (PeerNumber) -> Life) -> SliceWish {
+    func desired(_ life: (PeerNumber) -> Life) -> DesiredOwners {
         if numbers.isEmpty || numbers.contains(.none) { return .none }
-        return SliceWish(owners: numbers.map(life), width: ownerCount, places: ring.ownerTable)
+        return DesiredOwners(owners: numbers.map(life), width: ownerCount, places: ring.ownerTable)
     }
 
-    /// `wish`, made anew only after a change of the ring or `invalidateWish`.
-    mutating func currentWish(_ life: (PeerNumber) -> Life) -> SliceWish {
-        if let cachedWish { return cachedWish }
-        let wish = wish(life)
-        cachedWish = wish
-        return wish
+    /// `desired`, made anew only after a change of the ring or `invalidateDesiredOwners`.
+    mutating func currentDesiredOwners(_ life: (PeerNumber) -> Life) -> DesiredOwners {
+        if let cachedDesiredOwners { return cachedDesiredOwners }
+        let desired = desired(life)
+        cachedDesiredOwners = desired
+        return desired
     }
 
     /// A member has a new generation under the same number.
-    mutating func invalidateWish() { cachedWish = nil }
+    mutating func invalidateDesiredOwners() { cachedDesiredOwners = nil }
 
     /// How many slices a member should be the primary of, and of how many it should have a replica, those included.
     func share(of number: PeerNumber) -> (primaries: Int, ownedSlices: Int) {
@@ -101,7 +101,7 @@ struct WantedRing: Sendable {
     private mutating func adopt(_ ring: Ring, _ numbers: [PeerNumber]) {
         self.ring = ring
         self.numbers = numbers
-        cachedWish = nil
+        cachedDesiredOwners = nil
         owners =
             numbers.isEmpty ? Array(repeating: .none, count: Slice.count) : ring.ownerTable.map { numbers[Int($0)] }
     }
