@@ -209,7 +209,7 @@ import Testing
         #expect(times == [[time], [], [time]])
     }
 
-    @Test func `the steady time counts pauses and long iterations, and ignores a cluster time that stands still`() {
+    @Test func `the steady time counts pauses and long iterations, and ignores a cluster time that pauses`() {
         var setting = ClockSetting(origin: 0)
         setting.floorMilliseconds = 1 << 40
         setting.pausedMilliseconds = 500

@@ -215,7 +215,7 @@ import Testing
         }
         #expect(cluster.look(0) { $0.store.statistics.evictions } > 3000)
         #expect(cluster.look(0) { $0.store.statistics.accessesDropped } == 0)
-        cluster.record(.end(cluster.nodes[0].life, isOver: true, reassignments: []))
+        cluster.record(.end(cluster.nodes[0].nodeGeneration, isOver: true, reassignments: []))
         for slice in stream.slices { try #require(cluster.look(1) { $0.serves(slice) }, "slice \(slice)") }
         var old = 0
         var both = 0

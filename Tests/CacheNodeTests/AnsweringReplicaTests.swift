@@ -56,7 +56,7 @@ import Testing
         #expect(cluster.answers(0).count == 2)
     }
 
-    @Test func `the primary answers where the replica was given up`() throws {
+    @Test func `the primary answers where the replica was fenced`() throws {
         let cluster = try cluster()
         cluster.request(0, .set, keys[0], "a", from: 2)
         _ = cluster.take(to: 1)

@@ -123,7 +123,7 @@ import Testing
         #expect(clients[1].take() == "STORED\r\n")
     }
 
-    @Test func `a queued request times out only if its window stands still`() throws {
+    @Test func `a queued request times out only if its window makes no progress`() throws {
         let clients = (0..<4).map { _ in TestClient(worker) }
         for client in clients {
             client.send("get far\r\n")

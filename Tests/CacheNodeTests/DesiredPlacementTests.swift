@@ -11,7 +11,7 @@ import Testing
         for slot: NodeSlot in [2, 3] {
             _ = peers.update(
                 PeerNumber(UInt32(slot)),
-                Life(node: NodeID(high: 0, low: UInt64(slot)), generation: 1),
+                NodeGeneration(node: NodeID(high: 0, low: UInt64(slot)), generation: 1),
                 slot: slot,
                 isReachable: true,
                 isStopping: slot == stopping,

@@ -447,7 +447,7 @@ import Testing
         let reply = try serve(worker, .get, "far")
         #expect(reply.status == .notPrimary)
         var name = ByteBuffer()
-        name.append(TestWorker.life(third))
+        name.append(TestWorker.nodeGeneration(third))
         #expect(reply.value == name.array())
         let nobody = try serve(self.worker(nil), .get, "far")
         #expect(nobody.status == .notPrimary)
@@ -457,7 +457,7 @@ import Testing
     @Test func `a write that was sent in an earlier epoch is refused, by who serves the slice now`() throws {
         let worker = worker()
         var own = ByteBuffer()
-        own.append(TestWorker.life(TestWorker.own))
+        own.append(TestWorker.nodeGeneration(TestWorker.own))
         for verb in [.set, .delete, .touch, .getAndTouch] as [RequestFrame.Verb] {
             let late = try serve(worker, verb, "near", "l", epoch: 0)
             #expect(late.status == .notPrimary, "\(verb)")
@@ -475,7 +475,7 @@ import Testing
         client.send("set far 0 0 1\r\na\r\n")
         let asked = try #require(try worker.takeForwarded().first)
         var name = ByteBuffer()
-        name.append(TestWorker.life(asked.peer))
+        name.append(TestWorker.nodeGeneration(asked.peer))
         worker.respond(asked, .notPrimary, name.array(), number: 12)
         let again = try #require(try worker.takeForwarded(epoch: 12).first)
         #expect(again.peer == asked.peer)

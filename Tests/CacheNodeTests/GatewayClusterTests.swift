@@ -34,7 +34,7 @@ import Testing
         seed: UInt64
     ) -> TopologyFollower {
         TopologyFollower(
-            life: Life(node: NodeID(high: 1, low: 1), generation: 1),
+            nodeGeneration: NodeGeneration(node: NodeID(high: 1, low: 1), generation: 1),
             name: "g",
             zone: "",
             seeds: seeds.map { HostAndPort(host: "seed", port: $0) },
@@ -57,10 +57,17 @@ import Testing
         guard sender.behavior == .serving else { return update }
         update.version = 1
         for (port, node) in nodes.sorted(by: { $0.key < $1.key }) where node.cluster == sender.cluster {
-            let life = Life(node: NodeID(high: 0, low: node.id), generation: 1)
+            let nodeGeneration = NodeGeneration(node: NodeID(high: 0, low: node.id), generation: 1)
             let (number, address) = (PeerNumber(UInt32(port)), Self.address(port))
             update.nodes.append(
-                .init(number: number, life: life, name: node.cluster, cluster: address, zone: "", readsReplicas: false)
+                .init(
+                    number: number,
+                    nodeGeneration: nodeGeneration,
+                    name: node.cluster,
+                    cluster: address,
+                    zone: "",
+                    readsReplicas: false
+                )
             )
         }
         update.routes = [.init(slice: 0, primary: update.nodes[0].number, epoch: 1)]

@@ -53,7 +53,7 @@ import Testing
         try cluster.run()
         for (number, key) in keys.enumerated() { cluster.request(0, .set, key, "\(number)") }
         try cluster.run()
-        cluster.record(.end(cluster.nodes[1].life, isOver: true, reassignments: []))
+        cluster.record(.end(cluster.nodes[1].nodeGeneration, isOver: true, reassignments: []))
         cluster.setPeer(cluster.nodes[0], cluster.nodes[1], isReachable: false)
         try cluster.settle([0, 1])
         #expect(cluster.serves(0), "it stays where it is wanted")
@@ -64,7 +64,7 @@ import Testing
     @Test func `nothing is served without a lease`() throws {
         let cluster = try TestCluster.inSync(2)
         cluster.leaseUntil = cluster.now.instant
-        cluster.record(.end(cluster.nodes[0].life, isOver: true, reassignments: []))
+        cluster.record(.end(cluster.nodes[0].nodeGeneration, isOver: true, reassignments: []))
         cluster.advance(1)
         #expect(!cluster.serves(1))
         cluster.leaseUntil = .distantFuture
@@ -79,11 +79,11 @@ import Testing
         for message in cluster.take(to: 1) { try cluster.deliver(message) }
         _ = cluster.take(to: 0)
         _ = cluster.take(to: 2)
-        cluster.record(.end(cluster.nodes[0].life, isOver: false, reassignments: []))
+        cluster.record(.end(cluster.nodes[0].nodeGeneration, isOver: false, reassignments: []))
         try cluster.run()
         #expect(!cluster.serves(1) && !cluster.serves(2), "the lease may last")
         #expect(cluster.answers(0) == [.unknown])
-        cluster.record(.over(cluster.nodes[0].life))
+        cluster.record(.over(cluster.nodes[0].nodeGeneration))
         #expect(!cluster.serves(1), "the third lacks something")
         try cluster.run()
         #expect(cluster.serves(1))
@@ -96,7 +96,7 @@ import Testing
         let cluster = try TestCluster.inSync(2)
         cluster.request(0, .set, keys[0], "never acknowledged")
         _ = cluster.take(to: 1)
-        cluster.record(.end(cluster.nodes[0].life, isOver: true, reassignments: []))
+        cluster.record(.end(cluster.nodes[0].nodeGeneration, isOver: true, reassignments: []))
         // In the same millisecond, and as the first write after the same one.
         #expect(cluster.request(1, .set, keys[0], "acknowledged") == .done(.stored, []))
         cluster.begin(0, generation: 2)
@@ -107,7 +107,7 @@ import Testing
 
     @Test func `writes that nobody was told of make a replica another than all`() throws {
         let cluster = try TestCluster.inSync(2)
-        cluster.record(.end(cluster.nodes[1].life, isOver: true, reassignments: []))
+        cluster.record(.end(cluster.nodes[1].nodeGeneration, isOver: true, reassignments: []))
         #expect(cluster.request(0, .set, keys[0], "alone") == .done(.stored, []))
         cluster.begin(1, generation: 2)
         try cluster.settle([0, 1])
@@ -119,7 +119,7 @@ import Testing
         let cluster = try TestCluster.inSync(2)
         cluster.request(0, .set, keys[0], "of the past")
         try cluster.run()
-        for node in cluster.nodes { cluster.record(.end(node.life, isOver: true, reassignments: [])) }
+        for node in cluster.nodes { cluster.record(.end(node.nodeGeneration, isOver: true, reassignments: [])) }
         cluster.begin(0, generation: 2)
         cluster.begin(1, generation: 2)
         cluster.start([0, 1])
@@ -131,8 +131,10 @@ import Testing
     @Test func `what is written alone after the slice was emptied reaches the next replica`() throws {
         let cluster = TestCluster(2)
         cluster.start([0])
-        cluster.record(.begin(cluster.nodes[1].life))
-        cluster.record(.comeBack(cluster.nodes[1].life, emptied: [cluster.slice..<(cluster.slice + 1)], lost: []))
+        cluster.record(.begin(cluster.nodes[1].nodeGeneration))
+        cluster.record(
+            .comeBack(cluster.nodes[1].nodeGeneration, emptied: [cluster.slice..<(cluster.slice + 1)], lost: [])
+        )
         #expect(cluster.request(0, .set, keys[0], "a") == .done(.stored, []))
         cluster.begin(1, generation: 2)
         try cluster.settle([0, 1])

@@ -138,7 +138,7 @@ import Testing
     }
 
     @Test(arguments: [(ClusterVersion.second, false), (.third, true)])
-    func `they are stopped before cluster version 3, and if the clock stood still`(
+    func `they are stopped before cluster version 3, and if the clock paused`(
         version: ClusterVersion,
         wasFrozen: Bool
     ) throws {

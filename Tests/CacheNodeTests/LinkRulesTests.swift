@@ -10,8 +10,8 @@ import Testing
 
     private func at(_ milliseconds: UInt64) -> Instant { Self.start.advanced(byMilliseconds: milliseconds) }
 
-    private func life(_ number: UInt32, generation: UInt64 = 1) -> Life {
-        Life(node: NodeID(high: 0, low: UInt64(number)), generation: generation)
+    private func nodeGeneration(_ number: UInt32, generation: UInt64 = 1) -> NodeGeneration {
+        NodeGeneration(node: NodeID(high: 0, low: UInt64(number)), generation: generation)
     }
 
     private func topology(
@@ -27,7 +27,7 @@ import Testing
             peers: numbers.map {
                 Topology.Peer(
                     number: PeerNumber($0),
-                    life: life($0),
+                    nodeGeneration: nodeGeneration($0),
                     name: "n\($0)",
                     cluster: Endpoint(.v4($0), port: 1)
                 )
@@ -41,8 +41,14 @@ import Testing
     }
 
     private func hello(_ number: UInt32, generation: UInt64 = 1, cluster: String = "c") -> Hello {
-        let life = self.life(number, generation: generation)
-        return Hello(clusterName: cluster, node: life.node, generation: life.generation, lane: .control, worker: 0)
+        let nodeGeneration = self.nodeGeneration(number, generation: generation)
+        return Hello(
+            clusterName: cluster,
+            node: nodeGeneration.node,
+            generation: nodeGeneration.generation,
+            lane: .control,
+            worker: 0
+        )
     }
 
     /// A thread of member 1 that has called the others, each as link 10 times its number.
@@ -75,7 +81,7 @@ import Testing
     @Test func `a call names its addressee and the caller's address, and another node refuses it`() {
         var rules = calling([2])
         let call = rules.reached(20, own: hello(1))
-        #expect(call.addressee == life(2).node && call.origin == Endpoint(.v4(1), port: 1))
+        #expect(call.addressee == nodeGeneration(2).node && call.origin == Endpoint(.v4(1), port: 1))
         let receiver = LinkRules(clusterName: "c")
         #expect(receiver.displaced(by: call, from: PeerNumber(1), own: hello(2)) == [])
         #expect(receiver.displaced(by: call, from: PeerNumber(1), own: hello(3)) == nil)
@@ -107,7 +113,7 @@ import Testing
         #expect(connected(2).link(to: PeerNumber(2)) == 20)
     }
 
-    @Test func `another life, another node and another cluster are not who was called`() {
+    @Test func `another generation, another node and another cluster are not who was called`() {
         for stranger in [hello(2, generation: 2), hello(3), hello(2, cluster: "d")] {
             var rules = calling([2])
             _ = rules.reached(20, own: hello(1))
@@ -203,7 +209,7 @@ import Testing
     }
 }
 
-// MARK: - Twins
+// MARK: - Paired workers
 
 extension LinkRulesTests {
     /// A worker of member 1 or 2, which does with connections to the other what a shell does. Both number them alike.
@@ -253,7 +259,7 @@ extension LinkRulesTests {
     }
 
     @Test(arguments: [1, 2] as [UInt32])
-    func `twins ask and answer on one connection, whoever called, and lose both with it`(_ number: UInt32) {
+    func `paired workers ask and answer on one connection, whoever called, and lose both with it`(_ number: UInt32) {
         var (caller, called) = (side(number), side(3 - number))
         connect(&caller, &called, as: 7)
         for var side in [caller, called] {
@@ -268,7 +274,8 @@ extension LinkRulesTests {
     }
 
     @Test(arguments: [false, true])
-    func `twins that call at once keep the call of the lesser node, however late the other comes`(isLate: Bool) {
+    func `paired workers that call at once keep the call of the lesser node, however late the other comes`(isLate: Bool)
+    {
         var (lesser, greater) = (side(1), side(2))
         let (kept, vain) = (lesser.call(as: 7), greater.call(as: 8))
         if !isLate { #expect(lesser.take(vain, as: 8) == nil) }
@@ -280,7 +287,7 @@ extension LinkRulesTests {
         }
     }
 
-    @Test func `a call that has reached nobody gives way to the twin's`() {
+    @Test func `a call that has reached nobody gives way to the paired worker's`() {
         var (lesser, greater) = (side(1), side(2))
         lesser.rules.called(lesser.peer, as: 7, now: at(0))
         connect(&greater, &lesser, as: 8)
@@ -288,7 +295,7 @@ extension LinkRulesTests {
     }
 
     @Test(arguments: [1, 2] as [UInt32], [false, true])
-    func `a twin that has given a connection up is not kept waiting by the other's half`(
+    func `a paired worker that has given a connection up is not kept waiting by the other's half`(
         _ number: UInt32,
         hadCalled: Bool
     ) {
@@ -300,11 +307,11 @@ extension LinkRulesTests {
         #expect(unaware.changes == unaware.beginning + unaware.ending + unaware.beginning)
     }
 
-    @Test func `a call for another life at this address displaces nothing`() {
+    @Test func `a call for another generation at this address displaces nothing`() {
         var (caller, called) = (side(1), side(2))
         connect(&caller, &called, as: 7)
         var stray = caller.own
-        stray.sharing = Hello.Sharing(serial: 99, addressee: life(2, generation: 0))
+        stray.sharing = Hello.Sharing(serial: 99, addressee: nodeGeneration(2, generation: 0))
         #expect(called.take(stray, as: 8) == nil)
         #expect(called.way == 7)
     }
@@ -325,7 +332,7 @@ extension LinkRulesTests {
         #expect(new.way == 7 && new.rules.link(from: new.other, caller: 3) == 8)
     }
 
-    @Test func `a later life ends the connection with the earlier one, whether it calls or is heard of first`() {
+    @Test func `a later generation ends the connection with the earlier one, whether it calls or is heard of first`() {
         var (caller, called) = (side(2), side(1))
         connect(&caller, &called, as: 7)
         caller.own.generation = 2
@@ -333,14 +340,14 @@ extension LinkRulesTests {
         #expect(called.rules.adopt(topology([1]), now: at(0)).isEmpty, "it lingers")
         let later = Topology.Peer(
             number: PeerNumber(3),
-            life: caller.own.life,
+            nodeGeneration: caller.own.nodeGeneration,
             name: "n2",
             cluster: called.peer.cluster
         )
         #expect(called.rules.adopt(topology([1], more: [later]), now: at(0)) == [7])
     }
 
-    @Test func `a twin that is gone may answer on the connection that it opened`() {
+    @Test func `a paired worker that is gone may answer on the connection that it opened`() {
         var (caller, called) = (side(2), side(1))
         connect(&caller, &called, as: 7)
         #expect(called.rules.adopt(topology([1]), now: at(0)).isEmpty)

@@ -5,12 +5,12 @@ import Testing
 
 @Suite struct PeerDirectoryTests {
     private let peer = PeerNumber(2)
-    private let life = Life(node: NodeID(high: 0, low: 2), generation: 1)
+    private let nodeGeneration = NodeGeneration(node: NodeID(high: 0, low: 2), generation: 1)
     private let start = TestCluster.start.instant
 
     private func directory(isReachable: Bool = true) -> PeerDirectory {
         var peers = PeerDirectory(ReplicationConfiguration())
-        _ = peers.update(peer, life, slot: 1, isReachable: isReachable, isStopping: false, now: start)
+        _ = peers.update(peer, nodeGeneration, slot: 1, isReachable: isReachable, isStopping: false, now: start)
         return peers
     }
 
@@ -43,9 +43,9 @@ import Testing
     @Test func `an update keeps the time since when a member is unreachable`() {
         var peers = directory(isReachable: false)
         let later = start.advanced(byMilliseconds: 50)
-        #expect(peers.update(peer, life, slot: 1, isReachable: false, isStopping: false, now: later) == false)
-        #expect(peers.update(peer, life, slot: 1, isReachable: false, isStopping: true, now: later) == true)
-        #expect(peers.lastHeard(from: life.node, now: later) == start)
+        #expect(peers.update(peer, nodeGeneration, slot: 1, isReachable: false, isStopping: false, now: later) == false)
+        #expect(peers.update(peer, nodeGeneration, slot: 1, isReachable: false, isStopping: true, now: later) == true)
+        #expect(peers.lastHeard(from: nodeGeneration.node, now: later) == start)
     }
 
     @Test func `statistics start from zero when a slot is reused`() {
@@ -53,7 +53,7 @@ import Testing
         peers.recordResync(bytes: 10, to: 1)
         #expect(peers.figures(of: peer).sentBytes == 10)
         peers.remove(peer)
-        _ = peers.update(PeerNumber(3), life, slot: 1, isReachable: true, isStopping: false, now: start)
+        _ = peers.update(PeerNumber(3), nodeGeneration, slot: 1, isReachable: true, isStopping: false, now: start)
         #expect(peers.figures(of: PeerNumber(3)).sentBytes == 0)
     }
 }

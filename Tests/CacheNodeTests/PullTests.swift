@@ -37,7 +37,7 @@ extension TestCluster {
         for key in keys { cluster.request(0, .set, key, String(repeating: "v", count: 1000)) }
         try cluster.run()
         cluster.setPeer(cluster.nodes[0], cluster.nodes[1], isReachable: false)
-        cluster.record(.end(cluster.nodes[1].life, isOver: true, reassignments: []))
+        cluster.record(.end(cluster.nodes[1].nodeGeneration, isOver: true, reassignments: []))
         cluster.change(0) { $0.interrupt(cluster.nodes[1].number, &$1) }
         try cluster.run()
         return cluster

@@ -29,7 +29,7 @@ import Testing
         let now = cluster.now
         cluster.change(replica) { shard, _ in _ = shard.beginReadRequest(now: now.instant) }
         let known = appliedIndex ?? cluster.table.appliedIndex
-        let slots = [0, replica].map { cluster.table.slot(of: cluster.nodes[$0].life) ?? 99 }
+        let slots = [0, replica].map { cluster.table.slot(of: cluster.nodes[$0].nodeGeneration) ?? 99 }
         let settled = cluster.change(0) { shard, turn in
             shard.noteReader(slots[1], appliedIndex: known, &turn)
             return shard.permitReads(at: slots[1], appliedIndex: known, now)
@@ -50,7 +50,7 @@ import Testing
         let cluster = try cluster()
         #expect(read(cluster) == primary)
         let slots = cluster.change(1) { shard, _ in shard.beginReadRequest(now: cluster.now.instant) }
-        #expect(slots == [cluster.table.slot(of: cluster.nodes[0].life)])
+        #expect(slots == [cluster.table.slot(of: cluster.nodes[0].nodeGeneration)])
         #expect(permit(cluster))
         #expect(read(cluster) == hit("a"))
         #expect(read(cluster, key: 1) == primary)
@@ -127,10 +127,10 @@ import Testing
 
     @Test func `who prepares to serve gives no permit`() throws {
         let cluster = try cluster(3)
-        cluster.record(.end(cluster.nodes[0].life, isOver: true, reassignments: []))
+        cluster.record(.end(cluster.nodes[0].nodeGeneration, isOver: true, reassignments: []))
         let now = cluster.now
-        let slots = cluster.nodes.map { cluster.table.slot(of: $0.life) }
-        let next = cluster.table.view(of: cluster.slice, as: cluster.nodes[1].life).isPrimary ? 1 : 2
+        let slots = cluster.nodes.map { cluster.table.slot(of: $0.nodeGeneration) }
+        let next = cluster.table.view(of: cluster.slice, as: cluster.nodes[1].nodeGeneration).isPrimary ? 1 : 2
         let other = try #require(slots[3 - next])
         func isGiven() -> Bool {
             cluster.change(next) { shard, _ in shard.permitReads(at: other, appliedIndex: .max, now) != nil }
@@ -152,8 +152,8 @@ import Testing
         cluster.record(
             .change(
                 SliceChange(
-                    .drop(cluster.nodes[1].life),
-                    sender: cluster.nodes[0].life,
+                    .drop(cluster.nodes[1].nodeGeneration),
+                    sender: cluster.nodes[0].nodeGeneration,
                     knownIndex: .max,
                     slices: [cluster.slice..<(cluster.slice + 1)]
                 )
@@ -176,8 +176,8 @@ import Testing
         permit(cluster, to: 2)
         cluster.request(0, .set, keys[0], "b")
         let drop = SliceChange(
-            .drop(cluster.nodes[2].life),
-            sender: cluster.nodes[0].life,
+            .drop(cluster.nodes[2].nodeGeneration),
+            sender: cluster.nodes[0].nodeGeneration,
             knownIndex: .max,
             slices: [cluster.slice..<(cluster.slice + 1)]
         )
@@ -196,8 +196,8 @@ import Testing
         let before = cluster.table.appliedIndex
         cluster.deaf = 1
         let drop = SliceChange(
-            .drop(cluster.nodes[1].life),
-            sender: cluster.nodes[0].life,
+            .drop(cluster.nodes[1].nodeGeneration),
+            sender: cluster.nodes[0].nodeGeneration,
             knownIndex: .max,
             slices: [cluster.slice..<(cluster.slice + 1)]
         )
@@ -215,8 +215,8 @@ import Testing
     @Test func `who begins without a replica waits for its permits`() throws {
         let cluster = try cluster(3)
         cluster.deaf = 2
-        cluster.record(.end(cluster.nodes[2].life, isOver: true, reassignments: []))
-        cluster.record(.end(cluster.nodes[0].life, isOver: true, reassignments: []))
+        cluster.record(.end(cluster.nodes[2].nodeGeneration, isOver: true, reassignments: []))
+        cluster.record(.end(cluster.nodes[0].nodeGeneration, isOver: true, reassignments: []))
         try cluster.run()
         #expect(cluster.look(1) { $0.serves(cluster.slice) })
         #expect(cluster.request(1, .set, keys[0], "b") == .pending)
@@ -230,8 +230,8 @@ import Testing
 
     @Test func `nobody waits where replicas answer no reads`() throws {
         let cluster = try TestCluster.inSync(3)
-        cluster.record(.end(cluster.nodes[2].life, isOver: true, reassignments: []))
-        cluster.record(.end(cluster.nodes[0].life, isOver: true, reassignments: []))
+        cluster.record(.end(cluster.nodes[2].nodeGeneration, isOver: true, reassignments: []))
+        cluster.record(.end(cluster.nodes[0].nodeGeneration, isOver: true, reassignments: []))
         try cluster.run()
         #expect(cluster.request(1, .set, keys[0], "b") == .done(.stored, []))
     }

@@ -33,7 +33,7 @@ import Testing
     func makePlane() -> ReplicationPlane {
         ReplicationPlane(
             shards: shards,
-            life: cluster.nodes[0].life,
+            nodeGeneration: cluster.nodes[0].nodeGeneration,
             topology: cluster.topology(0, desired: [0]),
             configuration: ReplicationConfiguration()
         )

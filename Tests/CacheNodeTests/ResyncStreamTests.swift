@@ -32,7 +32,7 @@ import Testing
         let cluster = TestCluster(2)
         cluster.start([0])
         for index in 0..<6 { cluster.request(0, .set, keys[index], "new\(index)") }
-        // Kept from an earlier life: three that are equal, one that is older, and two that were deleted since.
+        // Kept from an earlier generation: three that are equal, one that is older, and two that were deleted since.
         for index in 0..<3 {
             let text = try #require(cluster.content(0)[String(decoding: keys[index], as: UTF8.self)])
             let version = try #require(UInt64(text.split(separator: "@")[1]))

@@ -17,10 +17,10 @@ import Testing
         _ edit: (inout SliceState) -> Void = { _ in }
     ) -> (level: SliceServices.Level, hasAnswerer: Bool) {
         var state = cluster.look(index) { $0.states[Keys.slice] }
-        let (peers, life) = (cluster.look(index) { $0.peers }, cluster.nodes[index].life)
+        let (peers, nodeGeneration) = (cluster.look(index) { $0.peers }, cluster.nodes[index].nodeGeneration)
         edit(&state)
         var services = SliceServices(slices: 1)
-        let changes = (0..<2).map { _ in services.refresh(0, &state, peers, life: life) }
+        let changes = (0..<2).map { _ in services.refresh(0, &state, peers, nodeGeneration: nodeGeneration) }
         #expect(changes == [index == 0, false])
         return (services.level(0), services.answerer(0) > 0)
     }

@@ -56,7 +56,7 @@ import Testing
             return (response.head.status, Array(response.value))
         }
         var primary = ByteBuffer()
-        primary.append(TestWorker.life(PeerNumber(2)))
+        primary.append(TestWorker.nodeGeneration(PeerNumber(2)))
         let name = primary.array()
         let redirect = try response(.get, "a", [])
         #expect(redirect.0 == .notPrimary)

@@ -35,7 +35,7 @@ enum Keys {
 /// One shard of a node that talks to others through bytes.
 final class TestNode {
     let number: PeerNumber
-    var life: Life
+    var nodeGeneration: NodeGeneration
     let shards: ShardTable
     var unreachable: PeerNumber?
     var isStopping = false
@@ -46,7 +46,7 @@ final class TestNode {
 
     init(_ number: UInt32, configuration: ReplicationConfiguration, memoryBytes: Int) {
         self.number = PeerNumber(number)
-        life = Life(node: NodeID(high: 0, low: UInt64(number)), generation: 1)
+        nodeGeneration = NodeGeneration(node: NodeID(high: 0, low: UInt64(number)), generation: 1)
         shards = ShardTable(
             count: 1,
             store: StoreConfiguration(memoryBytes: memoryBytes),
@@ -98,8 +98,8 @@ final class TestCluster {
             TestNode(UInt32($0 + 1), configuration: configuration, memoryBytes: memoryBytes)
         }
         for node in nodes {
-            node.shards.withShard(0) { $0.begin(node.life) }
-            record(.begin(node.life))
+            node.shards.withShard(0) { $0.begin(node.nodeGeneration) }
+            record(.begin(node.nodeGeneration))
         }
     }
 
@@ -127,24 +127,24 @@ final class TestCluster {
             change(index) {
                 $0.noteApplied(table.appliedIndex)
                 for slice in slices {
-                    $0.apply(table.view(of: slice, as: node.life), to: slice, &$1)
+                    $0.apply(table.view(of: slice, as: node.nodeGeneration), to: slice, &$1)
                 }
             }
         }
     }
 
-    /// A node goes on in another life, with what it has.
+    /// A node goes on in another generation, with what it has.
     func begin(_ index: Int, generation: UInt64) {
         let node = nodes[index]
-        node.life.generation = generation
-        node.shards.withShard(0) { $0.begin(node.life) }
-        record(.begin(node.life))
+        node.nodeGeneration.generation = generation
+        node.shards.withShard(0) { $0.begin(node.nodeGeneration) }
+        record(.begin(node.nodeGeneration))
     }
 
     /// Slices begin with nothing at those nodes; the first is to serve them.
     func start(_ owners: [Int], _ slices: [Int] = [Keys.slice]) {
-        let lives = owners.map { nodes[$0].life }
-        record(.startEmpty(slices.map { SliceAssignment($0..<($0 + 1), to: lives) }, knownIndex: .max))
+        let nodeGenerations = owners.map { nodes[$0].nodeGeneration }
+        record(.startEmpty(slices.map { SliceAssignment($0..<($0 + 1), to: nodeGenerations) }, knownIndex: .max))
     }
 
     /// Records what nodes want; whether there was anything.
@@ -153,7 +153,7 @@ final class TestCluster {
         var found = false
         for node in nodes {
             guard let proposal = node.shards.withShard(0, { $0.proposal(of: slice) }) else { continue }
-            let replica = table.life(in: proposal.replica)
+            let replica = table.nodeGeneration(in: proposal.replica)
             let action: SliceChange.Action =
                 switch proposal.kind {
                 case .drop: .drop(replica)
@@ -162,7 +162,11 @@ final class TestCluster {
                 case .settle: .settle
                 }
             let slices = [slice..<(slice + 1)]
-            record(.change(SliceChange(action, sender: node.life, knownIndex: proposal.knownIndex, slices: slices)))
+            record(
+                .change(
+                    SliceChange(action, sender: node.nodeGeneration, knownIndex: proposal.knownIndex, slices: slices)
+                )
+            )
             found = true
         }
         return found
@@ -178,12 +182,12 @@ final class TestCluster {
     /// Tells a node whether it reaches another.
     func setPeer(_ node: TestNode, _ other: TestNode, isReachable: Bool? = nil) {
         if let isReachable { node.unreachable = isReachable ? nil : other.number }
-        let slot = table.slot(of: other.life)
+        let slot = table.slot(of: other.nodeGeneration)
         let isThere = node.unreachable != other.number
         node.shards.withShard(0) {
             $0.setPeer(
                 other.number,
-                other.life,
+                other.nodeGeneration,
                 slot: slot,
                 isReachable: isThere,
                 isStopping: other.isStopping,
@@ -277,7 +281,7 @@ final class TestCluster {
             peers: nodes.map {
                 Topology.Peer(
                     number: $0.number,
-                    life: $0.life,
+                    nodeGeneration: $0.nodeGeneration,
                     name: "n",
                     cluster: Endpoint(.v4(1), port: 1)
                 )
@@ -443,7 +447,9 @@ final class TestCluster {
 
     /// Whether the log names the node's replica, and it has what the primary has.
     func isInSync(_ index: Int) -> Bool {
-        guard let slot = table.slot(of: nodes[index].life), table[slice].inSync.contains(slot) else { return false }
+        guard let slot = table.slot(of: nodes[index].nodeGeneration), table[slice].inSync.contains(slot) else {
+            return false
+        }
         return look(index) { $0.isEqual(slice) }
     }
 

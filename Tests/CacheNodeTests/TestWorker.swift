@@ -53,8 +53,8 @@ final class TestWorker {
         serve((0..<Slice.count).filter { primaries[$0] == Self.own })
     }
 
-    static func life(_ peer: PeerNumber) -> Life {
-        Life(node: NodeID(high: 0, low: UInt64(peer.value)), generation: 1)
+    static func nodeGeneration(_ peer: PeerNumber) -> NodeGeneration {
+        NodeGeneration(node: NodeID(high: 0, low: UInt64(peer.value)), generation: 1)
     }
 
     static func topology(
@@ -71,7 +71,7 @@ final class TestWorker {
             peers: (1...4 as ClosedRange<UInt32>).filter { $0 != gone }.map {
                 Topology.Peer(
                     number: PeerNumber($0),
-                    life: life(PeerNumber($0)),
+                    nodeGeneration: nodeGeneration(PeerNumber($0)),
                     name: "n\($0)",
                     cluster: Endpoint(.v4($0), port: 1)
                 )
@@ -203,7 +203,7 @@ final class TestWorker {
     /// Says that the asked node is not the primary, and who is.
     func respondNotPrimary(_ request: Forwarded, named peer: PeerNumber?) {
         var name = ByteBuffer()
-        if let peer { name.append(Self.life(peer)) }
+        if let peer { name.append(Self.nodeGeneration(peer)) }
         respond(request, .notPrimary, name.array(), number: 1)
     }
 }

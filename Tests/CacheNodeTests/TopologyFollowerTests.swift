@@ -14,7 +14,7 @@ import Testing
 
     init() {
         follower = TopologyFollower(
-            life: TestWorker.life(PeerNumber(9)),
+            nodeGeneration: TestWorker.nodeGeneration(PeerNumber(9)),
             name: "g",
             zone: "",
             seeds: [],
@@ -39,7 +39,7 @@ import Testing
             while !effects.isEmpty {
                 switch effects.removeFirst() {
                 case .connect where isReachable:
-                    follower.connected(to: TestWorker.life(TestWorker.own).node, now: now, effects: &effects)
+                    follower.connected(to: TestWorker.nodeGeneration(TestWorker.own).node, now: now, effects: &effects)
                 case .connect: follower.disconnected(now: now, effects: &effects)
                 case .disconnect: feed.end(1)
                 case .send(let request): feed.serve(request, link: 1, node.plane.topology, &node.turn)

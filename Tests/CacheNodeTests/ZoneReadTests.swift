@@ -19,7 +19,7 @@ import Testing
             let number = PeerNumber(UInt32(index + 1))
             return Topology.Peer(
                 number: number,
-                life: TestWorker.life(number),
+                nodeGeneration: TestWorker.nodeGeneration(number),
                 name: "n",
                 cluster: Endpoint(.v4(1), port: 1),
                 zone: zone,

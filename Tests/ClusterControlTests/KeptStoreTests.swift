@@ -15,7 +15,7 @@ import Testing
         clusterTime: UInt64 = 51_000
     ) -> KeptStore.Decision {
         let origin = StoreCheckpoint.Origin(
-            life: Life(node: NodeID(high: 1, low: 1), generation: 1),
+            nodeGeneration: NodeGeneration(node: NodeID(high: 1, low: 1), generation: 1),
             branch: branch ?? table.branches.mark,
             appliedIndex: index,
             clusterMilliseconds: 50_000

@@ -6,15 +6,21 @@ import Testing
 @testable import ClusterControl
 
 @Suite struct LocalLogTests {
-    private let life = Life(node: NodeID(high: 0, low: 1), generation: 1)
+    private let nodeGeneration = NodeGeneration(node: NodeID(high: 0, low: 1), generation: 1)
 
     private func blank() -> LocalLog {
-        LocalLog(life: life, stored: StoredLog(), configuration: ClusterLogConfiguration(), now: .at(1), randomSeed: 1)
+        LocalLog(
+            nodeGeneration: nodeGeneration,
+            stored: StoredLog(),
+            configuration: ClusterLogConfiguration(),
+            now: .at(1),
+            randomSeed: 1
+        )
     }
 
     @Test func `a log that is being replaced has no lease and no deadline`() {
         var local = blank()
-        local.beginReplacement(by: ClusterLog.founding([life.node]), arrival: nil)
+        local.beginReplacement(by: ClusterLog.founding([nodeGeneration.node]), arrival: nil)
         let (lease, deadline, mayAdvance) = (local.leaseUntil, local.nextDeadline, local.mayAdvance(to: .at(60_000)))
         #expect(lease == .at(0) && deadline == .distantFuture && !mayAdvance)
     }
@@ -32,11 +38,11 @@ import Testing
 
     @Test func `a replacement has a new number, and takes effect when it is stored`() {
         var local = blank()
-        local.beginReplacement(by: ClusterLog.founding([life.node]), arrival: nil)
+        local.beginReplacement(by: ClusterLog.founding([nodeGeneration.node]), arrival: nil)
         let (number, before) = (local.number, local.log.raft.newestVoters.all)
         #expect(number == 1 && before.isEmpty)
-        local.finishReplacement(life: life, now: .at(2), randomSeed: 2)
+        local.finishReplacement(nodeGeneration: nodeGeneration, now: .at(2), randomSeed: 2)
         let (isBeingReplaced, after) = (local.isBeingReplaced, local.log.raft.newestVoters.all)
-        #expect(!isBeingReplaced && after == [life.node])
+        #expect(!isBeingReplaced && after == [nodeGeneration.node])
     }
 }

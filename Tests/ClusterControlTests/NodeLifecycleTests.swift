@@ -13,7 +13,7 @@ import Testing
 
     private let nothing = NodeLifecycle.Progress()
     private let handedOff = NodeLifecycle.Progress(isHandoffDone: true, canOnlyForward: true)
-    private let ended = NodeLifecycle.Progress(hasLifeEnded: true)
+    private let ended = NodeLifecycle.Progress(hasGenerationEnded: true)
 
     @Test func `listeners open once`() {
         var lifecycle = NodeLifecycle(ControlConfiguration())

@@ -22,11 +22,11 @@ import Testing
 
     @Test func `this node keeps its number in a new generation, and another node does not`() {
         var peers = PeerTable.sample(members: 2)
-        let old = peers.own.life
+        let old = peers.own.nodeGeneration
         peers.beginOwnGeneration(5)
         #expect(peers.number(of: old) == nil)
-        #expect(peers.number(of: Life(node: old.node, generation: 5)) == PeerNumber(1))
-        let next = Life(node: peers[2].life.node, generation: 5)
+        #expect(peers.number(of: NodeGeneration(node: old.node, generation: 5)) == PeerNumber(1))
+        let next = NodeGeneration(node: peers[2].nodeGeneration.node, generation: 5)
         #expect(peers.number(for: next) == PeerNumber(3))
         #expect([0, 1, 3, 4].map { peers.index(ofOther: PeerNumber($0)) } == [nil, nil, 3, nil])
     }

@@ -28,7 +28,7 @@ extension PeerTable {
     static func sample(members: UInt32) -> PeerTable {
         var peers = PeerTable(own: .sample(1), workers: 2, now: .at(0))
         for record in (2...members).map(MemberRecord.sample) {
-            let number = peers.number(for: Life(node: record.id, generation: 1))
+            let number = peers.number(for: NodeGeneration(node: record.id, generation: 1))
             peers.update(Int(number.value), record: record, now: .at(0))
         }
         return peers

@@ -52,7 +52,7 @@ import Testing
         }
     }
 
-    @Test func `who stood still while the other took over and died shows nothing of what it served`() {
+    @Test func `who paused while the other took over and died shows nothing of what it served`() {
         for seed in 1...4 as ClosedRange<UInt64> {
             let world = settledPair(seed)
             world.pause(1, milliseconds: 2500)
@@ -65,10 +65,12 @@ import Testing
     }
 
     @Test func `a node does not answer for itself where its newest entries take its vote away`() throws {
-        let (own, other) = (Life(node: NodeID(high: 0, low: 1), generation: 1), NodeID(high: 0, low: 2))
+        let (own, other) = (NodeGeneration(node: NodeID(high: 0, low: 1), generation: 1), NodeID(high: 0, low: 2))
         var stored = ClusterLog.founding([own.node])
         let now = Instant(nanoseconds: 0)
-        func isLed() throws -> Bool { try ClusterLog(life: own, stored: stored, now: now, randomSeed: 1).isLed }
+        func isLed() throws -> Bool {
+            try ClusterLog(nodeGeneration: own, stored: stored, now: now, randomSeed: 1).isLed
+        }
         #expect(try isLed())
         let change = LogEntry(term: 1, content: .voters(VoterLists([other])))
         let (index, term) = (stored.snapshot.index, stored.snapshot.term)
@@ -76,12 +78,13 @@ import Testing
         #expect(try !isLed())
     }
 
-    @Test func `whoever has a life take part, that life looks at every slice`() throws {
+    @Test func `whoever has a generation take part, that generation looks at every slice`() throws {
         let (primary, other) = (
-            Life(node: NodeID(high: 0, low: 1), generation: 1), Life(node: NodeID(high: 0, low: 2), generation: 1)
+            NodeGeneration(node: NodeID(high: 0, low: 1), generation: 1),
+            NodeGeneration(node: NodeID(high: 0, low: 2), generation: 1)
         )
         var log = try ClusterLog(
-            life: other,
+            nodeGeneration: other,
             stored: ClusterLog.founding([primary.node]),
             now: Instant(nanoseconds: 0),
             randomSeed: 1
@@ -104,8 +107,8 @@ import Testing
         #expect(log.view(of: 7).own != nil)
         let drop = SliceChange(.drop(other), sender: primary, knownIndex: log.appliedIndex, slices: [3..<4])
         #expect(apply(.change(drop), &log)?.concernsAll == false)
-        // That a node's next life is there proves that the last one is over: who waited for that may begin.
-        var third = Life(node: NodeID(high: 0, low: 3), generation: 1)
+        // That a node's next generation is there proves that the last one is over: who waited for that may begin.
+        var third = NodeGeneration(node: NodeID(high: 0, low: 3), generation: 1)
         _ = apply(.begin(third), &log)
         #expect(apply(.end(third, isOver: false, reassignments: []), &log) == nil)
         third.generation = 2
@@ -115,10 +118,10 @@ import Testing
 
     /// It would wait for itself, and never go over to those who have a log.
     @Test func `the only voter of a log does not lead it where it came back to it with nothing`() throws {
-        let (own, contact) = (Life(node: NodeID(high: 0, low: 1), generation: 1), NodeID(high: 0, low: 2))
+        let (own, contact) = (NodeGeneration(node: NodeID(high: 0, low: 1), generation: 1), NodeID(high: 0, low: 2))
         for arrival in [nil, Arrival(contact: contact, branch: 7, emptied: nil)] as [Arrival?] {
             let log = try ClusterLog(
-                life: own,
+                nodeGeneration: own,
                 stored: ClusterLog.founding([own.node]),
                 arrival: arrival,
                 now: Instant(nanoseconds: 0),
@@ -137,7 +140,7 @@ import Testing
         // Who answered lately is still asked.
         nodes.pass(2000)
         for (number, index) in [(7, leader), (8, other)] as [(UInt64, Int)] {
-            let newcomer = Life(node: NodeID(high: 0, low: number), generation: 1)
+            let newcomer = NodeGeneration(node: NodeID(high: 0, low: number), generation: 1)
             nodes.propose(.begin(newcomer), at: index)
             nodes.pass(100)
             #expect(nodes[leader].raft.isLeader)
@@ -151,8 +154,8 @@ import Testing
     func `a non-voter learns at once that the voter it pulled from is fenced`(start: Int) throws {
         let nodes = try Nodes(voters: 3, others: 1)
         nodes.pass(start)
-        let source = try #require(nodes.lives.firstIndex { $0.node == nodes[3].feed.source })
-        let (failed, voter) = (nodes.lives[source], (source + 1) % 3)
+        let source = try #require(nodes.nodeGenerations.firstIndex { $0.node == nodes[3].feed.source })
+        let (failed, voter) = (nodes.nodeGenerations[source], (source + 1) % 3)
         nodes.cuts = Set(nodes.indices.map { [source, $0] })
         for _ in 0..<300 where !nodes[voter].table.hasEnded(failed) { nodes.pass(10) }
         nodes.pass(20)
@@ -161,9 +164,14 @@ import Testing
     }
 
     @Test func `a backlog of repeated pulls gets one snapshot for each node`() throws {
-        let own = Life(node: NodeID(high: 0, low: 1), generation: 1)
+        let own = NodeGeneration(node: NodeID(high: 0, low: 1), generation: 1)
         let start = Instant(nanoseconds: 0)
-        var log = try ClusterLog(life: own, stored: ClusterLog.founding([own.node]), now: start, randomSeed: 1)
+        var log = try ClusterLog(
+            nodeGeneration: own,
+            stored: ClusterLog.founding([own.node]),
+            now: start,
+            randomSeed: 1
+        )
         var effects: [ClusterLogEffect] = []
         for milliseconds in [0, 60] as [UInt64] {
             for number in 0..<200 as Range<UInt64> {
@@ -179,7 +187,12 @@ import Testing
     func `a node without a lease asks silent voters too, and stays with who knows more`(isSnapshot: Bool) throws {
         let voters = (1...5).map { NodeID(high: 0, low: $0) }
         let (stored, now) = (ClusterLog.founding(voters), Instant(nanoseconds: 0))
-        var log = try ClusterLog(life: Life(node: voters[0], generation: 1), stored: stored, now: now, randomSeed: 1)
+        var log = try ClusterLog(
+            nodeGeneration: NodeGeneration(node: voters[0], generation: 1),
+            stored: stored,
+            now: now,
+            randomSeed: 1
+        )
         log.noteContact(voters[1], now)
         var effects: [ClusterLogEffect] = []
         log.pull(now, &effects)
@@ -205,29 +218,36 @@ import Testing
         #expect(source == voters[3])
     }
 
-    @Test func `no life begins that no majority of the voters answers`() throws {
+    @Test func `no generation begins that no quorum answers`() throws {
         let nodes = try Nodes(voters: 3, others: 1)
         nodes.pass(2000)
-        #expect(nodes[0].table.slot(of: nodes.lives[3]) != nil)
+        #expect(nodes[0].table.slot(of: nodes.nodeGenerations[3]) != nil)
         nodes.cuts = [[0, 3], [1, 3]]
         nodes.pass(5000)
-        #expect(nodes.lives[3].generation == 2, "the one voter that it reaches told it of its end")
-        #expect(nodes[0].table.slot(of: nodes.lives[3]) == nil)
+        #expect(nodes.nodeGenerations[3].generation == 2, "the one voter that it reaches told it of its end")
+        #expect(nodes[0].table.slot(of: nodes.nodeGenerations[3]) == nil)
         nodes.cuts = []
         nodes.pass(1000)
-        #expect(nodes.lives[3].generation == 2)
-        #expect(nodes[0].table.slot(of: nodes.lives[3]) != nil)
+        #expect(nodes.nodeGenerations[3].generation == 2)
+        #expect(nodes[0].table.slot(of: nodes.nodeGenerations[3]) != nil)
     }
 
     @Test func `who hears a node again after a split serves nothing until that one has named its branch`() throws {
         let (own, other) = (
-            Life(node: NodeID(high: 0, low: 1), generation: 1), Life(node: NodeID(high: 0, low: 2), generation: 1)
+            NodeGeneration(node: NodeID(high: 0, low: 1), generation: 1),
+            NodeGeneration(node: NodeID(high: 0, low: 2), generation: 1)
         )
         var configuration = ClusterLogConfiguration()
         configuration.branchMilliseconds = 3000
         var now = Instant(nanoseconds: 0)
         let stored = ClusterLog.founding([own.node], configuration)
-        var log = try ClusterLog(life: own, stored: stored, configuration: configuration, now: now, randomSeed: 1)
+        var log = try ClusterLog(
+            nodeGeneration: own,
+            stored: stored,
+            configuration: configuration,
+            now: now,
+            randomSeed: 1
+        )
         var inquiries: [UInt64] = []
         func pass(_ milliseconds: UInt64) {
             for _ in 0..<(milliseconds / 10) {
@@ -243,9 +263,9 @@ import Testing
                 }
             }
         }
-        func see(_ life: Life, isDown: Bool) {
+        func see(_ nodeGeneration: NodeGeneration, isDown: Bool) {
             log.update(
-                members: [LogMember(life: own), LogMember(life: life, isDown: isDown)],
+                members: [LogMember(nodeGeneration: own), LogMember(nodeGeneration: nodeGeneration, isDown: isDown)],
                 desired: .none,
                 now: now
             )
@@ -274,24 +294,36 @@ import Testing
         #expect(log.leaseUntil > now)
         // A process that was started anew has served nobody.
         see(other, isDown: true)
-        see(Life(node: other.node, generation: 2), isDown: false)
+        see(NodeGeneration(node: other.node, generation: 2), isDown: false)
         #expect(log.leaseUntil > now)
     }
 
     @Test func `a cluster that one node has already left still reports only its writes to the older one`() throws {
-        let lives = (1...3 as ClosedRange<UInt64>).map { Life(node: NodeID(high: 0, low: $0), generation: 1) }
-        let (own, first, stranger) = (lives[0], lives[1], lives[2])
+        let nodeGenerations = (1...3 as ClosedRange<UInt64>).map {
+            NodeGeneration(node: NodeID(high: 0, low: $0), generation: 1)
+        }
+        let (own, first, stranger) = (nodeGenerations[0], nodeGenerations[1], nodeGenerations[2])
         let configuration = ClusterLogConfiguration()
-        func makeLog(_ life: Life, bootstrapTime: UInt64) throws -> ClusterLog {
+        func makeLog(_ nodeGeneration: NodeGeneration, bootstrapTime: UInt64) throws -> ClusterLog {
             let settings = ClusterSettings(replicas: 1, partitionCode: 1, fenceDelayMilliseconds: 600)
-            let stored = ClusterLog.founding([life.node], configuration, start: (.newest, settings, bootstrapTime))
+            let stored = ClusterLog.founding(
+                [nodeGeneration.node],
+                configuration,
+                start: (.newest, settings, bootstrapTime)
+            )
             let now = Instant(nanoseconds: 0)
-            return try ClusterLog(life: life, stored: stored, configuration: configuration, now: now, randomSeed: 1)
+            return try ClusterLog(
+                nodeGeneration: nodeGeneration,
+                stored: stored,
+                configuration: configuration,
+                now: now,
+                randomSeed: 1
+            )
         }
         var log = try makeLog(own, bootstrapTime: 1_800_000_900_000)
         var now = Instant(nanoseconds: 0)
         var effects: [ClusterLogEffect] = []
-        log.update(members: [LogMember(life: own)], desired: .none, now: now)
+        log.update(members: [LogMember(nodeGeneration: own)], desired: .none, now: now)
         for step in 0..<400 {
             now = now.advanced(byMilliseconds: 10)
             // It leads the log by then.
@@ -308,10 +340,10 @@ import Testing
         let older = try makeLog(stranger, bootstrapTime: 1_800_000_000_000)
         let lineage = Lineage(number: 0, branches: older.table.branches.all, isLed: true, weight: nil)
         log.receive(lineage, from: stranger, stamp: nil, now, &effects)
-        let departures = effects.compactMap { effect -> Departure? in
-            if case .leave(let departure) = effect { departure } else { nil }
+        let logSwitches = effects.compactMap { effect -> LogSwitch? in
+            if case .leave(let logSwitch) = effect { logSwitch } else { nil }
         }
-        #expect(departures.map(\.cause) == [.otherCluster] && departures.map(\.writes) == [.after(0)])
+        #expect(logSwitches.map(\.cause) == [.otherCluster] && logSwitches.map(\.writes) == [.after(0)])
     }
 
     /// `SliceSearch` has all rules; these are noticed soon here too. By which seed changes with every message more.
@@ -342,7 +374,7 @@ private final class Nodes {
         init(_ log: consuming ClusterLog) { self.log = log }
     }
 
-    private(set) var lives: [Life]
+    private(set) var nodeGenerations: [NodeGeneration]
     private let boxes: [Box]
     private var now = Instant(nanoseconds: 0)
     var cuts: Set<Set<Int>> = []
@@ -350,13 +382,17 @@ private final class Nodes {
     /// The voters form the cluster, the others come to it.
     init(voters: Int, others: Int = 0) throws {
         let now = now
-        let lives = (1...(voters + others)).map { Life(node: NodeID(high: 0, low: UInt64($0)), generation: 1) }
-        let founding = ClusterLog.founding(lives.prefix(voters).map(\.node))
-        boxes = try lives.enumerated().map { index, life in
-            let stored = index < voters ? founding : StoredLog()
-            return Box(try ClusterLog(life: life, stored: stored, now: now, randomSeed: UInt64(index)))
+        let nodeGenerations = (1...(voters + others)).map {
+            NodeGeneration(node: NodeID(high: 0, low: UInt64($0)), generation: 1)
         }
-        self.lives = lives
+        let founding = ClusterLog.founding(nodeGenerations.prefix(voters).map(\.node))
+        boxes = try nodeGenerations.enumerated().map { index, nodeGeneration in
+            let stored = index < voters ? founding : StoredLog()
+            return Box(
+                try ClusterLog(nodeGeneration: nodeGeneration, stored: stored, now: now, randomSeed: UInt64(index))
+            )
+        }
+        self.nodeGenerations = nodeGenerations
         tellMembers()
     }
 
@@ -367,7 +403,9 @@ private final class Nodes {
     }
 
     private func tellMembers() {
-        for box in boxes { box.log.update(members: lives.map { LogMember(life: $0) }, desired: .none, now: now) }
+        for box in boxes {
+            box.log.update(members: nodeGenerations.map { LogMember(nodeGeneration: $0) }, desired: .none, now: now)
+        }
     }
 
     func propose(_ entry: TableEntry, at index: Int) {
@@ -397,13 +435,14 @@ private final class Nodes {
                 boxes[index].log.stored(now: now, effects: &next)
                 queue += next.map { (index, $0) }
             case .send(let message, let receiver):
-                guard let other = lives.firstIndex(where: { $0.node == receiver }), !cuts.contains([index, other])
+                guard let other = nodeGenerations.firstIndex(where: { $0.node == receiver }),
+                    !cuts.contains([index, other])
                 else { continue }
-                boxes[other].log.receive(message, from: lives[index], now: now, effects: &next)
+                boxes[other].log.receive(message, from: nodeGenerations[index], now: now, effects: &next)
                 queue += next.map { (other, $0) }
             case .ended:
-                lives[index].generation += 1
-                boxes[index].log.beginNextLife(generation: lives[index].generation, now: now)
+                nodeGenerations[index].generation += 1
+                boxes[index].log.beginNextGeneration(generation: nodeGenerations[index].generation, now: now)
                 tellMembers()
             default: continue
             }

@@ -21,7 +21,7 @@ import Testing
         for index in 11...20 as ClosedRange<UInt64> { detector.note(.init(index: index, digest: index)) }
         var table = SliceTable(sliceCount: 4)
         var changed: [Int] = []
-        table.apply(.begin(Life(node: other, generation: 5)), at: 1, changed: &changed)
+        table.apply(.begin(NodeGeneration(node: other, generation: 5)), at: 1, changed: &changed)
         var stamp = LogStamp(applied: .init(index: index, digest: digest))
         stamp.senderGeneration = generation
         stamp.disputed = disputed

@@ -6,18 +6,23 @@ import Testing
 @testable import Raft
 
 @Suite struct LogFormatTests {
-    private let lives = (1...3).map { Life(node: NodeID(high: 0, low: $0), generation: 1) }
+    private let nodeGenerations = (1...3).map { NodeGeneration(node: NodeID(high: 0, low: $0), generation: 1) }
     private let now = Instant(nanoseconds: 1)
     private let settings = ClusterSettings(replicas: 2, partitionCode: 1, fenceDelayMilliseconds: 1500)
 
     private func follower() throws -> ClusterLog {
-        try ClusterLog(life: lives[0], stored: ClusterLog.founding(lives.map(\.node)), now: now, randomSeed: 1)
+        try ClusterLog(
+            nodeGeneration: nodeGenerations[0],
+            stored: ClusterLog.founding(nodeGenerations.map(\.node)),
+            now: now,
+            randomSeed: 1
+        )
     }
 
     /// What the log sends in reply to a message of the second node.
     private func replies(to content: ClusterLogContent, _ log: inout ClusterLog) -> Int {
         var effects: [ClusterLogEffect] = []
-        log.receive(ClusterLogMessage(branch: log.mark, content), from: lives[1], now: now, effects: &effects)
+        log.receive(ClusterLogMessage(branch: log.mark, content), from: nodeGenerations[1], now: now, effects: &effects)
         return effects.count { if case .send = $0 { true } else { false } }
     }
 
@@ -79,7 +84,7 @@ import Testing
     }
 
     @Test func `a log of version 1 keeps the released layout, and a newer layout is told from damage`() {
-        let nodes = [lives[0].node]
+        let nodes = [nodeGenerations[0].node]
         let (first, second) = (ClusterLog.founding(nodes), ClusterLog.founding(nodes, start: (.second, settings, 5)))
         #expect(first.snapshot.state.first == 2 && second.snapshot.state.first == 3)
         #expect(ClusterLog.checkFormat(of: first) == .readable && ClusterLog.checkFormat(of: second) == .readable)

@@ -5,15 +5,19 @@ import Testing
 @testable import ClusterLog
 
 @Suite struct `What a node wants recorded` {
-    private let life = Life(node: NodeID(high: 0, low: 1), generation: 1)
-    private let other = Life(node: NodeID(high: 0, low: 2), generation: 1)
+    private let nodeGeneration = NodeGeneration(node: NodeID(high: 0, low: 1), generation: 1)
+    private let other = NodeGeneration(node: NodeID(high: 0, low: 2), generation: 1)
     private let table: SliceTable
     private let start = Instant(nanoseconds: 1 << 40)
 
     init() {
         var table = SliceTable(sliceCount: 20)
         var changed: [Int] = []
-        table.apply(.startEmpty([SliceAssignment(0..<20, to: [life, other])], knownIndex: 1), at: 2, changed: &changed)
+        table.apply(
+            .startEmpty([SliceAssignment(0..<20, to: [nodeGeneration, other])], knownIndex: 1),
+            at: 2,
+            changed: &changed
+        )
         self.table = table
     }
 
@@ -23,19 +27,19 @@ import Testing
         for slice in [7, 3, 4, 5] { book.note(drop, of: slice, now: start) }
         book.note(ServingState.Proposal(.transfer, 1, knownIndex: 2), of: 9, now: start)
         func change(_ action: SliceChange.Action, _ slices: [Range<Int>]) -> TableEntry {
-            .change(SliceChange(action, sender: life, knownIndex: 2, slices: slices))
+            .change(SliceChange(action, sender: nodeGeneration, knownIndex: 2, slices: slices))
         }
         let all = [change(.drop(other), [3..<6, 7..<8]), change(.transfer(to: other), [9..<10])]
-        #expect(book.due(life, table, now: start) == all)
-        #expect(book.due(life, table, now: start).isEmpty)
+        #expect(book.due(nodeGeneration, table, now: start) == all)
+        #expect(book.due(nodeGeneration, table, now: start).isEmpty)
         #expect(book.nextDeadline == start.advanced(byMilliseconds: 200))
         // What was noted before is not due any sooner.
         book.note(drop, of: 3, now: start.advanced(byMilliseconds: 100))
-        #expect(book.due(life, table, now: start.advanced(byMilliseconds: 100)).isEmpty)
+        #expect(book.due(nodeGeneration, table, now: start.advanced(byMilliseconds: 100)).isEmpty)
         for slice in [3, 7, 9] { book.note(nil, of: slice, now: start) }
-        #expect(book.due(life, table, now: book.nextDeadline) == [change(.drop(other), [4..<6])])
+        #expect(book.due(nodeGeneration, table, now: book.nextDeadline) == [change(.drop(other), [4..<6])])
         for slice in [4, 5] { book.note(nil, of: slice, now: start) }
-        #expect(book.isEmpty && book.due(life, table, now: book.nextDeadline).isEmpty)
+        #expect(book.isEmpty && book.due(nodeGeneration, table, now: book.nextDeadline).isEmpty)
         #expect(book.nextDeadline == .distantFuture)
     }
 
@@ -43,7 +47,7 @@ import Testing
         var table = SliceTable(sliceCount: 600)
         var changed: [Int] = []
         table.apply(
-            .startEmpty([SliceAssignment(0..<600, to: [life, other])], knownIndex: 1),
+            .startEmpty([SliceAssignment(0..<600, to: [nodeGeneration, other])], knownIndex: 1),
             at: 2,
             changed: &changed
         )
@@ -54,17 +58,17 @@ import Testing
             entries.flatMap { entry -> [Range<Int>] in if case .change(let change) = entry { change.slices } else { [] }
             }
         }
-        let first = book.due(life, table, now: start)
+        let first = book.due(nodeGeneration, table, now: start)
         #expect(slices(first) == [0..<256])
-        #expect(book.due(life, table, now: start).isEmpty)
+        #expect(book.due(nodeGeneration, table, now: start).isEmpty)
         for entry in first { table.apply(entry, at: 3, changed: &changed) }
         for slice in 0..<256 { book.note(nil, of: slice, now: start) }
         #expect(book.nextDeadline == start)
-        #expect(book.due(life, table, now: start).isEmpty, "these have not been let go")
+        #expect(book.due(nodeGeneration, table, now: start).isEmpty, "these have not been let go")
         let settle = ServingState.Proposal(.settle, 0, knownIndex: 3)
         for slice in 0..<100 { book.note(settle, of: slice, now: start) }
-        for entry in book.due(life, table, now: start) { table.apply(entry, at: 4, changed: &changed) }
+        for entry in book.due(nodeGeneration, table, now: start) { table.apply(entry, at: 4, changed: &changed) }
         for slice in 0..<100 { book.note(nil, of: slice, now: start) }
-        #expect(slices(book.due(life, table, now: start)) == [256..<356])
+        #expect(slices(book.due(nodeGeneration, table, now: start)) == [256..<356])
     }
 }

@@ -14,18 +14,29 @@ import Testing
     /// - Parameter voterSeenAfter: after how many seconds gossip shows the voter alive.
     private func secondsUntilFork(waits: Bool, voterSeenAfter: UInt64? = nil) throws -> UInt64? {
         let (own, voter) = (
-            Life(node: NodeID(high: 0, low: 1), generation: 1), Life(node: NodeID(high: 0, low: 2), generation: 1)
+            NodeGeneration(node: NodeID(high: 0, low: 1), generation: 1),
+            NodeGeneration(node: NodeID(high: 0, low: 2), generation: 1)
         )
         var configuration = ClusterLogConfiguration()
         (configuration.branchMilliseconds, configuration.sliceCount) = (3000, 16)
         let stored = ClusterLog.founding([voter.node], configuration)
         var now = Self.at(0)
-        var log = try ClusterLog(life: own, stored: stored, configuration: configuration, now: now, randomSeed: 1)
+        var log = try ClusterLog(
+            nodeGeneration: own,
+            stored: stored,
+            configuration: configuration,
+            now: now,
+            randomSeed: 1
+        )
         if waits { log.savedSlices = SavedSliceWait(until: Self.at(30)) }
         while now < Self.at(60) {
             now = now.advanced(byMilliseconds: 10)
             if now == voterSeenAfter.map(Self.at) {
-                log.update(members: [LogMember(life: own), LogMember(life: voter)], desired: .none, now: now)
+                log.update(
+                    members: [LogMember(nodeGeneration: own), LogMember(nodeGeneration: voter)],
+                    desired: .none,
+                    now: now
+                )
             }
             var effects: [ClusterLogEffect] = []
             log.advance(to: now, effects: &effects)

@@ -24,7 +24,7 @@ struct Toll {
 /// A node whose frames the probe carries.
 private final class BenchNode {
     let number: PeerNumber
-    let life: Life
+    let nodeGeneration: NodeGeneration
     let shards: ShardTable
     let plane: UnsafeMutablePointer<DataPlane>
     let turn: UnsafeMutablePointer<Turn>
@@ -36,7 +36,7 @@ private final class BenchNode {
 
     init(_ number: UInt32, _ now: Now, _ topology: (PeerNumber) -> Topology) {
         self.number = PeerNumber(number)
-        life = BenchNode.life(number)
+        nodeGeneration = BenchNode.nodeGeneration(number)
         shards = ShardTable(
             count: 4,
             store: StoreConfiguration(memoryBytes: 64 << 20),
@@ -56,8 +56,8 @@ private final class BenchNode {
         )
     }
 
-    static func life(_ number: UInt32) -> Life {
-        Life(node: NodeID(high: 0, low: UInt64(number)), generation: 1)
+    static func nodeGeneration(_ number: UInt32) -> NodeGeneration {
+        NodeGeneration(node: NodeID(high: 0, low: UInt64(number)), generation: 1)
     }
 
     /// Takes all that has arrived.
@@ -114,7 +114,7 @@ final class ClusterBench {
                     peers: (1...3).map {
                         Topology.Peer(
                             number: PeerNumber($0),
-                            life: BenchNode.life($0),
+                            nodeGeneration: BenchNode.nodeGeneration($0),
                             name: "n",
                             cluster: Endpoint(.v4($0), port: 1)
                         )
@@ -129,19 +129,19 @@ final class ClusterBench {
         var table = SliceTable()
         var changed: [Int] = []
         for (index, node) in nodes.enumerated() {
-            table.apply(.begin(node.life), at: UInt64(index) + 1, changed: &changed)
+            table.apply(.begin(node.nodeGeneration), at: UInt64(index) + 1, changed: &changed)
         }
-        let assignment = SliceAssignment(0..<Slice.count, to: [nodes[1].life, nodes[2].life])
+        let assignment = SliceAssignment(0..<Slice.count, to: [nodes[1].nodeGeneration, nodes[2].nodeGeneration])
         table.apply(.startEmpty([assignment], knownIndex: .max), at: 4, changed: &changed)
         for node in nodes {
             node.shards.withEach { shard in
-                shard.begin(node.life)
+                shard.begin(node.nodeGeneration)
                 for other in nodes where other !== node {
-                    let slot = table.slot(of: other.life)
-                    shard.setPeer(other.number, other.life, slot: slot, isReachable: true, now: now.instant)
+                    let slot = table.slot(of: other.nodeGeneration)
+                    shard.setPeer(other.number, other.nodeGeneration, slot: slot, isReachable: true, now: now.instant)
                 }
                 for slice in shard.slices {
-                    shard.apply(table.view(of: slice, as: node.life), to: slice, &node.turn.pointee)
+                    shard.apply(table.view(of: slice, as: node.nodeGeneration), to: slice, &node.turn.pointee)
                 }
             }
             for other in nodes where other !== node {

@@ -7,7 +7,7 @@ import Testing
 @Suite struct `Leases` {
     private let start = Instant(nanoseconds: 1 << 40)
     private let configuration = LeaseConfiguration()
-    private let life = Life(node: NodeID(high: 1, low: 9), generation: 3)
+    private let nodeGeneration = NodeGeneration(node: NodeID(high: 1, low: 9), generation: 3)
 
     private func ids(_ numbers: UInt64...) -> [NodeID] { numbers.map { NodeID(high: 0, low: $0) } }
     private func later(_ milliseconds: UInt64) -> Instant { start.advanced(byMilliseconds: milliseconds) }
@@ -60,7 +60,7 @@ import Testing
         #expect(end(leaseVoter, joint) == later(300))
         // A lease by an answer that named the new ones needed them too.
         func answer(_ milliseconds: UInt64, naming lists: VoterLists) {
-            let isAnswered = leaseVoter.answer(life, table, naming: lists, now: later(milliseconds))
+            let isAnswered = leaseVoter.answer(nodeGeneration, table, naming: lists, now: later(milliseconds))
             #expect(isAnswered)
         }
         answer(100, naming: joint)
@@ -75,66 +75,71 @@ import Testing
         #expect(end(leaseVoter, VoterLists(ids(1, 2, 3), next: ids(1, 2, 4))) == expiry(after: 300))
     }
 
-    @Test func `a voter answers no life whose end is in its log`() throws {
+    @Test func `a voter answers no generation whose end is in its log`() throws {
         var leaseVoter = LeaseVoter(started: start)
         var table = SliceTable(sliceCount: 1)
         var buffer = ByteBuffer()
-        TableEntry.end(life, isOver: false, reassignments: []).encode(into: &buffer)
+        TableEntry.end(nodeGeneration, isOver: false, reassignments: []).encode(into: &buffer)
         let end = LogEntry(term: 2, content: .command(buffer.array()))
-        func answers(_ life: Life, at milliseconds: UInt64) -> Bool {
-            leaseVoter.answer(life, table, naming: VoterLists([life.node]), now: later(milliseconds))
+        func answers(_ nodeGeneration: NodeGeneration, at milliseconds: UInt64) -> Bool {
+            leaseVoter.answer(
+                nodeGeneration,
+                table,
+                naming: VoterLists([nodeGeneration.node]),
+                now: later(milliseconds)
+            )
         }
-        #expect(leaseVoter.silenceMilliseconds(of: life, now: later(5)) == 5)
-        #expect(answers(life, at: 100))
-        #expect(leaseVoter.silenceMilliseconds(of: life, now: later(150)) == 50)
+        #expect(leaseVoter.silenceMilliseconds(of: nodeGeneration, now: later(5)) == 5)
+        #expect(answers(nodeGeneration, at: 100))
+        #expect(leaseVoter.silenceMilliseconds(of: nodeGeneration, now: later(150)) == 50)
         leaseVoter.note(LogSegment(previousIndex: 6, previousTerm: 2, entries: [end]))
-        #expect(!answers(life, at: 200) && leaseVoter.isEnding(life))
-        let following = Life(node: life.node, generation: 4)
+        #expect(!answers(nodeGeneration, at: 200) && leaseVoter.isEnding(nodeGeneration))
+        let following = NodeGeneration(node: nodeGeneration.node, generation: 4)
         #expect(!leaseVoter.isEnding(following))
-        // Another leader's entry takes its place: the life goes on.
+        // Another leader's entry takes its place: the generation goes on.
         leaseVoter.note(
             LogSegment(previousIndex: 6, previousTerm: 2, entries: [LogEntry(term: 3, content: .leaderStart)])
         )
-        #expect(answers(life, at: 300))
+        #expect(answers(nodeGeneration, at: 300))
         // Once it is applied, the table knows.
         var changed: [Int] = []
-        table.apply(.end(life, isOver: false, reassignments: []), at: 8, changed: &changed)
+        table.apply(.end(nodeGeneration, isOver: false, reassignments: []), at: 8, changed: &changed)
         leaseVoter.forgetEnds(through: 8)
-        #expect(!answers(life, at: 400) && answers(following, at: 400))
-        // An earlier life than one that was answered is over.
+        #expect(!answers(nodeGeneration, at: 400) && answers(following, at: 400))
+        // An earlier generation than one that was answered is over.
         table = SliceTable(sliceCount: 1)
-        #expect(!answers(life, at: 500))
+        #expect(!answers(nodeGeneration, at: 500))
     }
 
-    @Test func `an ended life is over when the last lease of some majority has run out`() {
+    @Test func `an ended generation is over when the last lease of some majority has run out`() {
         let voters = VoterLists(ids(1, 2, 3))
         let expiry = configuration.expiryMilliseconds
         #expect(expiry == 833)
         // The lease is measured by a clock that is a twelfth slow, the wait by one that is a twelfth fast.
         #expect(expiry * 11 > configuration.leaseMilliseconds * 13)
         var watch = EndWatch(configuration)
-        watch.note(life, silenceMilliseconds: 700, at: ids(1)[0], now: later(1000))
-        #expect(watch.isOver(life, voters) == nil)
-        watch.noteCommitted(life, now: later(1000))
+        watch.note(nodeGeneration, silenceMilliseconds: 700, at: ids(1)[0], now: later(1000))
+        #expect(watch.isOver(nodeGeneration, voters) == nil)
+        watch.noteCommitted(nodeGeneration, now: later(1000))
         // Of the others nothing is known: they had the entry when it was committed.
-        #expect(watch.isOver(life, voters) == later(1000 + expiry))
-        watch.note(life, silenceMilliseconds: 600, at: ids(2)[0], now: later(1010))
-        #expect(watch.isOver(life, voters) == later(410 + expiry))
-        watch.note(life, silenceMilliseconds: 0, at: ids(3)[0], now: later(1020))
-        #expect(watch.isOver(life, voters) == later(410 + expiry))
+        #expect(watch.isOver(nodeGeneration, voters) == later(1000 + expiry))
+        watch.note(nodeGeneration, silenceMilliseconds: 600, at: ids(2)[0], now: later(1010))
+        #expect(watch.isOver(nodeGeneration, voters) == later(410 + expiry))
+        watch.note(nodeGeneration, silenceMilliseconds: 0, at: ids(3)[0], now: later(1020))
+        #expect(watch.isOver(nodeGeneration, voters) == later(410 + expiry))
         // Said again, it arrives later and is no later.
-        watch.note(life, silenceMilliseconds: 690, at: ids(2)[0], now: later(1200))
-        #expect(watch.isOver(life, voters) == later(410 + expiry))
+        watch.note(nodeGeneration, silenceMilliseconds: 690, at: ids(2)[0], now: later(1200))
+        #expect(watch.isOver(nodeGeneration, voters) == later(410 + expiry))
         // Both lists count while there are two.
-        #expect(watch.isOver(life, VoterLists(ids(1, 2, 3), next: ids(3))) == later(1000 + expiry))
-        watch.note(life, silenceMilliseconds: .max, at: ids(1)[0], now: later(1200))
-        watch.note(life, silenceMilliseconds: .max, at: ids(2)[0], now: later(1200))
-        #expect(watch.isOver(life, voters) == later(1000))
-        watch.forget(life)
-        #expect(watch.isOver(life, voters) == nil)
+        #expect(watch.isOver(nodeGeneration, VoterLists(ids(1, 2, 3), next: ids(3))) == later(1000 + expiry))
+        watch.note(nodeGeneration, silenceMilliseconds: .max, at: ids(1)[0], now: later(1200))
+        watch.note(nodeGeneration, silenceMilliseconds: .max, at: ids(2)[0], now: later(1200))
+        #expect(watch.isOver(nodeGeneration, voters) == later(1000))
+        watch.forget(nodeGeneration)
+        #expect(watch.isOver(nodeGeneration, voters) == nil)
     }
 
-    @Test func `no life serves that a leader takes for over`() {
+    @Test func `no generation serves that a leader takes for over`() {
         var leaseCount = 0
         for seed in 1...60 as ClosedRange<UInt64> {
             var walk = LeaseWalk(seed: seed)

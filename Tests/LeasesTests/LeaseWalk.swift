@@ -4,14 +4,14 @@ import Raft
 import RaftSimulation
 import SliceTable
 
-/// One life with its lease beside a log whose voters change, under faults, until it is ended: may it ever serve when the
-/// leader takes it for over?
+/// One generation with its lease beside a log whose voters change, under faults, until it is ended: may it ever serve
+/// when the leader takes it for over?
 struct LeaseWalk {
     /// A rule that is left out.
     enum Lack: CaseIterable {
         /// A voter that starts again counts as having answered then.
         case restartAsAnswer
-        /// A voter answers no life whose end is in its log, committed or not.
+        /// A voter answers no generation whose end is in its log, committed or not.
         case uncommittedEnds
         /// The leader waits from when the voters answered last.
         case lastAnswers
@@ -19,7 +19,7 @@ struct LeaseWalk {
         case bothLists
     }
 
-    private static let life = Life(node: NodeID(high: 1, low: 1), generation: 1)
+    private static let nodeGeneration = NodeGeneration(node: NodeID(high: 1, low: 1), generation: 1)
 
     private let lack: Lack?
     private var configuration = LeaseConfiguration()
@@ -30,7 +30,7 @@ struct LeaseWalk {
     private var lease: ServingLease
     private var applied: (index: UInt64, voters: VoterLists) = (0, VoterLists([]))
     private var lastPing: UInt64 = 0
-    /// How soon the life learns what is committed: the log may reach it later than the voters' answers.
+    /// How soon the generation learns what is committed: the log may reach it later than the voters' answers.
     private let applyPercent: Int
     /// What each node remembers, in which run, and the last entry that it has seen.
     private var voters: [(run: Int, last: UInt64, term: UInt64, leaseVoter: LeaseVoter)]
@@ -54,13 +54,13 @@ struct LeaseWalk {
         voters = log.nodes.map { _ in (-1, 0, 0, LeaseVoter(started: Instant(nanoseconds: 0))) }
         watches = log.nodes.map { [configuration] _ in (-1, 0, EndWatch(configuration)) }
         var buffer = ByteBuffer()
-        TableEntry.end(Self.life, isOver: false, reassignments: []).encode(into: &buffer)
+        TableEntry.end(Self.nodeGeneration, isOver: false, reassignments: []).encode(into: &buffer)
         command = buffer.array()
     }
 
     private mutating func chance(_ percent: Int) -> Bool { Int.random(in: 0..<100, using: &random) < percent }
 
-    /// Whether two nodes reach each other; the life is beyond the last node.
+    /// Whether two nodes reach each other; the generation is beyond the last node.
     private func isConnected(_ first: Int, _ second: Int) -> Bool {
         (log.side >> first) & 1 == (log.side >> second) & 1
     }
@@ -100,7 +100,7 @@ struct LeaseWalk {
         return segment.previousIndex + UInt64(offset) + 1
     }
 
-    /// A voter reads its log and answers a ping, and the life hears from it what is committed.
+    /// A voter reads its log and answers a ping, and the generation hears from it what is committed.
     private mutating func answerPing(_ index: Int, _ raft: Raft) {
         let run = log.nodes[index].run
         if voters[index].run != run {
@@ -117,7 +117,8 @@ struct LeaseWalk {
         }
         guard isConnected(index, log.nodes.count), chance(40) else { return }
         let named = raft.newestVoters
-        if voters[index].leaseVoter.answer(Self.life, SliceTable(sliceCount: 1), naming: named, now: log.now) {
+        if voters[index].leaseVoter.answer(Self.nodeGeneration, SliceTable(sliceCount: 1), naming: named, now: log.now)
+        {
             let number = lastPing - min(lastPing, UInt64.random(in: 0...2, using: &random))
             lease.receive(number, from: log.nodes[index].id, naming: named)
         }
@@ -126,7 +127,7 @@ struct LeaseWalk {
         }
     }
 
-    /// A leader learns from who has the end of the life on disk when that one answered it last.
+    /// A leader learns from who has the end of the generation on disk when that one answered it last.
     private mutating func watch(_ index: Int, _ raft: Raft) {
         if watches[index].run != log.nodes[index].run || watches[index].term != raft.term {
             watches[index] = (log.nodes[index].run, raft.term, EndWatch(configuration))
@@ -135,11 +136,13 @@ struct LeaseWalk {
         for other in log.nodes.indices where isConnected(index, other) && chance(50) {
             let node = log.nodes[other]
             guard node.raft?.term == raft.term, (raft.storedIndex(of: node.id) ?? 0) >= end else { continue }
-            var silence = voters[other].leaseVoter.silenceMilliseconds(of: Self.life, now: log.now)
+            var silence = voters[other].leaseVoter.silenceMilliseconds(of: Self.nodeGeneration, now: log.now)
             if lack == .lastAnswers { silence = 1_000_000 }
-            watches[index].watch.note(Self.life, silenceMilliseconds: silence, at: node.id, now: log.now)
+            watches[index].watch.note(Self.nodeGeneration, silenceMilliseconds: silence, at: node.id, now: log.now)
         }
-        if raft.commitIndex >= end { watches[index].watch.noteCommitted(Self.life, now: log.now) }
-        if let over = watches[index].watch.isOver(Self.life, raft.newestVoters), over <= log.now { isOver = true }
+        if raft.commitIndex >= end { watches[index].watch.noteCommitted(Self.nodeGeneration, now: log.now) }
+        if let over = watches[index].watch.isOver(Self.nodeGeneration, raft.newestVoters), over <= log.now {
+            isOver = true
+        }
     }
 }

@@ -5,7 +5,7 @@ import Testing
 
 /// Voter 1 of five, which measures the silence of node 9.
 private struct Voter {
-    static let life = Life(node: id(9), generation: 3)
+    static let nodeGeneration = NodeGeneration(node: id(9), generation: 3)
 
     private var now = Instant(nanoseconds: 1 << 40)
     var voters = VoterLists((1...5).map(id))
@@ -13,12 +13,12 @@ private struct Voter {
 
     init(rules: ClusterRules = .all) {
         watch = SilenceWatch(own: Self.id(1), LeaseConfiguration(), rules: rules, now: now)
-        watch.meet(Self.life)
+        watch.meet(Self.nodeGeneration)
     }
 
     static func id(_ number: UInt64) -> NodeID { NodeID(high: 0, low: number) }
 
-    var silence: UInt64 { watch.silenceMilliseconds(of: Self.life) }
+    var silence: UInt64 { watch.silenceMilliseconds(of: Self.nodeGeneration) }
 
     /// Each tick comes `interval` milliseconds after the previous one, with a message from each voter in `hearing`.
     mutating func tick(_ count: Int, interval: UInt64 = 60, hearing: [UInt64] = [2, 3], leader: UInt64? = nil) {
@@ -82,12 +82,12 @@ private struct Voter {
     @Test func `silence ends when the node is reached or has a new generation`() {
         var voter = Voter()
         voter.tick(2)
-        voter.watch.meet(Voter.life)
+        voter.watch.meet(Voter.nodeGeneration)
         #expect(voter.silence == 120)
-        voter.watch.noteReached(Voter.life)
+        voter.watch.noteReached(Voter.nodeGeneration)
         voter.tick(1)
         #expect(voter.silence == 60)
-        voter.watch.meet(Life(node: Voter.life.node, generation: 4))
+        voter.watch.meet(NodeGeneration(node: Voter.nodeGeneration.node, generation: 4))
         #expect(voter.silence == 0)
     }
 

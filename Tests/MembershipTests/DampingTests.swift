@@ -35,13 +35,13 @@ import Testing
         var waits: [UInt64] = []
         for _ in 0..<9 {
             now = now.advanced(byMilliseconds: 59_999)
-            waits.append(damping.convicted(now, configuration))
+            waits.append(damping.noteDown(now, configuration))
         }
         #expect(waits == [1000, 2000, 4000, 8000, 16_000, 32_000, 60_000, 60_000, 60_000])
         now = now.advanced(byMilliseconds: 3 * 60_000)
-        #expect(damping.convicted(now, configuration) == 8000)
+        #expect(damping.noteDown(now, configuration) == 8000)
         now = now.advanced(byMilliseconds: 60 * 60_000)
-        #expect(damping.convicted(now, configuration) == 1000)
+        #expect(damping.noteDown(now, configuration) == 1000)
     }
 
     @Test(arguments: 1...6 as ClosedRange<UInt64>)
@@ -75,7 +75,7 @@ import Testing
         #expect((0..<5).allSatisfy { dampings(simulator, $0) == 0 }, "seed \(seed)")
     }
 
-    /// Both sides gave each other up; were both damped, the ring would be made of whoever is told last.
+    /// Both sides marked each other down; were both damped, the ring would be made of whoever is told last.
     @Test(arguments: 1...6 as ClosedRange<UInt64>)
     func `after a split only the smaller side waits`(seed: UInt64) {
         var simulator = settled(5, seed: seed)
@@ -142,7 +142,7 @@ import Testing
         #expect(simulator.run(limitMilliseconds: 1500) { !ring($0, joiner).contains(3) } != nil)
     }
 
-    /// It stalls for so long that it is given up each time.
+    /// It stalls for so long that it is marked down each time.
     @Test(arguments: 1...4 as ClosedRange<UInt64>)
     func `a member that goes and comes for ever stays out after a few times`(seed: UInt64) {
         var simulator = settled(5, seed: seed, absence: 0)

@@ -267,7 +267,7 @@ private func shown(_ values: [Double]) -> String {
         }
     }
 
-    @Test func `a short pause is refuted before it convicts`() {
+    @Test func `a short pause is refuted before the node is marked down`() {
         for seed in 0..<5 as Range<UInt64> {
             var simulator = GossipSimulator.cluster(5, seed: seed)
             #expect(simulator.run(limitMilliseconds: 10_000) { $0.agrees(up: 5) } != nil)
@@ -283,7 +283,7 @@ private func shown(_ values: [Double]) -> String {
         }
     }
 
-    @Test func `a node that paused for 3 s refutes and convicts nobody`() {
+    @Test func `a node that paused for 3 s refutes and marks nobody down`() {
         for seed in 0..<5 as Range<UInt64> {
             var simulator = GossipSimulator.cluster(5, seed: seed)
             #expect(simulator.run(limitMilliseconds: 10_000) { $0.agrees(up: 5) } != nil)
@@ -295,7 +295,7 @@ private func shown(_ values: [Double]) -> String {
             simulator.run(milliseconds: 10_000)
             #expect(simulator.agrees(up: 5), "seed \(seed)")
             let paused = simulator.nodes[2]
-            #expect(paused.membership?.statistics.convictions == 0)
+            #expect(paused.membership?.statistics.markedDown == 0)
             #expect(paused.membership?.statistics.stalls ?? 0 >= 1)
             #expect(paused.membership?.ownRecord.incarnation ?? 0 > 0)
             print("refutation after a pause of 3 s:", time ?? .infinity, "ms")
@@ -356,7 +356,7 @@ private func shown(_ values: [Double]) -> String {
         }
     }
 
-    @Test func `a fifth of all datagrams lost convicts nobody and hides nothing`() {
+    @Test func `a fifth of all datagrams lost marks nobody down and hides nothing`() {
         for seed in 0..<3 as Range<UInt64> {
             var simulator = GossipSimulator.cluster(9, seed: seed)
             simulator.network.lossPercent = 20
@@ -578,7 +578,7 @@ private func shown(_ values: [Double]) -> String {
         #expect(simulator.nodes[0].membership?.phase != .joined)
     }
 
-    @Test func `a link's hint finds a crash sooner and convicts nobody that lives`() {
+    @Test func `a link's hint finds a crash sooner and marks no living member down`() {
         var simulator = GossipSimulator.cluster(9, seed: 26)
         #expect(simulator.run(limitMilliseconds: 10_000) { $0.agrees(up: 9) } != nil)
         simulator.run(milliseconds: 3000)
@@ -642,8 +642,8 @@ private func shown(_ values: [Double]) -> String {
         #expect(simulator.nodes[2].stopReason == .superseded)
     }
 
-    /// Hellos were numbered from 1 in each life.
-    @Test func `a refusal for an earlier life is none for the next`() {
+    /// Hellos were numbered from 1 in each generation.
+    @Test func `a refusal for an earlier generation is none for the next`() {
         var simulator = GossipSimulator.cluster(2, seed: 37)
         simulator.captureInterval = 1
         simulator.capturesMax = 1000
@@ -653,12 +653,12 @@ private func shown(_ values: [Double]) -> String {
         simulator.run(milliseconds: 1000)
         #expect(simulator.nodes[newcomer].stopReason != nil)
         simulator.crash(newcomer)
-        // In its next life it has a name of its own, and the seed is silent.
+        // In its next generation it has a name of its own, and the seed is silent.
         simulator.edit(newcomer) { $0.record.name = "n2" }
         simulator.edit(0) { $0.side = 1 }
         simulator.start(newcomer)
         simulator.run(milliseconds: 10)
-        for capture in simulator.captures where capture.receiver == newcomer && capture.life == 1 {
+        for capture in simulator.captures where capture.receiver == newcomer && capture.startCount == 1 {
             simulator.deliver(capture.bytes, to: newcomer, from: capture.from)
         }
         #expect(simulator.nodes[newcomer].stopReason == nil)
@@ -707,7 +707,7 @@ private func shown(_ values: [Double]) -> String {
         let replacement = simulator.add(seeds: [GossipSimulator.seed(0)], name: "n2")
         simulator.edit(replacement) { $0.record.cluster = GossipSimulator.endpoint(2) }
         simulator.start(replacement)
-        // The earlier life is not down yet: that takes seconds.
+        // The earlier generation is not down yet: that takes seconds.
         #expect(simulator.run(limitMilliseconds: 1000) { $0.agrees(up: 3) } != nil)
         #expect(simulator.nodes[replacement].stopReason == nil)
         #expect(simulator.nodes[0].membership?.members.count == 3)

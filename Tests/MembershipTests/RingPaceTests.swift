@@ -38,7 +38,7 @@ import Testing
         #expect(three.map(\.size) == [1, 4])
     }
 
-    @Test func `the more change, the longer they must have stood still`() {
+    @Test func `the more change, the longer they must have stayed the same`() {
         #expect(shown([0, 100, 190]).map(\.at) == [0, 230], "two, still for 40 ms")
         let ten = shown([0] + (0..<10).map { 100 + $0 * 20 })
         #expect(ten.map(\.at) == [0, 280 + 200])

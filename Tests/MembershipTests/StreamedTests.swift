@@ -11,7 +11,7 @@ import Testing
         var nodes: [Membership] = []
         var now = Instant(nanoseconds: 1_000_000_000)
         var isUDPOpen = true
-        /// Nothing is read by node 1; it waits, as for a process that stands still.
+        /// Nothing is read by node 1; it waits, as for a process that pauses.
         var waiting: [(bytes: [UInt8], isStreamed: Bool)]?
         var events: [[MembershipEvent]] = [[], []]
         /// Where messages were sent over TCP.

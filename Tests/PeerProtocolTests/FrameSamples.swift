@@ -28,8 +28,8 @@ enum FrameSamples {
 
     static func version(_ random: inout Xoshiro256) -> UInt64 { random.next() >> 1 }
 
-    static func member(_ random: inout Xoshiro256) -> Life {
-        Life(node: NodeID(using: &random), generation: random.next())
+    static func member(_ random: inout Xoshiro256) -> NodeGeneration {
+        NodeGeneration(node: NodeID(using: &random), generation: random.next())
     }
 
     static func entries(_ random: inout Xoshiro256) -> [SliceEpoch] {
@@ -163,7 +163,7 @@ enum FrameSamples {
             worker: UInt8(truncatingIfNeeded: random.next())
         )
         if Bool.random(using: &random) {
-            let addressee = Life(node: NodeID(using: &random), generation: random.next())
+            let addressee = NodeGeneration(node: NodeID(using: &random), generation: random.next())
             hello.sharing = Hello.Sharing(serial: random.next() | 1, addressee: addressee)
         }
         if Bool.random(using: &random) {
@@ -179,7 +179,7 @@ enum FrameSamples {
         update.nodes = (1...3).map {
             TopologyUpdate.Node(
                 number: PeerNumber($0),
-                life: member(&random),
+                nodeGeneration: member(&random),
                 name: text(20, &random),
                 cluster: Endpoint(.v4($0), port: 11_212),
                 zone: text(8, &random),

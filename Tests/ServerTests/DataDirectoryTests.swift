@@ -31,14 +31,14 @@ import Testing
         let scratch = try Scratch()
         let lock = try DirectoryLock.takeExisting(in: scratch.data, inherited: nil, waitMilliseconds: 0, logger: silent)
         let blank = try DirectoryContents(reading: scratch.data)
-        #expect(lock == nil && blank.lastLife == nil)
+        #expect(lock == nil && blank.lastGeneration == nil)
         #expect(scratch.files.isEmpty)
 
         try start(in: scratch.data)
         let before = scratch.files
         let contents = try DirectoryContents(reading: scratch.data)
         #expect(scratch.files == before)
-        let last = try #require(contents.lastLife)
+        let last = try #require(contents.lastGeneration)
         #expect(contents.identity.id == last.node && contents.identity.generation > last.generation)
         close(try NodeFiles(contents, lock: nil, keyRing: nil, logger: silent).lock)
         let stored = try IdentityFile.read(in: scratch.data)
@@ -60,7 +60,7 @@ import Testing
         try start(in: scratch.data)
         unlink(scratch.data + "/cluster.log")
         let contents = try DirectoryContents(reading: scratch.data)
-        #expect(contents.lastLife == nil && contents.identity.id != contents.stored?.id)
+        #expect(contents.lastGeneration == nil && contents.identity.id != contents.stored?.id)
     }
 
     @Test func `the key of a node that has never joined follows the settings`() throws {
@@ -104,7 +104,7 @@ import Testing
         let directory = try scratch.unpackRelease()
         let recorded = try WholeFile.read(directory + "/node.json") ?? []
         let contents = try DirectoryContents(reading: directory)
-        #expect(contents.lastLife != nil && contents.identity.version == .second)
+        #expect(contents.lastGeneration != nil && contents.identity.version == .second)
 
         try IdentityFile(#require(contents.stored), in: scratch.path).save()
         let written = try WholeFile.read(scratch.path + "/node.json")

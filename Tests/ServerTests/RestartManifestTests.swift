@@ -11,8 +11,13 @@ import Testing
     private static let headBytes = 13 + 2 + 8
 
     private var sample: RestartManifest {
-        var manifest = RestartManifest(life: sampleLife, madeAt: Instant(nanoseconds: 9))
-        let origin = StoreCheckpoint.Origin(life: sampleLife, branch: 4, appliedIndex: 5, clusterMilliseconds: 6)
+        var manifest = RestartManifest(nodeGeneration: sampleGeneration, madeAt: Instant(nanoseconds: 9))
+        let origin = StoreCheckpoint.Origin(
+            nodeGeneration: sampleGeneration,
+            branch: 4,
+            appliedIndex: 5,
+            clusterMilliseconds: 6
+        )
         manifest.isGenerationUnused = true
         manifest.sockets = ["tcp 127.0.0.1:11211": 20]
         manifest.lock = 21
@@ -39,7 +44,7 @@ import Testing
     @Test func `every field survives, and descriptors get the numbers of the next process`() throws {
         let (bytes, descriptors) = encode(sample)
         let read = try decode(bytes, descriptors.map { $0 + 100 })
-        #expect(read.life == sampleLife && read.isGenerationUnused)
+        #expect(read.nodeGeneration == sampleGeneration && read.isGenerationUnused)
         #expect(read.descriptors == [120, 121, 122, 123, 124, 125])
         #expect(read.store?.origin == sample.store?.origin)
         #expect(read.connections.map(\.state) == [[1, 2], []])
@@ -77,7 +82,7 @@ import Testing
         #expect(read.descriptors.sorted() == descriptors)
         #expect(read.sockets["tcp 127.0.0.1:11211"] != nil)
         #expect(read.isGenerationUnused && read.routes != nil)
-        #expect(read.store?.origin.life.node == read.life.node)
+        #expect(read.store?.origin.nodeGeneration.node == read.nodeGeneration.node)
         let connection = try #require(read.connections.first)
         let kept = try ByteReader.read(connection.state) { reader throws(MalformedBytes) in
             try KeptConnection(&reader, descriptor: connection.descriptor, itemBytesMax: 1 << 20)

@@ -45,7 +45,7 @@ import Testing
         let endpoint = Endpoint(loopback, port: 1)
         var members = ["n1", "n2"].map { name in
             MemberRecord(
-                id: sampleLife.node,
+                id: sampleGeneration.node,
                 generation: 1,
                 name: name,
                 client: endpoint,

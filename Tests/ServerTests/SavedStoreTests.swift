@@ -30,7 +30,8 @@ import Testing
     private func save(in scratch: Scratch) throws -> [UInt8] {
         var buffer = ByteBuffer()
         buffer.appendInteger(77 as UInt64)
-        StoreCheckpoint.Origin(life: sampleLife, branch: 4, appliedIndex: 5, clusterMilliseconds: 6).append(to: &buffer)
+        StoreCheckpoint.Origin(nodeGeneration: sampleGeneration, branch: 4, appliedIndex: 5, clusterMilliseconds: 6)
+            .append(to: &buffer)
         buffer.appendInteger(UInt32(Self.sizes.count))
         let arena = try SharedArena(regions: Self.sizes.count, regionBytes: 4096)
         for (index, size) in Self.sizes.enumerated() {
@@ -39,13 +40,13 @@ import Testing
             arena.withRegion(index) { $0.copyBytes(from: [UInt8](repeating: UInt8(index + 1), count: 4096)) }
         }
         let store = SavedStore(in: scratch.path)
-        try store.save(ByteReader.read(buffer.array(), StoreCheckpoint.init), arena, as: sampleLife) {}
+        try store.save(ByteReader.read(buffer.array(), StoreCheckpoint.init), arena, as: sampleGeneration) {}
         return try WholeFile.read(store.path) ?? []
     }
 
     @Test func `a saved store has the touched part of each shard`() throws {
         let loaded = try load(save(in: Scratch()))
-        #expect(loaded.header.life == sampleLife)
+        #expect(loaded.header.nodeGeneration == sampleGeneration)
         #expect(loaded.header.format == 77)
         #expect(loaded.checkpoint.origin.appliedIndex == 5)
         for (index, size) in Self.sizes.enumerated() {
@@ -81,11 +82,14 @@ import Testing
         for step in 1...2 as ClosedRange<UInt64> {
             let file = try #require(try store.take())
             defer { close(file) }
-            let life = Life(node: sampleLife.node, generation: sampleLife.generation + step)
-            try store.putBack(SavedStore.readHeader(from: file), as: life)
+            let nodeGeneration = NodeGeneration(
+                node: sampleGeneration.node,
+                generation: sampleGeneration.generation + step
+            )
+            try store.putBack(SavedStore.readHeader(from: file), as: nodeGeneration)
             let bytes = try WholeFile.read(store.path) ?? []
-            #expect(try load(bytes).header.life == life)
-            #expect(try load(Array(bytes.dropLast())).header.life == sampleLife)
+            #expect(try load(bytes).header.nodeGeneration == nodeGeneration)
+            #expect(try load(Array(bytes.dropLast())).header.nodeGeneration == sampleGeneration)
         }
     }
 
@@ -95,10 +99,10 @@ import Testing
         let recorded = try WholeFile.read(directory + "/store") ?? []
         let first = try load(recorded, regionBytes: 16 << 20)
         let identity = try IdentityFile.read(in: directory)
-        #expect(first.header.life == identity?.life)
+        #expect(first.header.nodeGeneration == identity?.nodeGeneration)
         #expect(first.header.shardCount == 4)
 
-        try SavedStore(in: directory).save(first.checkpoint, first.arena, as: first.header.life) {}
+        try SavedStore(in: directory).save(first.checkpoint, first.arena, as: first.header.nodeGeneration) {}
         let written = try WholeFile.read(directory + "/store") ?? []
         // Only the time and the five checksums that depend on it differ.
         let differences = zip(recorded, written).count { $0 != $1 }

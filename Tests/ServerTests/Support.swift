@@ -9,7 +9,7 @@ import Testing
 @testable import Persistence
 
 let silent = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
-let sampleLife = Life(node: NodeID(high: 1, low: 2), generation: 3)
+let sampleGeneration = NodeGeneration(node: NodeID(high: 1, low: 2), generation: 3)
 
 /// A temporary directory. `data` is a data directory in it that does not exist at first.
 final class Scratch {

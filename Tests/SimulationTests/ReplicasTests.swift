@@ -29,7 +29,7 @@ import Testing
 
     /// Else a crash right after a pause of one node would lose what another had.
     @Test(arguments: 0..<3)
-    func `who stands still for a moment stays a replica of what nobody writes to`(_ paused: Int) {
+    func `who pauses for a moment stays a replica of what nobody writes to`(_ paused: Int) {
         let world = world(clients: 24, seed: 71)
         world.startWorkload()
         world.run(milliseconds: 2000)

@@ -6,7 +6,7 @@ import Testing
 /// Where two tables parted, as far as they remember.
 @Suite struct BranchTableTests {
     private func branch(_ founder: UInt64, at index: UInt64) -> Branch {
-        Branch(founder: Life(node: NodeID(high: 0, low: founder), generation: 1), sharedIndex: index)
+        Branch(founder: NodeGeneration(node: NodeID(high: 0, low: founder), generation: 1), sharedIndex: index)
     }
 
     /// A table that came through branches which began so many entries apart.

@@ -203,7 +203,7 @@ extension SliceSearch {
         let table = tables[Int(world.table(at: node))]
         func offer(_ kind: ServingState.Proposal.Kind, _ replica: Int, _ change: (inout World) -> Void = { _ in }) {
             guard node.servingState.mayPropose(kind, NodeSlot(replica), view) else { return }
-            let subject = life(replica, world)
+            let subject = nodeGeneration(replica, world)
             let action: SliceChange.Action =
                 switch kind {
                 case .drop: .drop(subject)
@@ -213,7 +213,9 @@ extension SliceSearch {
                 }
             let known = table.appliedIndex
             let number = number(
-                of: .change(SliceChange(action, sender: life(index, world), knownIndex: known, slices: [0..<1]))
+                of: .change(
+                    SliceChange(action, sender: nodeGeneration(index, world), knownIndex: known, slices: [0..<1])
+                )
             )
             for isDoubled in [false, true] where !isDoubled || world.budget.doubles > 0 {
                 step(world, isCalm: !isDoubled, "n\(index) would \(kind) n\(replica)\(isDoubled ? ", twice" : "")") {
@@ -254,7 +256,7 @@ extension SliceSearch {
 
     private mutating func happen(_ world: World, _ index: Int, _ node: World.Node) {
         let table = tables[Int(world.newest)]
-        let life = life(index, world)
+        let nodeGeneration = nodeGeneration(index, world)
         let hasEnded = view(world.newest, index, node).hasEnded
         if node.isRunning, world.budget.crashes > 0 {
             step(world, isCalm: false, "n\(index) crashes") { world in
@@ -272,7 +274,7 @@ extension SliceSearch {
             step(world, "n\(index) has its lease again") { $0[index].hasLease = true }
         }
         for ended in table.unfinishedEnds
-        where ended.node == life.node && (!node.hasLease || ended.generation < life.generation) {
+        where ended.node == nodeGeneration.node && (!node.hasLease || ended.generation < nodeGeneration.generation) {
             record(number(of: .over(ended)), world, "n\(index) is over")
         }
         end(world, index, node, table)
@@ -280,17 +282,19 @@ extension SliceSearch {
     }
 
     private mutating func end(_ world: World, _ index: Int, _ node: World.Node, _ table: SliceTable) {
-        // The life that the table knows; after a restart that is not the node's any more.
-        let last = (1...UInt64(node.generation)).first { !table.hasEnded(Life(node: Self.id(index), generation: $0)) }
+        // The generation that the table knows; after a restart that is not the node's any more.
+        let last = (1...UInt64(node.generation)).first {
+            !table.hasEnded(NodeGeneration(node: Self.id(index), generation: $0))
+        }
         guard let last else { return }
-        let life = Life(node: Self.id(index), generation: last)
+        let nodeGeneration = NodeGeneration(node: Self.id(index), generation: last)
         let isGone = !node.isRunning || last < node.generation
-        guard table.slot(of: life) != nil, isGone || world.budget.falseEnds > 0 else { return }
+        guard table.slot(of: nodeGeneration) != nil, isGone || world.budget.falseEnds > 0 else { return }
         for nextPrimary in 0..<World.nodeCount
         where table[0].inSync.removing(NodeSlot(index)).contains(NodeSlot(nextPrimary)) {
-            let assignment = SliceAssignment(0..<1, to: [self.life(nextPrimary, world)])
+            let assignment = SliceAssignment(0..<1, to: [self.nodeGeneration(nextPrimary, world)])
             record(
-                number(of: .end(life, isOver: false, reassignments: [assignment])),
+                number(of: .end(nodeGeneration, isOver: false, reassignments: [assignment])),
                 world,
                 isCalm: isGone,
                 "n\(index)'s life ends"
@@ -300,7 +304,7 @@ extension SliceSearch {
         }
         if table[0].inSync.removing(NodeSlot(index)).isEmpty {
             record(
-                number(of: .end(life, isOver: false, reassignments: [])),
+                number(of: .end(nodeGeneration, isOver: false, reassignments: [])),
                 world,
                 isCalm: isGone,
                 "n\(index)'s life ends"
@@ -311,13 +315,16 @@ extension SliceSearch {
         }
     }
 
-    /// What follows an end: the slice starts empty, or the node's next life begins.
+    /// What follows an end: the slice starts empty, or the node's next generation begins.
     private mutating func beginAgain(_ world: World, _ index: Int, _ node: World.Node, _ table: SliceTable) {
         let row = table[0]
         if row.inSync.isEmpty, node.isRunning {
             let owners = [index] + (0..<World.nodeCount).filter { $0 != index && world[$0].isRunning }
-            let lives = owners.map { life($0, world) }.filter { !table.hasEnded($0) }
-            let entry = TableEntry.startEmpty([SliceAssignment(0..<1, to: lives)], knownIndex: table.appliedIndex)
+            let nodeGenerations = owners.map { nodeGeneration($0, world) }.filter { !table.hasEnded($0) }
+            let entry = TableEntry.startEmpty(
+                [SliceAssignment(0..<1, to: nodeGenerations)],
+                knownIndex: table.appliedIndex
+            )
             record(number(of: entry), world, "the slice starts empty") { $0.emptyEpoch = row.epoch + 1 }
         }
         if !node.isRunning, world.budget.returns > 0 {
@@ -326,17 +333,19 @@ extension SliceSearch {
                 var node = World.Node()
                 node.generation = world[index].generation + 1
                 _ = node.servingState.apply(
-                    table.view(of: 0, as: Life(node: Self.id(index), generation: UInt64(node.generation)))
+                    table.view(of: 0, as: NodeGeneration(node: Self.id(index), generation: UInt64(node.generation)))
                 )
                 world[index] = node
             }
         }
-        // A life may take part before anything is given to it.
-        if node.isRunning { record(number(of: .begin(life(index, world))), world, "n\(index)'s life takes part") }
-        // A node that has applied its own end serves nothing; its process goes on with the next life.
-        let own = life(index, world)
+        // A generation may take part before anything is given to it.
+        if node.isRunning {
+            record(number(of: .begin(nodeGeneration(index, world))), world, "n\(index)'s life takes part")
+        }
+        // A node that has applied its own end serves nothing; its process goes on with the next generation.
+        let own = nodeGeneration(index, world)
         guard node.isRunning, view(world.table(at: node), index, node).hasEnded else { return }
-        let following = Life(node: own.node, generation: own.generation + 1)
+        let following = NodeGeneration(node: own.node, generation: own.generation + 1)
         func live(_ world: inout World) {
             world[index].generation += 1
             world[index].hasLease = true

@@ -5,7 +5,7 @@ import ClusterCore
 /// Every interleaving of a small world under the rules of the table and of a slice at a node, as they run in a node.
 ///
 /// An entry is recorded in one step, and every node applies the entries in order at its own pace. Leases end at any
-/// moment; an ended life gets none, and is over once its last one has ended. Breadth first, so the first harm that is
+/// moment; an ended generation gets none, and is over once its last one has ended. Breadth first, so the first harm that is
 /// found is a shortest way there.
 struct SliceSearch {
     typealias World = SliceWorld
@@ -22,9 +22,9 @@ struct SliceSearch {
     /// Tables and entries by number, so that worlds are small.
     var tables: [SliceTable] = []
     var tableNumbers: [SliceTable: UInt16] = [:]
-    /// What each life of each node sees in each table, and whether it has ended there.
+    /// What each generation of each node sees in each table, and whether it has ended there.
     var views: [(view: SliceView, hasEnded: Bool)] = []
-    var entries: [TableEntry] = [.over(Life(node: NodeID(high: 0, low: 0), generation: 0))]
+    var entries: [TableEntry] = [.over(NodeGeneration(node: NodeID(high: 0, low: 0), generation: 0))]
     var entryNumbers: [TableEntry: UInt16] = [:]
     /// Which table an entry makes of another one: the same where it does nothing.
     var followers: [UInt32: UInt16] = [:]
@@ -47,13 +47,13 @@ struct SliceSearch {
         var table = SliceTable(sliceCount: 1)
         table.rules = rules
         var changed: [Int] = []
-        let lives = (0..<World.nodeCount).map { Life(node: Self.id($0), generation: 1) }
-        table.apply(.startEmpty([SliceAssignment(0..<1, to: lives)], knownIndex: 0), at: 1, changed: &changed)
+        let nodeGenerations = (0..<World.nodeCount).map { NodeGeneration(node: Self.id($0), generation: 1) }
+        table.apply(.startEmpty([SliceAssignment(0..<1, to: nodeGenerations)], knownIndex: 0), at: 1, changed: &changed)
         // The table numbers nodes in the order in which it hears of them; here all are known from the start.
         for replica in ownerCount..<World.nodeCount {
             let drop = SliceChange(
-                .drop(lives[replica]),
-                sender: lives[0],
+                .drop(nodeGenerations[replica]),
+                sender: nodeGenerations[0],
                 knownIndex: table.appliedIndex,
                 slices: [0..<1]
             )
@@ -62,9 +62,9 @@ struct SliceSearch {
         var start = World(table: number(of: table), budget: budget)
         for index in 0..<World.nodeCount {
             start[index].streamEpoch = 1
-            _ = start[index].servingState.apply(table.view(of: 0, as: lives[index]))
+            _ = start[index].servingState.apply(table.view(of: 0, as: nodeGenerations[index]))
         }
-        let view = table.view(of: 0, as: lives[0])
+        let view = table.view(of: 0, as: nodeGenerations[0])
         start[0].servingState.prepare(view)
         for replica in view.row.inSync.slots { start[0].servingState.noteEqual(replica, view) }
         start[0].servingState.begin(view)
@@ -138,8 +138,8 @@ struct SliceSearch {
 
     static func id(_ index: Int) -> NodeID { NodeID(high: 0, low: UInt64(index + 1)) }
 
-    func life(_ index: Int, _ world: World) -> Life {
-        Life(node: Self.id(index), generation: UInt64(world[index].generation))
+    func nodeGeneration(_ index: Int, _ world: World) -> NodeGeneration {
+        NodeGeneration(node: Self.id(index), generation: UInt64(world[index].generation))
     }
 
     mutating func number(of table: SliceTable) -> UInt16 {
@@ -147,8 +147,8 @@ struct SliceSearch {
         tables.append(table)
         for index in 0..<World.nodeCount {
             for generation in 1...Self.generationMax {
-                let life = Life(node: Self.id(index), generation: generation)
-                views.append((table.view(of: 0, as: life), table.hasEnded(life)))
+                let nodeGeneration = NodeGeneration(node: Self.id(index), generation: generation)
+                views.append((table.view(of: 0, as: nodeGeneration), table.hasEnded(nodeGeneration)))
             }
         }
         tableNumbers[table] = UInt16(tables.count - 1)

@@ -45,7 +45,7 @@ struct SliceWorld: Hashable {
     struct Budget: Hashable {
         var writes: UInt8 = 1
         var crashes: UInt8 = 0
-        /// Lives that end though they are well.
+        /// Generations that end though they are well.
         var falseEnds: UInt8 = 0
         var returns: UInt8 = 0
         /// Replicas that are dropped though they are well.
@@ -110,7 +110,7 @@ struct SliceWorld: Hashable {
 
     /// Makes worlds equal that nothing can tell apart.
     ///
-    /// - Parameter ended: a bit for each node whose life has ended by the log.
+    /// - Parameter ended: a bit for each node whose generation has ended by the log.
     mutating func normalize(ended: UInt8) {
         var longest: UInt8 = 0
         for index in 0..<Self.nodeCount {

@@ -4,21 +4,28 @@ import Testing
 @testable import SliceTable
 
 @Suite struct `Bytes of the table` {
-    private static func life(_ node: UInt64, _ generation: UInt64 = 1) -> Life {
-        Life(node: NodeID(high: 7, low: node), generation: generation)
+    private static func nodeGeneration(_ node: UInt64, _ generation: UInt64 = 1) -> NodeGeneration {
+        NodeGeneration(node: NodeID(high: 7, low: node), generation: generation)
     }
 
     private static func change(_ action: SliceChange.Action) -> TableEntry {
-        .change(SliceChange(action, sender: life(1), knownIndex: 4, slices: [0..<1, 9000..<Slice.count]))
+        .change(SliceChange(action, sender: nodeGeneration(1), knownIndex: 4, slices: [0..<1, 9000..<Slice.count]))
     }
 
-    private static let assignments = [SliceAssignment(0..<4, to: [life(1), life(2)]), SliceAssignment(4..<9, to: [])]
+    private static let assignments = [
+        SliceAssignment(0..<4, to: [nodeGeneration(1), nodeGeneration(2)]), SliceAssignment(4..<9, to: []),
+    ]
 
     private static let entries: [TableEntry] = [
-        .startEmpty([SliceAssignment(0..<Slice.count, to: [life(1), life(2), life(3)])], knownIndex: 0),
-        change(.drop(life(2))), change(.add(life(2))), change(.transfer(to: life(3))), change(.settle),
-        .end(life(3), isOver: false, reassignments: assignments), .over(life(2)), .resume(life(3, 2), after: 1),
-        .begin(life(4)), .weigh(77, slices: 5),
+        .startEmpty(
+            [SliceAssignment(0..<Slice.count, to: [nodeGeneration(1), nodeGeneration(2), nodeGeneration(3)])],
+            knownIndex: 0
+        ),
+        change(.drop(nodeGeneration(2))), change(.add(nodeGeneration(2))), change(.transfer(to: nodeGeneration(3))),
+        change(.settle),
+        .end(nodeGeneration(3), isOver: false, reassignments: assignments), .over(nodeGeneration(2)),
+        .resume(nodeGeneration(3, 2), after: 1),
+        .begin(nodeGeneration(4)), .weigh(77, slices: 5),
         .configure(
             ClusterProfile(
                 version: .second,
@@ -27,9 +34,9 @@ import Testing
             )
         ),
         .comeBack(
-            life(5, 3),
+            nodeGeneration(5, 3),
             emptied: [2..<7, 10..<11],
-            lost: [SliceLoss([7..<9, 20..<30], of: [life(1), life(6)])]
+            lost: [SliceLoss([7..<9, 20..<30], of: [nodeGeneration(1), nodeGeneration(6)])]
         ),
     ]
 

@@ -110,7 +110,7 @@ private final class FakeManager {
     @Test func `a full queue drops and counts`() throws {
         var ends: [Int32] = [0, 0]
         try #require(pipe(&ends) == 0)
-        // Nobody reads, so the pipe fills and the writer's thread stands still.
+        // Nobody reads, so the pipe fills and the writer's thread pauses.
         let writer = LogWriter(.descriptor(ends[1], .logfmt), queuedMax: 4)
         let logger = Logger(label: "t") { QueuedLogHandler(label: $0, writer: writer) }
         let long = String(repeating: "x", count: LogLine.bytesMax)

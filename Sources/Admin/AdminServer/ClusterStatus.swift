@@ -225,7 +225,7 @@ package struct MemberStatus: Codable, Hashable, Sendable {
     @Reported package var generation: UInt64
     package var lifecycle: Lifecycle
     package var liveness: Liveness
-    /// It came back after it was given up, and stays out of the ring for a while.
+    /// It came back after it was marked down, and stays out of the ring for a while.
     @Reported package var damped: Bool
     /// Its disk does not keep the cluster log any more: it does not vote before it is started again.
     @Reported package var diskFailed: Bool

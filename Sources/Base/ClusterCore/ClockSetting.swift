@@ -4,13 +4,13 @@
 package struct ClockSetting: Hashable, Sendable {
     /// The cluster time at instant zero, in milliseconds since 1970.
     package var origin: Int64
-    /// The cluster time stands still at this value until a correction backwards has been absorbed.
+    /// The cluster time pauses at this value until a correction backwards has been absorbed.
     package var floorMilliseconds: UInt64 = 0
     /// A reading whose `Now.origin` is higher shows a pause that the control plane has not handled yet.
     package var wallOriginMax = Int64.max
     /// A lease that ends no later than this was granted before a pause and is void.
     package var voidLeaseUntil = Instant(nanoseconds: 0)
-    /// For how long the monotonic clock may have stood still in all, judged by the wall clock and the voters. It only grows.
+    /// For how long the monotonic clock may have paused in all, judged by the wall clock and the voters. It only grows.
     package var pausedMilliseconds: UInt64 = 0
 
     package init(origin: Int64) { self.origin = origin }

@@ -28,7 +28,7 @@ package struct ClusterRules: RuleSet {
     package var finalizeAwaitsMembers = true
     /// Expiry follows the cluster time, not each node's wall clock.
     package var keepsSteadyClock = true
-    /// A pause during which the monotonic clock stood still voids the lease.
+    /// A pause during which the monotonic clock stopped voids the lease.
     package var detectsPauses = true
     /// A voter counts a node's silence only while it runs itself and is in touch with a quorum.
     package var discountsVoterPauses = true

@@ -1,4 +1,4 @@
-/// A node's own short number for one life (id and generation) of a member; 0 is nobody. Never reused in a process.
+/// A node's own short number for one generation of a member; 0 is nobody. Never reused in a process.
 ///
 /// Public, since comparing two of a `package` type is a call through a witness table in another module.
 public struct PeerNumber: Hashable, Comparable, Sendable {

@@ -5,7 +5,7 @@ package struct ReplicationConfiguration: Hashable, Sendable {
     package var partition = PartitionPolicy.auto
     /// See `ClusterSettings.fenceDelayMilliseconds`.
     package var fenceDelayMilliseconds = ClusterSettings.defaultFenceDelayMilliseconds
-    /// How long a node may serve after it sent a ping that a majority of the voters answered. Longer: takeovers wait longer.
+    /// How long a node may serve after it sent a ping that a quorum answered. Longer: takeovers wait longer.
     package var leaseMilliseconds: UInt64 = 700
     /// How long an answer, or the beginning of a primary, waits for a replica before it is to go on without.
     package var writeDeadlineMilliseconds: UInt64 = 100

@@ -3,15 +3,15 @@ import Leases
 package import Raft
 package import SliceTable
 
-// Where a cluster goes on without a majority of the voters: pairs, and clusters that prefer answers to agreement.
+// Where a cluster goes on without a quorum: pairs, and clusters that prefer answers to agreement.
 //
 // Who hears no majority for some seconds begins a *branch*: the log goes on from the last entry that it knows, with this
 // node as the only voter. Of those who hear each other the one with the most entries begins it, and the others follow.
 // When two branches meet, one ends, and its nodes come to the other with nothing. First they name the slices that were
-// written there, or may have been by lives that are gone, and these are emptied in the other one too: a miss is always
+// written there, or may have been by generations that are gone, and these are emptied in the other one too: a miss is always
 // safe, and nothing is merged by clocks.
 //
-// A node that has stood still, or starts, does not know whether the others have gone on without it. Before it serves, each
+// A node that has paused, or starts, does not know whether the others have gone on without it. Before it serves, each
 // of them has named its branch, or has been silent for as long as it takes to begin one. So does who hears a node again
 // that was silent for long enough: it may have served others meanwhile, and clients could be shown what was there before.
 
@@ -24,21 +24,21 @@ struct Branching: Sendable {
         var open: [NodeID]
     }
 
-    /// When a majority of the voters was heard last.
+    /// When a quorum was heard last.
     var majorityHeard: Instant
     /// When somebody spoke who hears no majority either and should begin the branch.
     var betterHeard = Instant(nanoseconds: 0)
     /// When this node last waited for a voter that may have saved its store.
     var savedVoterAwaited = Instant(nanoseconds: 0)
     /// Others that hear no majority, and when they said so.
-    var lonely: [(life: Life, heard: Instant)] = []
+    var lonely: [(nodeGeneration: NodeGeneration, heard: Instant)] = []
     /// Nodes that spoke last from another branch: members may be there, with all that they have.
     var strangers: Set<NodeID> = []
     var inquiry: Inquiry?
     var inquiryCount: UInt64 = 0
     var lastTurn: Instant
     var nextCall: Instant
-    /// It stood still for longer than a lease lasts, and has had none since: others may serve now what it served.
+    /// It paused for longer than a lease lasts, and has had none since: others may serve now what it served.
     var isForlorn = false
     /// It said that it separates, or leaves: nothing more comes of this log.
     var isOver = false
@@ -76,7 +76,7 @@ extension ClusterLog {
         effects.append(.send(ClusterLogMessage(branch: mark, content, stamp: stamp(for: receiver)), to: receiver))
     }
 
-    /// Whether a majority of the voters answers.
+    /// Whether a quorum answers.
     ///
     /// Who votes alone by the entries that it has applied, and no more by those it only has, cannot answer itself.
     var isLed: Bool {
@@ -84,7 +84,7 @@ extension ClusterLog {
         return appliedVoters.isQuorum(isThere) && (!isVoter || raft.newestVoters.isQuorum(isThere))
     }
 
-    private var othersInTable: [NodeID] { table.lastingLives.map(\.node).filter { $0 != id } }
+    private var othersInTable: [NodeID] { table.activeGenerations.map(\.node).filter { $0 != id } }
 
     // MARK: Turns
 
@@ -105,7 +105,7 @@ extension ClusterLog {
         if leaseGiven > now { branching.isForlorn = false }
         if !mayBranch {
             // A silent member can have forked the log only by an operator's command, so it is not waited for.
-            let live = members.filter { !$0.isDown }.map(\.life.node)
+            let live = members.filter { !$0.isDown }.map(\.nodeGeneration.node)
             branching.inquiry?.open.removeAll { !live.contains($0) }
         }
         if let inquiry = branching.inquiry {
@@ -123,8 +123,8 @@ extension ClusterLog {
         let silence = now.milliseconds(since: branching.majorityHeard)
         guard silence * 2 >= branchMilliseconds else { return }
         if isDue {
-            for member in members where !member.isDown && member.life.node != id {
-                send(.lonely(appliedIndex: appliedIndex), to: member.life.node, &effects)
+            for member in members where !member.isDown && member.nodeGeneration.node != id {
+                send(.lonely(appliedIndex: appliedIndex), to: member.nodeGeneration.node, &effects)
             }
         }
         // A fork would void the saved stores of both sides. A voter that is back gets the usual time to answer.
@@ -142,7 +142,9 @@ extension ClusterLog {
     }
 
     private var membersOutside: [NodeID] {
-        members.filter { !$0.isDown && $0.life.node != id && table.slot(of: $0.life) == nil }.map(\.life.node)
+        members.filter { !$0.isDown && $0.nodeGeneration.node != id && table.slot(of: $0.nodeGeneration) == nil }.map(
+            \.nodeGeneration.node
+        )
     }
 
     /// Asks all whom the table or gossip knows for their branch; until they have said it, this node serves nothing.
@@ -154,7 +156,7 @@ extension ClusterLog {
 
     /// Gossip knows other members now.
     ///
-    /// - Parameter returned: nodes that were down, and whose lives go on.
+    /// - Parameter returned: nodes that were down, and whose generations go on.
     mutating func noteMembers(returned: [NodeID], _ now: Instant) {
         // After a restart, a quorum of the old voters may meet members that `henge form` has continued without them.
         let hasRestarted = quorumUntil.nanoseconds == 0 && !isBegunHere && raft.newestVoters.contains(id)
@@ -175,11 +177,13 @@ extension ClusterLog {
     /// - Parameter emptied: slices of which this node's replica may lack writes that clients have seen.
     package func separated(emptied: [Range<Int>], now: Instant) -> StoredLog {
         var emptied = emptied
-        if branching.isForlorn, let own = table.slot(of: life) {
+        if branching.isForlorn, let own = table.slot(of: nodeGeneration) {
             emptied += (0..<table.sliceCount).filter { table[$0].primary == own }.map { $0..<($0 + 1) }
         }
-        let present = branching.lonely.filter { now.milliseconds(since: $0.heard) < 1000 }.map(\.life)
-        return stored(beginning: table.branched(by: life, at: appliedIndex, present: present, emptied: emptied))
+        let present = branching.lonely.filter { now.milliseconds(since: $0.heard) < 1000 }.map(\.nodeGeneration)
+        return stored(
+            beginning: table.branched(by: nodeGeneration, at: appliedIndex, present: present, emptied: emptied)
+        )
     }
 
     /// The log of a new branch with that table and this node as the only voter.
@@ -199,7 +203,7 @@ extension ClusterLog {
     /// A message of another branch: nothing is taken from it but that it is there.
     mutating func receiveStranger(
         _ message: ClusterLogMessage,
-        from sender: Life,
+        from sender: NodeGeneration,
         _ now: Instant,
         _ effects: inout [ClusterLogEffect]
     ) {
@@ -217,15 +221,15 @@ extension ClusterLog {
     }
 
     /// Somebody of this branch hears no majority.
-    mutating func receiveLonely(_ index: UInt64, from sender: Life, _ now: Instant) {
-        branching.lonely.removeAll { $0.life.node == sender.node }
+    mutating func receiveLonely(_ index: UInt64, from sender: NodeGeneration, _ now: Instant) {
+        branching.lonely.removeAll { $0.nodeGeneration.node == sender.node }
         branching.lonely.append((sender, now))
-        if (index, life.node) > (appliedIndex, sender.node) { branching.betterHeard = now }
+        if (index, nodeGeneration.node) > (appliedIndex, sender.node) { branching.betterHeard = now }
     }
 
     mutating func receive(
         _ lineage: Lineage,
-        from sender: Life,
+        from sender: NodeGeneration,
         stamp: LogStamp?,
         _ now: Instant,
         _ effects: inout [ClusterLogEffect]
@@ -252,7 +256,7 @@ extension ClusterLog {
     /// A node of another branch: one of the two comes to the other.
     private mutating func meet(
         _ lineage: Lineage,
-        from sender: Life,
+        from sender: NodeGeneration,
         stamp: LogStamp?,
         _ now: Instant,
         _ effects: inout [ClusterLogEffect]
@@ -261,25 +265,25 @@ extension ClusterLog {
         guard lineage.isLed, let other = lineage.branches.last, mark != 0, other.mark != mark, !branching.isOver
         else { return }
         let isLonely = now.milliseconds(since: branching.majorityHeard) >= Self.lonelyMilliseconds
-        var departure = Departure(cause: .split, contact: sender.node, branch: other.mark, version: stamp?.version)
+        var logSwitch = LogSwitch(cause: .split, contact: sender.node, branch: other.mark, version: stamp?.version)
         if appliedIndex == 0 {
             guard contactedVoters.isEmpty, isLonely else { return }
             // The branch that it was coming to is gone as well. What was written since these two parted is not known.
-            departure.writes = .all
-            return leave(departure, &effects)
+            logSwitch.writes = .all
+            return leave(logSwitch, &effects)
         }
         let parting = table.branches.parting(from: lineage.branches)
         let shared = parting.sharedIndex
         guard isLed ? yields(to: lineage, parting, &effects) : isLonely else { return }
-        if shared == 0 { departure.cause = .otherCluster }
+        if shared == 0 { logSwitch.cause = .otherCluster }
         if shared == 0, !mayHaveServed(beside: stamp) {
-            departure.writes = .nothing
+            logSwitch.writes = .nothing
         } else if appliedIndex > shared {
             // The table knows which writers are gone only for its last branch.
             let isKnown = table.branches.all.last?.sharedIndex ?? 0 <= shared
-            departure.writes = isKnown ? .after(shared) : .all
+            logSwitch.writes = isKnown ? .after(shared) : .all
         }
-        leave(departure, &effects)
+        leave(logSwitch, &effects)
     }
 
     /// Whether this side ends, of two that both have a quorum. Both sides must come to the same result.
@@ -321,8 +325,8 @@ extension ClusterLog {
 
     /// How many slices living members of this branch have replicas of, but for those that began empty after an entry.
     private func weight(since shared: UInt64) -> UInt32 {
-        let living = members.filter { !$0.isDown && !branching.strangers.contains($0.life.node) }
-            .compactMap { table.slot(of: $0.life) }
+        let living = members.filter { !$0.isDown && !branching.strangers.contains($0.nodeGeneration.node) }
+            .compactMap { table.slot(of: $0.nodeGeneration) }
         let slices = (0..<table.sliceCount).count { slice in
             let row = table[slice]
             return row.emptyIndex <= shared && living.contains { row.inSync.contains($0) }

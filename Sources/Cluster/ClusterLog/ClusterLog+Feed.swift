@@ -37,8 +37,8 @@ extension ClusterLog {
             to: source,
             &effects
         )
-        // Voters answer no ping of a life that has ended. Who does may have been cut off with this node, and lost its vote
-        // without knowing: the two would ask each other for ever.
+        // Voters answer no ping of a generation that has ended. Who does may have been cut off with this node, and lost
+        // its vote without knowing: the two would ask each other for ever.
         guard leaseGiven <= now, isInContact(with: source), appliedIndex > 0, snapshot == nil else { return }
         for voter in VoterLists(strangers).current where !isInContact(with: voter) {
             send(.pull(after: appliedIndex, snapshotIndex: 0, snapshotBytes: 0), to: voter, &effects)
@@ -58,7 +58,7 @@ extension ClusterLog {
     /// Whom to ask while no voter has answered: those that may be voters, else members, which can name them.
     private var strangers: [NodeID] {
         let known = (appliedVoters.all + feed.hearsay).filter { $0 != id }
-        return known.isEmpty ? members.filter { !$0.isDown }.map(\.life.node).filter { $0 != id } : known
+        return known.isEmpty ? members.filter { !$0.isDown }.map(\.nodeGeneration.node).filter { $0 != id } : known
     }
 
     mutating func take(_ segment: LogSegment, from voter: NodeID, _ now: Instant) {

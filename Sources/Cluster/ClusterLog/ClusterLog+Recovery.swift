@@ -43,7 +43,11 @@ extension ClusterLog {
     }
 
     /// Takes note of a message's stamp. Returns false if the sender's log is forked, so that the message must be dropped.
-    mutating func accept(_ message: ClusterLogMessage, from sender: Life, _ effects: inout [ClusterLogEffect]) -> Bool {
+    mutating func accept(
+        _ message: ClusterLogMessage,
+        from sender: NodeGeneration,
+        _ effects: inout [ClusterLogEffect]
+    ) -> Bool {
         guard let stamp = message.stamp, configuration.newestVersion > .first else { return true }
         let isComparable = message.branch == mark && configuration.clusterRules.detectsForks
         let finding = isComparable ? forks.compare(stamp, from: sender.node, own: id, table) : .unknown
@@ -60,9 +64,9 @@ extension ClusterLog {
         }
         guard isForked else { return true }
         if losesFork(to: stamp, of: sender.node), !branching.isOver {
-            let writes: Departure.Writes = mayHaveServed(beside: stamp) ? .all : .nothing
+            let writes: LogSwitch.Writes = mayHaveServed(beside: stamp) ? .all : .nothing
             leave(
-                Departure(cause: .fork, contact: sender.node, branch: mark, version: stamp.version, writes: writes),
+                LogSwitch(cause: .fork, contact: sender.node, branch: mark, version: stamp.version, writes: writes),
                 &effects
             )
         } else if stamp.disputed == nil {
@@ -89,9 +93,9 @@ extension ClusterLog {
         return quorumUntil.nanoseconds > 0 && present.milliseconds(since: quorumUntil) <= other.servingMilliseconds
     }
 
-    mutating func leave(_ departure: Departure, _ effects: inout [ClusterLogEffect]) {
+    mutating func leave(_ logSwitch: LogSwitch, _ effects: inout [ClusterLogEffect]) {
         branching.isOver = true
-        effects.append(.leave(departure))
+        effects.append(.leave(logSwitch))
     }
 
     /// Whether this node has applied an entry from another voter that its own Raft log lacks. It must not be elected then.
@@ -110,7 +114,7 @@ extension ClusterLog {
         guard isVoter, lacksAppliedEntry, raft.last.term > appliedTerm, !branching.isOver, let source = feed.source,
             now.milliseconds(since: leaderKnownAt) >= Self.conflictMilliseconds
         else { return }
-        leave(Departure(cause: .fork, contact: source, branch: mark, version: nil, writes: .nothing), &effects)
+        leave(LogSwitch(cause: .fork, contact: source, branch: mark, version: nil, writes: .nothing), &effects)
     }
 
     // MARK: Without a quorum
@@ -125,8 +129,8 @@ extension ClusterLog {
     /// Asks all live members for their state, if this node has no quorum.
     func askMembers(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
         guard isSurveying(now), !branching.isOver else { return }
-        for member in members where !member.isDown && member.life.node != id {
-            send(.inquiry(0), to: member.life.node, &effects)
+        for member in members where !member.isDown && member.nodeGeneration.node != id {
+            send(.inquiry(0), to: member.nodeGeneration.node, &effects)
         }
     }
 
@@ -142,7 +146,9 @@ extension ClusterLog {
     mutating func lookAfterQuorum(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
         guard isSurveying(now) || isStuck, !branching.isOver else { return }
         let ignoresSilence = !configuration.clusterRules.recoveryAwaitsMembers
-        let others = members.filter { $0.life.node != id && !(ignoresSilence && $0.isDown) }.map(\.life)
+        let others = members.filter { $0.nodeGeneration.node != id && !(ignoresSilence && $0.isDown) }.map(
+            \.nodeGeneration
+        )
         isStuck =
             isSurveying(now) && !members.isEmpty && (areMembersAccountedFor || ignoresSilence)
             && survey.lackQuorum(others, now: now) && !canWin(now)
@@ -163,7 +169,12 @@ extension ClusterLog {
     /// What the disk holds from now on, when this node continues the cluster with all slices empty.
     package func recovered() -> StoredLog {
         // The members keep their generations, so that they all get slices at once.
-        let branched = table.branched(by: life, at: appliedIndex, present: members.map(\.life), emptied: [])
+        let branched = table.branched(
+            by: nodeGeneration,
+            at: appliedIndex,
+            present: members.map(\.nodeGeneration),
+            emptied: []
+        )
         return stored(beginning: branched.abandoningSlices())
     }
 

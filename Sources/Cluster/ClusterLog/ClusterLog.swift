@@ -9,7 +9,7 @@
 //
 //   voters ◀─ Raft ─▶ voters ─ entries ─▶ all other nodes
 //   every node ─ ping ─▶ voters ─ pong ─▶ its lease (`ServingLease`)
-//   voters ─ who is silent ─▶ the leader ─ ends a life, and says when it is over (`EndWatch`)
+//   voters ─ who is silent ─▶ the leader ─ ends a generation, and says when it is over (`EndWatch`)
 //
 // What a node without a vote lacks, any voter tells it: it asks for what comes after its last entry, and the voter
 // answers when there is some. So the leader's work does not grow with the cluster, and a new entry is everywhere one
@@ -29,14 +29,14 @@ package enum ClusterLogEffect: Hashable, Sendable {
     /// Bring this to disk, sync it, and call `stored` or `storageFailed`. There is one write at a time.
     case store(LogWrite)
     case news(TableNews)
-    /// This node's life has ended by the log. It must serve nothing more, and then begin the next one.
+    /// This node's generation has ended by the log. It must serve nothing more, and then begin the next one.
     case ended
-    /// No majority of the voters is there: this node goes on without. Bring `separated` to disk in the place of all that is
+    /// No quorum is there: this node goes on without. Bring `separated` to disk in the place of all that is
     /// there, and start the log anew from it.
     case separate
     /// Another branch of the log goes on, and this node leaves its own. It must serve nothing more. Clear the disk, and
     /// start the log anew with an `Arrival` that names the written slices.
-    case leave(Departure)
+    case leave(LogSwitch)
     /// Another branch was met. Call `weigh` with the number of slices written while an entry after that index was applied.
     case weigh(against: UInt64, after: UInt64)
     /// The quorum is lost for good. Discard all items, and start the log anew from `recovered`, or from `founding` if this
@@ -61,7 +61,7 @@ package struct ReadConfirmation: Hashable, Sendable {
 package struct TableNews: Hashable, Sendable {
     /// Slices whose row is another now; one may come twice.
     package var slices: [Int] = []
-    /// Look at every slice: the table is another's snapshot, or a life that is over lets others begin.
+    /// Look at every slice: the table is another's snapshot, or a generation that is over lets others begin.
     package var concernsAll = false
 
     package init() {}
@@ -94,11 +94,11 @@ package struct ClusterLog: ~Copyable, Sendable {
     private let inPlace = InPlace()
     let configuration: ClusterLogConfiguration
     var random: Xoshiro256
-    package internal(set) var life: Life
-    /// The life of this process before this one; it still has what that one had.
+    package internal(set) var nodeGeneration: NodeGeneration
+    /// The generation of this process before this one; it still has what that one had.
     var earlierGeneration: UInt64?
-    /// The last life of the previous process, if this one has its items.
-    package var predecessor: Life?
+    /// The last generation of the previous process, if this one has its items.
+    package var predecessor: NodeGeneration?
     package var savedSlices = SavedSliceWait()
 
     package internal(set) var raft: Raft
@@ -135,7 +135,7 @@ package struct ClusterLog: ~Copyable, Sendable {
     package internal(set) var members: [LogMember] = []
     package internal(set) var desired = DesiredOwners.none
     /// Nil where this node does not lead.
-    var office: Office?
+    var leaderState: LeaderState?
 
     var branching: Branching
     /// Whether this node may go on without a majority, where the configuration says after how long.
@@ -171,7 +171,7 @@ package struct ClusterLog: ~Copyable, Sendable {
     ///
     /// - Throws: where the snapshot there cannot be read.
     package init(
-        life: Life,
+        nodeGeneration: NodeGeneration,
         stored: StoredLog,
         arrival: Arrival? = nil,
         configuration: ClusterLogConfiguration = ClusterLogConfiguration(),
@@ -183,10 +183,10 @@ package struct ClusterLog: ~Copyable, Sendable {
         let table = try Self.table(of: stored.snapshot, configuration)
         self.table = table
         self.configuration = configuration
-        self.life = life
+        self.nodeGeneration = nodeGeneration
         random = Xoshiro256(seed: randomSeed)
         raft = Raft(
-            id: life.node,
+            id: nodeGeneration.node,
             configuration: configuration.raft,
             stored: stored,
             now: now,
@@ -198,12 +198,17 @@ package struct ClusterLog: ~Copyable, Sendable {
         appliedVoters = stored.snapshot.voters
         let isFounding = stored == StoredLog(stored.snapshot) && stored.snapshot.isFounding
         leaseVoter = LeaseVoter(started: now, isNew: isFounding)
-        if isFounding, stored.snapshot.voters.current == [life.node] {
+        if isFounding, stored.snapshot.voters.current == [nodeGeneration.node] {
             // No longer than such leases would last: then it is no gain.
             foundingUntil = now.advanced(byMilliseconds: configuration.leases.expiryMilliseconds)
         }
         leaseVoter.note(stored.segment)
-        silenceWatch = SilenceWatch(own: life.node, configuration.leases, rules: configuration.clusterRules, now: now)
+        silenceWatch = SilenceWatch(
+            own: nodeGeneration.node,
+            configuration.leases,
+            rules: configuration.clusterRules,
+            now: now
+        )
         lease = ServingLease(configuration.leases)
         feed = Feed(nextPull: now)
         ping = Routine(due: now)
@@ -213,7 +218,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         self.arrival = arrival
         started = now
         present = now
-        isBegunHere = isFounding || table.branches.all.last?.founder == life
+        isBegunHere = isFounding || table.branches.all.last?.founder == nodeGeneration
         forks = ForkDetector(at: Self.point(stored.snapshot.index, table, stored.snapshot.voters))
         raft.rules = configuration.raftRules
         noteProfiles(in: stored.segment)
@@ -221,7 +226,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         if stored.snapshot.index == 0 || arrival != nil { raft.forget() }
         if let contact = arrival?.contact { feed.hearsay = [contact] }
         // The others may have gone on without it.
-        if stored.snapshot.index > 0, table.branches.all.last?.founder != life { inquire(now) }
+        if stored.snapshot.index > 0, table.branches.all.last?.founder != nodeGeneration { inquire(now) }
     }
 
     /// What the disk of a founder holds before its first start: the same at all founders.
@@ -234,7 +239,7 @@ package struct ClusterLog: ~Copyable, Sendable {
     ) -> StoredLog {
         let voters = VoterChoice.founding(founders)
         precondition(!voters.isEmpty, "a log without founders")
-        let founder = Life(node: voters[0], generation: start?.unixMilliseconds ?? 0)
+        let founder = NodeGeneration(node: voters[0], generation: start?.unixMilliseconds ?? 0)
         var table = SliceTable(sliceCount: configuration.sliceCount)
             .branched(by: founder, at: 0, present: [], emptied: [])
         if let start {
@@ -268,7 +273,7 @@ package struct ClusterLog: ~Copyable, Sendable {
 
     // MARK: What there is to know
 
-    package var id: NodeID { life.node }
+    package var id: NodeID { nodeGeneration.node }
 
     /// Whether somebody has spoken who has a log, while this node has none.
     package var hasHeardOfOthers: Bool { arrival != nil || !feed.hearsay.isEmpty || !contacts.isEmpty }
@@ -283,7 +288,7 @@ package struct ClusterLog: ~Copyable, Sendable {
     package var leaseUntil: Instant {
         // The entry that records a return from another branch ends this generation and discards what it has stored.
         let isInBranch = branching.inquiry == nil && !branching.isOver && arrival?.emptied == nil
-        let mayServe = isInBranch && unreadable == nil && table.slot(of: life) != nil
+        let mayServe = isInBranch && unreadable == nil && table.slot(of: nodeGeneration) != nil
         return mayServe ? leaseGiven : Instant(nanoseconds: 0)
     }
 
@@ -296,13 +301,13 @@ package struct ClusterLog: ~Copyable, Sendable {
             && appliedVoters.current == VoterChoice.next(after: appliedVoters.current, among: candidates)
     }
 
-    /// Whether the others have no majority of the voters without this node, and others are to vote: it must not end before
+    /// Whether the others have no quorum without this node, and others are to vote: it must not end before
     /// they do. Where nobody can take its place, waiting is in vain.
     package var hasVoteToPassOn: Bool {
         func stays(_ voter: NodeID) -> Bool {
             guard voter != id, isInContact(with: voter) else { return false }
             // A voter that has just left or stopped is still among the contacts.
-            return members.contains { $0.life.node == voter && !$0.isGone && !$0.isDown }
+            return members.contains { $0.nodeGeneration.node == voter && !$0.isGone && !$0.isDown }
                 || !configuration.clusterRules.discountsDepartedVoters
         }
         return isVoter && !hasItsVoters && !raft.newestVoters.isQuorum(stays)
@@ -312,7 +317,7 @@ package struct ClusterLog: ~Copyable, Sendable {
     var candidates: [VoterCandidate] {
         members.map { member in
             var candidate = member.candidate
-            if table.slot(of: member.life) == nil { candidate.isSettled = false }
+            if table.slot(of: member.nodeGeneration) == nil { candidate.isSettled = false }
             return candidate
         }
     }
@@ -333,7 +338,7 @@ package struct ClusterLog: ~Copyable, Sendable {
     }
 
     /// What a node needs to know of a slice to decide about it.
-    package func view(of slice: Int) -> SliceView { table.view(of: slice, as: life) }
+    package func view(of slice: Int) -> SliceView { table.view(of: slice, as: nodeGeneration) }
 
     // MARK: Events
 
@@ -353,7 +358,7 @@ package struct ClusterLog: ~Copyable, Sendable {
             lookAfterOwnLog(now, &effects)
             lookAfterQuorum(now, &effects)
             reportSilences(now, &effects)
-            lookAfterOwnLife(now, &effects)
+            lookAfterOwnGeneration(now, &effects)
             lead(now, &effects)
         }
         if isFed, feed.nextPull <= now { pull(now, &effects) }
@@ -366,10 +371,10 @@ package struct ClusterLog: ~Copyable, Sendable {
         if raft.nextDeadline <= now { withRaft(now, &effects) { $0.advance(to: now, effects: &$1) } }
     }
 
-    /// A message from another node's present life.
+    /// A message from another node's present generation.
     package mutating func receive(
         _ message: ClusterLogMessage,
-        from sender: Life,
+        from sender: NodeGeneration,
         now: Instant,
         effects: inout [ClusterLogEffect]
     ) {
@@ -388,7 +393,7 @@ package struct ClusterLog: ~Copyable, Sendable {
             guard isAcceptable(message) else { break }
             withRaft(now, &effects) { $0.receive(message, from: sender.node, now: now, effects: &$1) }
         case .ping(let number, let isVoting, let isStranded):
-            office?.note(sender.node, isVoting: isVoting, now: now)
+            leaderState?.note(sender.node, isVoting: isVoting, now: now)
             if let pong = answer(number, from: sender, isStranded: isStranded, now) {
                 send(.pong(pong), to: sender.node, &effects)
             }
@@ -404,7 +409,7 @@ package struct ClusterLog: ~Copyable, Sendable {
                 }
             }
         case .silences(let report):
-            if raft.isLeader, report.term == raft.term { office?.receive(report, from: sender.node, now: now) }
+            if raft.isLeader, report.term == raft.term { leaderState?.receive(report, from: sender.node, now: now) }
         case .pull(let after, let index, let bytes):
             answerPull(after: after, snapshotIndex: index, bytes, from: sender.node, now, &effects)
         case .voters(let voters):
@@ -435,7 +440,7 @@ package struct ClusterLog: ~Copyable, Sendable {
     /// The write under way is on disk and synced.
     package mutating func stored(now: Instant, effects: inout [ClusterLogEffect]) {
         withRaft(now, &effects) { $0.stored(now: now, effects: &$1) }
-        // The end of a life waits for when the voters answered it last.
+        // The end of a generation waits for when the voters answered it last.
         if leaseVoter.isEndingAny { reportSilences(now, &effects) }
         finish(now, &effects)
     }
@@ -451,7 +456,7 @@ package struct ClusterLog: ~Copyable, Sendable {
 
     /// The connection to a node works. A new generation pings and registers at once, because what it sent before was lost.
     package mutating func noteConnection(now: Instant) {
-        guard appliedIndex > 0, table.slot(of: life) == nil else { return }
+        guard appliedIndex > 0, table.slot(of: nodeGeneration) == nil else { return }
         // Time for the other side to connect too, and then for its reply to name the leader.
         ping.hasten(to: now.advanced(byMilliseconds: 2))
         look.hasten(to: now.advanced(byMilliseconds: 5))
@@ -477,11 +482,11 @@ package struct ClusterLog: ~Copyable, Sendable {
     /// What gossip tells changed: who the members are, this node among them, and who should have each slice.
     package mutating func update(members: [LogMember], desired: DesiredOwners, now: Instant) {
         let returned = members.filter { member in
-            !member.isDown && self.members.contains { $0.life == member.life && $0.isDown }
+            !member.isDown && self.members.contains { $0.nodeGeneration == member.nodeGeneration && $0.isDown }
         }
-        self.members = members.sorted { $0.life < $1.life }
-        noteMembers(returned: returned.map(\.life.node), now)
-        branching.strangers.formIntersection(members.map(\.life.node))
+        self.members = members.sorted { $0.nodeGeneration < $1.nodeGeneration }
+        noteMembers(returned: returned.map(\.nodeGeneration.node), now)
+        branching.strangers.formIntersection(members.map(\.nodeGeneration.node))
         survey.keep(only: members)
         savedSlices.note(members)
         self.desired = desired
@@ -495,12 +500,16 @@ package struct ClusterLog: ~Copyable, Sendable {
         finish(now, &effects)
     }
 
-    /// The life that ended serves nothing any more: the next one of this process begins, and still has what that one had.
-    package mutating func beginNextLife(generation: UInt64, now: Instant) {
-        precondition(generation > life.generation, "generation \(generation) after \(life.generation)")
+    /// The generation that ended serves nothing any more: the next one of this process begins, and still has what that
+    /// one had.
+    package mutating func beginNextGeneration(generation: UInt64, now: Instant) {
+        precondition(
+            generation > nodeGeneration.generation,
+            "generation \(generation) after \(nodeGeneration.generation)"
+        )
         // What it had in another branch is nothing to go on with.
-        earlierGeneration = table.branches.hasReturned(life) ? nil : life.generation
-        life.generation = generation
+        earlierGeneration = table.branches.hasReturned(nodeGeneration) ? nil : nodeGeneration.generation
+        nodeGeneration.generation = generation
         predecessor = nil
         isEndTold = false
         lease = ServingLease(configuration.leases)
@@ -546,14 +555,14 @@ package struct ClusterLog: ~Copyable, Sendable {
     }
 
     private mutating func follow(_ words: [RaftEffect], _ now: Instant, _ effects: inout [ClusterLogEffect]) {
-        refreshOffice(now)
+        refreshLeaderState(now)
         for word in words where unreadable == nil {
             switch word {
             case .send(let message, let receiver):
                 if case .voteRequest = message.content, lacksAppliedEntry { continue }
                 send(.raft(message), to: receiver, &effects)
             case .store(let write):
-                // From here on the lives that end in these entries get no answer.
+                // From here on the generations that end in these entries get no answer.
                 if let segment = write.segment {
                     leaseVoter.note(segment)
                     noteProfiles(in: segment)
@@ -582,21 +591,21 @@ package struct ClusterLog: ~Copyable, Sendable {
     }
 
     private mutating func apply(_ entry: TableEntry, at index: UInt64, _ now: Instant) {
-        let (slot, endCount) = (table.slot(of: life), table.unfinishedEndCount)
+        let (slot, endCount) = (table.slot(of: nodeGeneration), table.unfinishedEndCount)
         table.apply(entry, at: index, changed: &news.slices)
-        // Who gives slices to a life has it take part, and what it may do follows from that in all slices. And that a life is
-        // there proves that the one before it is over, for which others may have waited.
-        if table.slot(of: life) != slot || table.unfinishedEndCount < endCount { news.concernsAll = true }
+        // Who gives slices to a generation has it take part, and what it may do follows from that in all slices. And
+        // that a generation is there proves that the one before it is over, for which others may have waited.
+        if table.slot(of: nodeGeneration) != slot || table.unfinishedEndCount < endCount { news.concernsAll = true }
         switch entry {
         case .change, .startEmpty, .weigh, .configure: break
         case .comeBack: news.concernsAll = true
         case .begin, .resume: news.concernsAll = true
-        case .end(let life, let isOver, _):
+        case .end(let nodeGeneration, let isOver, _):
             news.concernsAll = news.concernsAll || isOver
-            if !isOver { office?.watch.noteCommitted(life, now: now) }
-        case .over(let life):
+            if !isOver { leaderState?.watch.noteCommitted(nodeGeneration, now: now) }
+        case .over(let nodeGeneration):
             news.concernsAll = true
-            office?.watch.forget(life)
+            leaderState?.watch.forget(nodeGeneration)
         }
     }
 
@@ -625,7 +634,7 @@ package struct ClusterLog: ~Copyable, Sendable {
     private mutating func finish(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
         guard unreadable == nil else { return }
         present = now
-        refreshOffice(now)
+        refreshLeaderState(now)
         tellWaiters(now, &effects)
         if appliedBytes >= configuration.snapshotBytes, appliedIndex <= raft.commitIndex {
             appliedBytes = 0
@@ -642,9 +651,9 @@ package struct ClusterLog: ~Copyable, Sendable {
             if !confirmed.isEmpty { effects.append(.confirmed(confirmed)) }
             if let due = readIndex.nextPing { ping.hasten(to: due) }
         }
-        if appliedIndex == 0 || (arrival?.emptied != nil && !table.branches.hasReturned(life)) { return }
+        if appliedIndex == 0 || (arrival?.emptied != nil && !table.branches.hasReturned(nodeGeneration)) { return }
         arrival = nil
-        if !isEndTold, table.hasEnded(life) {
+        if !isEndTold, table.hasEnded(nodeGeneration) {
             isEndTold = true
             effects.append(.ended)
         }
@@ -662,7 +671,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         for voter in VoterLists(appliedVoters.all + lease.namedVoters + (isVoting ? raft.newestVoters.all : [])).current
         {
             if voter == id {
-                guard let pong = answer(number, from: life, isStranded: isStranded, now) else { continue }
+                guard let pong = answer(number, from: nodeGeneration, isStranded: isStranded, now) else { continue }
                 receive(pong, from: id, now)
                 readIndex.receive(number, from: id, lastIndex: raft.last.index)
             } else {
@@ -674,10 +683,10 @@ package struct ClusterLog: ~Copyable, Sendable {
     /// Whether this generation had a lease and has none now.
     private func hasLeaseExpired(_ now: Instant) -> Bool { leaseGiven.nanoseconds > 0 && leaseGiven <= now }
 
-    /// A voter's answer; nil for a life that gets none.
+    /// A voter's answer; nil for a generation that gets none.
     private mutating func answer(
         _ number: UInt64,
-        from sender: Life,
+        from sender: NodeGeneration,
         isStranded: Bool,
         _ now: Instant
     ) -> LeasePong? {
@@ -714,7 +723,7 @@ package struct ClusterLog: ~Copyable, Sendable {
             }
             leaseGiven = max(leaseGiven, until)
             quorumUntil = max(quorumUntil, until)
-            if serving == nil, table.slot(of: life) != nil { serving = (0, now) }
+            if serving == nil, table.slot(of: nodeGeneration) != nil { serving = (0, now) }
         }
         if voter == id { return }
         noteContact(voter, now)
@@ -741,60 +750,66 @@ package struct ClusterLog: ~Copyable, Sendable {
         }
     }
 
-    /// Tells the leader whom this voter has not answered for long, and when it answered those last whose life ends.
+    /// Tells the leader whom this voter has not answered for long, and when it answered those last whose generation ends.
     private mutating func reportSilences(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
         silenceWatch.advance(to: now, voters: raft.newestVoters, leader: raft.leader)
         guard isVoter, let leader = raft.leader else { return }
         var silences: [SilenceReport.Silence] = []
-        // Only what this leader's log certainly has: other ends may be cut off again, and their lives be answered.
+        // Only what this leader's log certainly has: other ends may be cut off again, and their generations be answered.
         let ending = leaseVoter.endings(through: raft.acknowledgedIndex) + table.unfinishedEnds
-        for life in ending {
-            let silence = leaseVoter.silenceMilliseconds(of: life, now: now)
-            silences.append(.init(life: life, milliseconds: UInt32(clamping: silence), isEnding: true))
+        for nodeGeneration in ending {
+            let silence = leaseVoter.silenceMilliseconds(of: nodeGeneration, now: now)
+            silences.append(
+                .init(nodeGeneration: nodeGeneration, milliseconds: UInt32(clamping: silence), isEnding: true)
+            )
         }
-        for life in table.lastingLives where !ending.contains(life) {
-            silenceWatch.meet(life)
-            let silence = silenceWatch.silenceMilliseconds(of: life)
+        for nodeGeneration in table.activeGenerations where !ending.contains(nodeGeneration) {
+            silenceWatch.meet(nodeGeneration)
+            let silence = silenceWatch.silenceMilliseconds(of: nodeGeneration)
             guard silence >= configuration.leases.overdueMilliseconds else { continue }
-            silences.append(.init(life: life, milliseconds: UInt32(clamping: silence), isEnding: false))
+            silences.append(
+                .init(nodeGeneration: nodeGeneration, milliseconds: UInt32(clamping: silence), isEnding: false)
+            )
         }
         let report = SilenceReport(term: raft.term, silences: silences)
         if leader == id {
-            office?.receive(report, from: leader, now: now)
+            leaderState?.receive(report, from: leader, now: now)
         } else if !silences.isEmpty {
             send(.silences(report), to: leader, &effects)
         }
     }
 
-    // MARK: The own life
+    // MARK: The own generation
 
-    /// This node has become the leader. What it proposed about its own life before was lost.
-    mutating func retryOwnLife(_ now: Instant) {
-        guard predecessor != nil, table.slot(of: life) == nil else { return }
+    /// This node has become the leader. What it proposed about its own generation before was lost.
+    mutating func retryOwnGeneration(_ now: Instant) {
+        guard predecessor != nil, table.slot(of: nodeGeneration) == nil else { return }
         nextOwnProposal = now
         look.hasten(to: now)
     }
 
-    /// Has the own life recorded, where the log does not know it.
-    private mutating func lookAfterOwnLife(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
+    /// Has the own generation recorded, where the log does not know it.
+    private mutating func lookAfterOwnGeneration(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
         guard appliedIndex > 0, nextOwnProposal <= now else { return }
-        if let arrival, let emptied = arrival.emptied, !table.branches.hasReturned(life) {
+        if let arrival, let emptied = arrival.emptied, !table.branches.hasReturned(nodeGeneration) {
             let waited = now.milliseconds(since: started)
             guard let lost = arrival.lost.report(to: table, waitedMilliseconds: waited) else { return }
             nextOwnProposal = now.advanced(byMilliseconds: configuration.retryMilliseconds)
-            _ = record([.comeBack(life, emptied: emptied, lost: lost)], now, &effects)
+            _ = record([.comeBack(nodeGeneration, emptied: emptied, lost: lost)], now, &effects)
             return
         }
-        // A life that no majority answers would be ended again, and so would the one after it.
-        guard table.slot(of: life) == nil, !table.hasEnded(life), branching.inquiry == nil, isLed else { return }
+        // A generation that no majority answers would be ended again, and so would the one after it.
+        guard table.slot(of: nodeGeneration) == nil, !table.hasEnded(nodeGeneration), branching.inquiry == nil, isLed
+        else { return }
         nextOwnProposal = now.advanced(byMilliseconds: configuration.retryMilliseconds)
         // The second does nothing where the first did.
-        let begin = TableEntry.begin(life)
-        var entries = earlierGeneration.map { [TableEntry.resume(life, after: $0), begin] } ?? [begin]
+        let begin = TableEntry.begin(nodeGeneration)
+        var entries = earlierGeneration.map { [TableEntry.resume(nodeGeneration, after: $0), begin] } ?? [begin]
         if let predecessor, !table.branches.hasReturned(predecessor) {
             // One command, so that no empty start comes between the end and the resume.
             entries = [
-                .end(predecessor, isOver: true, reassignments: []), .resume(life, after: predecessor.generation), begin,
+                .end(predecessor, isOver: true, reassignments: []),
+                .resume(nodeGeneration, after: predecessor.generation), begin,
             ]
         }
         _ = record(entries, now, &effects)

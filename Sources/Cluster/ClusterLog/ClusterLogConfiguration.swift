@@ -9,14 +9,14 @@ package struct ClusterLogConfiguration: Hashable, Sendable {
     package var leases = LeaseConfiguration()
     /// Fewer than the usual ones make simulations fast.
     package var sliceCount = Slice.count
-    /// So often a voter looks whether a life is silent, and the leader whether something is to be recorded.
+    /// So often a voter looks whether a generation is silent, and the leader whether something is to be recorded.
     package var lookMilliseconds: UInt64 = 60
     /// A node without a vote asks the voter that tells it of new entries again after this time; that one forgets it after
     /// four such times.
     package var pullMilliseconds: UInt64 = 500
-    /// What a node wants recorded of its own life is asked for again after this time.
+    /// What a node wants recorded of its own generation is asked for again after this time.
     package var retryMilliseconds: UInt64 = 200
-    /// Who hears no majority of the voters for so long goes on without it, in a branch of the log; nil: nobody does.
+    /// Who hears no quorum for so long goes on without it, in a branch of the log; nil: nobody does.
     package var branchMilliseconds: UInt64?
     /// Bytes of commands after which a snapshot takes their place. More: fewer writes of the whole table, and a longer
     /// start.

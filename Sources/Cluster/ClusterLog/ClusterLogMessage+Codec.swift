@@ -64,7 +64,7 @@ extension ClusterLogContent {
         case .silences(let report):
             buffer.appendInteger(report.term)
             for silence in report.silences {
-                buffer.append(silence.life)
+                buffer.append(silence.nodeGeneration)
                 buffer.appendInteger(silence.milliseconds)
                 buffer.appendFlag(silence.isEnding)
             }
@@ -104,9 +104,11 @@ extension ClusterLogContent {
         case .silences:
             var report = SilenceReport(term: try reader.counted(), silences: [])
             while reader.remaining > 0 {
-                let life = try reader.life()
+                let nodeGeneration = try reader.nodeGeneration()
                 let milliseconds: UInt32 = try reader.integer()
-                report.silences.append(.init(life: life, milliseconds: milliseconds, isEnding: try reader.flag()))
+                report.silences.append(
+                    .init(nodeGeneration: nodeGeneration, milliseconds: milliseconds, isEnding: try reader.flag())
+                )
             }
             self = .silences(report)
         case .pull:

@@ -35,7 +35,7 @@ package enum ClusterLogContent: Hashable, Sendable {
     case entries(LogSegment)
     /// The entries that were asked for are gone; this stands for them.
     case snapshot(SnapshotPart)
-    /// The sender hears no majority of the voters, and has applied the log up to an index.
+    /// The sender hears no quorum, and has applied the log up to an index.
     case lonely(appliedIndex: UInt64)
     /// Which branch are you in? The answer has the number.
     case inquiry(UInt64)
@@ -75,17 +75,17 @@ package struct LeasePong: Hashable, Sendable {
     }
 }
 
-/// Which lives a voter has not answered lately.
+/// Which generations a voter has not answered lately.
 package struct SilenceReport: Hashable, Sendable {
     package struct Silence: Hashable, Sendable {
-        package var life: Life
+        package var nodeGeneration: NodeGeneration
         /// If `isEnding`, the elapsed time since the voter's last answer; otherwise the silence that `SilenceWatch` counted.
         package var milliseconds: UInt32
-        /// Whether the end of the life is in the voter's log, so that it answers it no more.
+        /// Whether the end of the generation is in the voter's log, so that it answers it no more.
         package var isEnding: Bool
 
-        package init(life: Life, milliseconds: UInt32, isEnding: Bool) {
-            self.life = life
+        package init(nodeGeneration: NodeGeneration, milliseconds: UInt32, isEnding: Bool) {
+            self.nodeGeneration = nodeGeneration
             self.milliseconds = milliseconds
             self.isEnding = isEnding
         }

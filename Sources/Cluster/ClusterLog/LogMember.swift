@@ -4,7 +4,7 @@ import SliceTable
 
 /// A member of the cluster as gossip shows it to the log. Who has left the cluster is none.
 package struct LogMember: Hashable, Sendable {
-    package var life: Life
+    package var nodeGeneration: NodeGeneration
     /// What fails together with the node; empty: the node fails alone.
     package var zone: String
     /// Whether it has been a full member for long enough to vote.
@@ -14,8 +14,14 @@ package struct LogMember: Hashable, Sendable {
     /// Whether it has been down for so long that another takes its place as a voter.
     package var isGone: Bool
 
-    package init(life: Life, zone: String = "", isSettled: Bool = true, isDown: Bool = false, isGone: Bool = false) {
-        self.life = life
+    package init(
+        nodeGeneration: NodeGeneration,
+        zone: String = "",
+        isSettled: Bool = true,
+        isDown: Bool = false,
+        isGone: Bool = false
+    ) {
+        self.nodeGeneration = nodeGeneration
         self.zone = zone
         self.isSettled = isSettled
         self.isDown = isDown
@@ -23,14 +29,14 @@ package struct LogMember: Hashable, Sendable {
     }
 
     var candidate: VoterCandidate {
-        VoterCandidate(id: life.node, zone: zone, isSettled: isSettled, isGone: isGone)
+        VoterCandidate(id: nodeGeneration.node, zone: zone, isSettled: isSettled, isGone: isGone)
     }
 }
 
 /// Who should have each slice, by the ring.
 package struct DesiredOwners: Hashable, Sendable {
     /// Those who own slices.
-    package let owners: [Life]
+    package let owners: [NodeGeneration]
     /// How many owners a slice has.
     package let width: Int
     /// For each slice the places in `owners` of those who should have it, whoever should serve first.
@@ -39,7 +45,7 @@ package struct DesiredOwners: Hashable, Sendable {
     /// Nobody should have anything.
     package static let none = DesiredOwners(owners: [], width: 0, places: [])
 
-    package init(owners: [Life], width: Int, places: [UInt16]) {
+    package init(owners: [NodeGeneration], width: Int, places: [UInt16]) {
         precondition(width == 0 ? places.isEmpty : places.count.isMultiple(of: width), "\(places.count) / \(width)")
         precondition(places.allSatisfy { Int($0) < owners.count }, "a place beyond \(owners.count) owners")
         self.owners = owners
@@ -48,7 +54,7 @@ package struct DesiredOwners: Hashable, Sendable {
     }
 
     /// Who should have a slice, whoever should serve it first. Empty where nobody should have any.
-    package func owners(of slice: Int) -> [Life] {
+    package func owners(of slice: Int) -> [NodeGeneration] {
         places.isEmpty ? [] : places[(slice * width)..<((slice + 1) * width)].map { owners[Int($0)] }
     }
 }

@@ -74,8 +74,8 @@ package struct ProposalBook: Sendable {
 
     /// The entries that are due, for `ClusterLog.propose`.
     ///
-    /// - Parameter life: this node's.
-    package mutating func due(_ life: Life, _ table: SliceTable, now: Instant) -> [TableEntry] {
+    /// - Parameter nodeGeneration: this node's.
+    package mutating func due(_ nodeGeneration: NodeGeneration, _ table: SliceTable, now: Instant) -> [TableEntry] {
         guard nextDeadline <= now else { return [] }
         let retry = now.advanced(byMilliseconds: retryMilliseconds)
         var subjects: [Subject] = []
@@ -83,7 +83,7 @@ package struct ProposalBook: Sendable {
         nextDeadline = isEmpty ? .distantFuture : retry
         isHolding = false
         let slices = openSlices
-        var room = room(life, table, among: slices)
+        var room = room(nodeGeneration, table, among: slices)
         for slice in slices {
             guard let wanted = open[slice] else { continue }
             guard wanted.due <= now else {
@@ -105,7 +105,7 @@ package struct ProposalBook: Sendable {
             runs[subject, default: []].add(slice)
         }
         return subjects.map { subject in
-            let replica = table.life(in: subject.replica)
+            let replica = table.nodeGeneration(in: subject.replica)
             let action: SliceChange.Action =
                 switch subject.kind {
                 case .drop: .drop(replica)
@@ -114,20 +114,20 @@ package struct ProposalBook: Sendable {
                 case .settle: .settle
                 }
             let slices = runs[subject] ?? []
-            return .change(SliceChange(action, sender: life, knownIndex: subject.knownIndex, slices: slices))
+            return .change(SliceChange(action, sender: nodeGeneration, knownIndex: subject.knownIndex, slices: slices))
         }
     }
 }
 
 extension ProposalBook {
     /// How many more slices of a node may begin to move.
-    private func room(_ life: Life, _ table: SliceTable, among slices: [Int]) -> Int {
+    private func room(_ nodeGeneration: NodeGeneration, _ table: SliceTable, among slices: [Int]) -> Int {
         var (underWay, left) = (0, 0)
         for slice in slices {
             guard let wanted = open[slice], wanted.proposal.kind == .transfer else { continue }
             if wanted.wasMade { underWay += 1 } else { left += 1 }
         }
         if left == 0 { return 0 }
-        return SliceTable.transfersMax - table.movingCount(from: life) - underWay
+        return SliceTable.transfersMax - table.movingCount(from: nodeGeneration) - underWay
     }
 }

@@ -11,7 +11,7 @@ import Raft
 /// What a node without a quorum has recently heard from the other members.
 struct QuorumSurvey: Sendable {
     private struct Answer: Sendable {
-        var life: Life
+        var nodeGeneration: NodeGeneration
         var stamp: LogStamp
         /// Whether that node follows the same log as this one.
         var isSameLog: Bool
@@ -29,14 +29,26 @@ struct QuorumSurvey: Sendable {
     /// Since when all members have been stuck.
     private var stuckSince: Instant?
 
-    mutating func note(_ stamp: LogStamp, from life: Life, isSameLog: Bool, isForked: Bool, now: Instant) {
-        answers[life.node] = Answer(life: life, stamp: stamp, isSameLog: isSameLog, isForked: isForked, heard: now)
+    mutating func note(
+        _ stamp: LogStamp,
+        from nodeGeneration: NodeGeneration,
+        isSameLog: Bool,
+        isForked: Bool,
+        now: Instant
+    ) {
+        answers[nodeGeneration.node] = Answer(
+            nodeGeneration: nodeGeneration,
+            stamp: stamp,
+            isSameLog: isSameLog,
+            isForked: isForked,
+            heard: now
+        )
         if !stamp.isStuck { stuckSince = nil }
     }
 
     /// Forgets the answers of nodes that are not members.
     mutating func keep(only members: [LogMember]) {
-        let nodes = Set(members.map(\.life.node))
+        let nodes = Set(members.map(\.nodeGeneration.node))
         answers = answers.filter { nodes.contains($0.key) }
     }
 
@@ -52,8 +64,11 @@ struct QuorumSurvey: Sendable {
     func hasFork(now: Instant) -> Bool { answers.keys.contains { answer(of: $0, now)?.isForked == true } }
 
     /// Whether all of these generations have answered, and none has a quorum.
-    func lackQuorum(_ others: [Life], now: Instant) -> Bool {
-        others.allSatisfy { life in answer(of: life.node, now).map { $0.life == life && !$0.stamp.hasQuorum } ?? false }
+    func lackQuorum(_ others: [NodeGeneration], now: Instant) -> Bool {
+        others.allSatisfy { nodeGeneration in
+            answer(of: nodeGeneration.node, now).map { $0.nodeGeneration == nodeGeneration && !$0.stamp.hasQuorum }
+                ?? false
+        }
     }
 
     /// Whether a node would vote for a candidate whose log ends with that entry.
@@ -71,7 +86,7 @@ struct QuorumSurvey: Sendable {
     mutating func isRecoveryDue(
         own: NodeID,
         appliedIndex: UInt64,
-        others: [Life]?,
+        others: [NodeGeneration]?,
         waitMilliseconds: UInt64,
         now: Instant
     ) -> Bool {

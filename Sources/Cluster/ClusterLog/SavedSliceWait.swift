@@ -24,7 +24,7 @@ package struct SavedSliceWait: Sendable {
 
     /// A node that has come back is not waited for a second time.
     mutating func note(_ members: [LogMember]) {
-        if until != nil { seenAlive.formUnion(members.filter { !$0.isDown }.map(\.life.node)) }
+        if until != nil { seenAlive.formUnion(members.filter { !$0.isDown }.map(\.nodeGeneration.node)) }
     }
 
     /// Returns true once, when the wait is over.

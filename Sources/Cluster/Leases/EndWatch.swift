@@ -2,13 +2,13 @@ package import ClusterCore
 package import Raft
 import SliceTable
 
-/// The leader's part: it knows when a life that has ended is over, so that its successors may begin.
+/// The leader's part: it knows when a generation that has ended is over, so that its successors may begin.
 ///
 /// It holds for one term of one leader. Who leads anew begins with an empty one.
 package struct EndWatch: Sendable {
     private struct End: Sendable {
-        var life: Life
-        /// When each voter that has the entry answered the life last, at the latest.
+        var nodeGeneration: NodeGeneration
+        /// When each voter that has the entry answered the generation last, at the latest.
         var answers: [(voter: NodeID, at: Instant)] = []
         var committed: Instant?
     }
@@ -20,23 +20,28 @@ package struct EndWatch: Sendable {
         self.configuration = configuration
     }
 
-    private mutating func update(_ life: Life, _ change: (inout End) -> Void) {
-        if let index = ends.firstIndex(where: { $0.life == life }) {
+    private mutating func update(_ nodeGeneration: NodeGeneration, _ change: (inout End) -> Void) {
+        if let index = ends.firstIndex(where: { $0.nodeGeneration == nodeGeneration }) {
             change(&ends[index])
         } else {
-            var end = End(life: life)
+            var end = End(nodeGeneration: nodeGeneration)
             change(&end)
             ends.append(end)
         }
     }
 
-    /// A voter has the end of a life in its log, in this leader's term, and last answered the life so long before it
-    /// said so. It answers it no more while the term lasts.
-    package mutating func note(_ life: Life, silenceMilliseconds: UInt64, at voter: NodeID, now: Instant) {
+    /// A voter has the end of a generation in its log, in this leader's term, and last answered the generation so long
+    /// before it said so. It answers it no more while the term lasts.
+    package mutating func note(
+        _ nodeGeneration: NodeGeneration,
+        silenceMilliseconds: UInt64,
+        at voter: NodeID,
+        now: Instant
+    ) {
         let nanoseconds = silenceMilliseconds.multipliedReportingOverflow(by: 1_000_000)
         let silence = nanoseconds.overflow ? now.nanoseconds : min(nanoseconds.partialValue, now.nanoseconds)
         let at = Instant(nanoseconds: now.nanoseconds - silence)
-        update(life) { end in
+        update(nodeGeneration) { end in
             // What is said again, and arrives later, only seems to be later.
             if let index = end.answers.firstIndex(where: { $0.voter == voter }) {
                 end.answers[index].at = min(end.answers[index].at, at)
@@ -46,19 +51,23 @@ package struct EndWatch: Sendable {
         }
     }
 
-    /// The leader sees the end of a life committed.
-    package mutating func noteCommitted(_ life: Life, now: Instant) {
-        update(life) { $0.committed = $0.committed ?? now }
+    /// The leader sees the end of a generation committed.
+    package mutating func noteCommitted(_ nodeGeneration: NodeGeneration, now: Instant) {
+        update(nodeGeneration) { $0.committed = $0.committed ?? now }
     }
 
     /// `over` is committed.
-    package mutating func forget(_ life: Life) { ends.removeAll { $0.life == life } }
+    package mutating func forget(_ nodeGeneration: NodeGeneration) {
+        ends.removeAll { $0.nodeGeneration == nodeGeneration }
+    }
 
-    /// When a life is over for certain; nil while its end is not committed.
+    /// When a generation is over for certain; nil while its end is not committed.
     ///
     /// - Parameter voters: the newest lists in the leader's log.
-    package func isOver(_ life: Life, _ voters: VoterLists) -> Instant? {
-        guard let end = ends.first(where: { $0.life == life }), let committed = end.committed else { return nil }
+    package func isOver(_ nodeGeneration: NodeGeneration, _ voters: VoterLists) -> Instant? {
+        guard let end = ends.first(where: { $0.nodeGeneration == nodeGeneration }), let committed = end.committed else {
+            return nil
+        }
         // Any majority will do, so the one that fell silent first: its latest answer, as a time before `distantFuture`.
         let earliness = voters.quorumValue { voter in
             end.answers.first { $0.voter == voter }.map { UInt64.max - $0.at.nanoseconds } ?? 0

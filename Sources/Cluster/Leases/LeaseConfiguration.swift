@@ -2,7 +2,7 @@ import ClusterCore
 
 /// The settings of serving leases; equal on all nodes.
 package struct LeaseConfiguration: Hashable, Sendable {
-    /// A node serves for so long after it sent a ping that a majority of the voters answered. Longer: fewer pings, and
+    /// A node serves for so long after it sent a ping that a quorum answered. Longer: fewer pings, and
     /// a slower takeover.
     package var leaseMilliseconds: UInt64 = 700
     /// A node pings all voters so often.
@@ -22,7 +22,8 @@ package struct LeaseConfiguration: Hashable, Sendable {
     /// A node that has been silent for this long has missed a ping.
     package var overdueMilliseconds: UInt64 { pingMilliseconds + pingMilliseconds / 2 }
 
-    /// From a voter's last answer, by another clock than the life's, until the life can have no lease from it any more.
+    /// From a voter's last answer, by another clock than the generation's, until the generation can have no lease from
+    /// it any more.
     package var expiryMilliseconds: UInt64 {
         leaseMilliseconds + (leaseMilliseconds * driftPermille + 999) / 1000 + marginMilliseconds
     }

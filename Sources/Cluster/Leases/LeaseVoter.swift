@@ -4,7 +4,7 @@ package import SliceTable
 
 /// A voter's part: it answers pings, and knows whom it answered when.
 ///
-/// A life whose end is in the voter's log gets no answer, whether that entry is committed or not.
+/// A generation whose end is in the voter's log gets no answer, whether that entry is committed or not.
 package struct LeaseVoter: Sendable {
     private let started: Instant
     /// The lists that the last answer named, when it was given, and when the last one before it that named others. Nil:
@@ -15,14 +15,14 @@ package struct LeaseVoter: Sendable {
         var at: Instant
     }
 
-    /// The newest life of each node that was answered. Looked up only, never walked through.
+    /// The newest generation of each node that was answered. Looked up only, never walked through.
     private var answered: [NodeID: Answer] = [:]
-    /// Ends of lives that are in the log and not applied yet, by index.
-    private var ends: [(index: UInt64, life: Life)] = []
+    /// Ends of generations that are in the log and not applied yet, by index.
+    private var ends: [(index: UInt64, nodeGeneration: NodeGeneration)] = []
 
     /// - Parameters:
-    ///   - started: since when this process runs. Whom an earlier one answered is not known, so all lives count as answered
-    ///     at that moment.
+    ///   - started: since when this process runs. Whom an earlier one answered is not known, so all generations count
+    ///     as answered at that moment.
     ///   - isNew: there was no earlier one: the log begins here.
     package init(started: Instant, isNew: Bool = false) {
         self.started = started
@@ -37,24 +37,29 @@ package struct LeaseVoter: Sendable {
             guard case .command(let command) = entry.content else { continue }
             // A command that cannot be read halts the node when it is committed.
             let read = command.withUnsafeBytes { try? TableEntry.entries(decoding: $0) } ?? []
-            for case .end(let life, _, _) in read {
-                ends.append((segment.previousIndex + UInt64(offset) + 1, life))
+            for case .end(let nodeGeneration, _, _) in read {
+                ends.append((segment.previousIndex + UInt64(offset) + 1, nodeGeneration))
             }
         }
     }
 
-    /// The table has the entries up to here, and knows which lives have ended by them.
+    /// The table has the entries up to here, and knows which generations have ended by them.
     package mutating func forgetEnds(through index: UInt64) {
         ends.removeAll { $0.index <= index }
     }
 
-    /// Whether a life is to be answered; if so, that is noted.
+    /// Whether a generation is to be answered; if so, that is noted.
     ///
     /// - Parameter voters: the lists that the answer names.
-    package mutating func answer(_ life: Life, _ table: SliceTable, naming voters: VoterLists, now: Instant) -> Bool {
-        if table.hasEnded(life) || isEnding(life) { return false }
-        if let last = answered[life.node], last.generation > life.generation { return false }
-        answered[life.node] = Answer(generation: life.generation, at: now)
+    package mutating func answer(
+        _ nodeGeneration: NodeGeneration,
+        _ table: SliceTable,
+        naming voters: VoterLists,
+        now: Instant
+    ) -> Bool {
+        if table.hasEnded(nodeGeneration) || isEnding(nodeGeneration) { return false }
+        if let last = answered[nodeGeneration.node], last.generation > nodeGeneration.generation { return false }
+        answered[nodeGeneration.node] = Answer(generation: nodeGeneration.generation, at: now)
         if naming.voters != voters { naming = (voters, nil, naming.last) }
         naming.last = now
         return true
@@ -76,21 +81,25 @@ package struct LeaseVoter: Sendable {
         return last.map { max(committed, $0.advanced(byMilliseconds: configuration.expiryMilliseconds)) } ?? committed
     }
 
-    /// Whether the end of a life is in the log and not applied yet.
-    package func isEnding(_ life: Life) -> Bool {
-        ends.contains { $0.life.node == life.node && $0.life.generation >= life.generation }
+    /// Whether the end of a generation is in the log and not applied yet.
+    package func isEnding(_ nodeGeneration: NodeGeneration) -> Bool {
+        ends.contains {
+            $0.nodeGeneration.node == nodeGeneration.node && $0.nodeGeneration.generation >= nodeGeneration.generation
+        }
     }
 
-    /// Whether the end of any life is in the log and not applied yet.
+    /// Whether the end of any generation is in the log and not applied yet.
     package var isEndingAny: Bool { !ends.isEmpty }
 
-    /// The lives whose end is in the log up to an index and not applied yet.
-    package func endings(through index: UInt64) -> [Life] { ends.filter { $0.index <= index }.map(\.life) }
+    /// The generations whose end is in the log up to an index and not applied yet.
+    package func endings(through index: UInt64) -> [NodeGeneration] {
+        ends.filter { $0.index <= index }.map(\.nodeGeneration)
+    }
 
-    /// How long ago a life was answered last, in milliseconds, rounded down; an earlier life counts as long as the latest
-    /// one of its node. A voter tells this to the leader with each acknowledgement while the life is ending. The
-    /// lease's expiry is computed from it, so it is elapsed time, the voter's own pauses included.
-    package func silenceMilliseconds(of life: Life, now: Instant) -> UInt64 {
-        now.milliseconds(since: answered[life.node]?.at ?? started)
+    /// How long ago a generation was answered last, in milliseconds, rounded down; an earlier generation counts as long
+    /// as the latest one of its node. A voter tells this to the leader with each acknowledgement while the generation
+    /// is ending. The lease's expiry is computed from it, so it is elapsed time, the voter's own pauses included.
+    package func silenceMilliseconds(of nodeGeneration: NodeGeneration, now: Instant) -> UInt64 {
+        now.milliseconds(since: answered[nodeGeneration.node]?.at ?? started)
     }
 }

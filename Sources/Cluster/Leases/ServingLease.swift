@@ -3,10 +3,10 @@
 // The problem: a node that is paused or cut off believes that it still serves. Its successor must not begin before that
 // has ended, and cannot ask it.
 //
-// The idea is a lease (Gray and Cheriton, 1989): a node serves only for a while after a majority of the voters answered
-// a ping, counted from when it *sent* the ping, so that no delay on the way matters. Once the end of its life is in the
-// log of a majority, it gets no majority of answers any more, and the last lease runs out. How long that takes is known
-// from when the voters last answered (`EndWatch`).
+// The idea is a lease (Gray and Cheriton, 1989): a node serves only for a while after a quorum answered
+// a ping, counted from when it *sent* the ping, so that no delay on the way matters. Once the end of its generation is
+// in the log of a majority, it gets no majority of answers any more, and the last lease runs out. How long that takes
+// is known from when the voters last answered (`EndWatch`).
 //
 // The voters change meanwhile. A majority of yesterday's list might miss a majority of today's. So a voter's answer names
 // the newest lists in its log, committed or not, and a lease needs a majority of those too; and while the voters change,

@@ -50,18 +50,20 @@ package struct SilenceWatch: Sendable {
     }
 
     /// Starts measuring the silence of a generation, unless it is known already.
-    package mutating func meet(_ life: Life) {
-        if reached[life.node].map({ $0.generation < life.generation }) ?? true { noteReached(life) }
+    package mutating func meet(_ nodeGeneration: NodeGeneration) {
+        if reached[nodeGeneration.node].map({ $0.generation < nodeGeneration.generation }) ?? true {
+            noteReached(nodeGeneration)
+        }
     }
 
     /// The voter answered a ping of a node whose lease had not expired, so earlier answers have reached that node.
-    package mutating func noteReached(_ life: Life) {
-        reached[life.node] = (life.generation, countedNanoseconds)
+    package mutating func noteReached(_ nodeGeneration: NodeGeneration) {
+        reached[nodeGeneration.node] = (nodeGeneration.generation, countedNanoseconds)
     }
 
     /// The counted time since the node was last reached; 0 for an unknown node.
-    package func silenceMilliseconds(of life: Life) -> UInt64 {
-        reached[life.node].map { (countedNanoseconds - $0.nanoseconds) / 1_000_000 } ?? 0
+    package func silenceMilliseconds(of nodeGeneration: NodeGeneration) -> UInt64 {
+        reached[nodeGeneration.node].map { (countedNanoseconds - $0.nanoseconds) / 1_000_000 } ?? 0
     }
 
     private func isInTouch(_ voters: VoterLists, _ leader: NodeID?, _ now: Instant) -> Bool {

@@ -17,7 +17,7 @@ package enum Liveness: UInt8, Hashable, Sendable, CaseIterable {
     case alive = 0
     /// Failed a probe; reroutes requests, changes no ring.
     case suspect = 1
-    /// Given up by the others; remains a member, and is probed slowly for ever.
+    /// Marked down by the others; remains a member, and is probed slowly for ever.
     case down = 2
     /// Removed by an operator or by a new id under its name: a tombstone. Only a higher generation comes back.
     case forgotten = 3
@@ -63,7 +63,7 @@ package struct MemberRecord: Hashable, Sendable {
     package var memoryBytes: UInt64
     /// The owner has seen three members up. Never taken back, also not by a higher generation.
     package var sawThree: Bool
-    /// The owner came back after the others had given it up, and stays out of the ring for a while.
+    /// The owner came back after the others had marked it down, and stays out of the ring for a while.
     package var isDamped: Bool
 
     package init(
@@ -112,7 +112,7 @@ package struct MemberRecord: Hashable, Sendable {
     /// Gone for good in this generation: left by its own word or forgotten by another's.
     package var isTombstone: Bool { lifecycle == .left || liveness == .forgotten }
 
-    /// A member that is not given up: `alive` or `suspect`, and no tombstone.
+    /// A member that is not marked down: `alive` or `suspect`, and no tombstone.
     package var isLiving: Bool { liveness <= .suspect && lifecycle != .left }
 }
 

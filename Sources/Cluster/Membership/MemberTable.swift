@@ -7,7 +7,7 @@ struct Peer: Sendable {
     fileprivate(set) var hash: UInt64 = 0
     /// Exists exactly while the record says `suspect`.
     var suspicion: Suspicion?
-    /// Others have given up a member that is alive by this node's record; it is asked before that counts.
+    /// Others have marked down a member that is alive by this node's record; it is asked before that counts.
     var verdict: Verdict?
     /// When a tombstone is dropped; exists exactly while the record is one.
     var expires: Instant?
@@ -84,7 +84,7 @@ struct MemberTable: Sendable {
     private(set) var tombstoneCount = 0
     /// How many are alive by their records.
     private(set) var aliveCount = 0
-    /// How many are up, and not given up.
+    /// How many are up, and not marked down.
     private(set) var upCount = 0
 
     static let bucketCount = 128

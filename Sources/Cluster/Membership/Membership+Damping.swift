@@ -27,24 +27,24 @@ struct OwnWord: Sendable {
 struct FlapDamping: Sendable {
     /// How often the wait has doubled; falls by one for each calm interval.
     private(set) var steps = 0
-    private var convictedAt: Instant?
+    private var markedDownAt: Instant?
     /// When the record says no longer that it is damped; nil while it does not.
     private(set) var until: Instant?
     private var wait: UInt64 = 0
-    /// The end of the last stall in which the others may have given this node up, and its length.
+    /// The end of the last stall in which the others may have marked this node down, and its length.
     var stall: (endedAt: Instant, milliseconds: UInt64)?
     /// What is to be answered, and when.
     private(set) var word: (said: OwnWord, due: Instant)?
-    /// When another member came back last that this node had given up.
+    /// When another member came back last that this node had marked down.
     var othersReturnedAt: Instant?
 
-    /// The others had given this node up; returns for how many milliseconds it waits if the ring had dropped it.
-    mutating func convicted(_ now: Instant, _ configuration: MembershipConfiguration) -> UInt64 {
-        if let convictedAt {
-            let calm = now.milliseconds(since: convictedAt) / configuration.dampingCalmMilliseconds
+    /// The others had marked this node down; returns for how many milliseconds it waits if the ring had dropped it.
+    mutating func noteDown(_ now: Instant, _ configuration: MembershipConfiguration) -> UInt64 {
+        if let markedDownAt {
+            let calm = now.milliseconds(since: markedDownAt) / configuration.dampingCalmMilliseconds
             steps -= Int(min(UInt64(steps), calm))
         }
-        convictedAt = now
+        markedDownAt = now
         let doubled = configuration.dampingMilliseconds << UInt64(steps)
         // Beyond this, doubling changes nothing: the wait is at its most.
         if doubled < configuration.dampingMostMilliseconds { steps += 1 }
@@ -102,11 +102,11 @@ extension Membership {
         return isLong ? now.advanced(byMilliseconds: listening) : nil
     }
 
-    /// The others have given this node up, for `ageSeconds` by the word of whoever says so. Called before the own
+    /// The others have marked this node down, for `ageSeconds` by the word of whoever says so. Called before the own
     /// incarnation rises, so that one statement refutes and damps.
     mutating func dampIfAway(ageSeconds: UInt32, now: Instant, effects: inout [MembershipEffect]) {
         guard configuration.dampingMilliseconds > 0 else { return }
-        let wait = damping.convicted(now, configuration)
+        let wait = damping.noteDown(now, configuration)
         // What a node finds on waking was said when it fell asleep: the time since then counts too.
         let stall = recentStallMilliseconds(now)
         let absence = max(UInt64(ageSeconds) * 1000, stall - min(stall, suspicionMilliseconds))
@@ -121,7 +121,7 @@ extension Membership {
         effects.append(.event(.damped(own.id, name: own.name)))
     }
 
-    /// Whether it was this node that was away, and not those who gave it up: after a split both sides say that of each
+    /// Whether it was this node that was away, and not those who marked it down: after a split both sides say that of each
     /// other, and only one of them may leave the ring.
     private func wasAway(_ now: Instant) -> Bool {
         if isUnwell || recentStallMilliseconds(now) > 0 { return true }
@@ -145,7 +145,7 @@ extension Membership {
         now.milliseconds(since: moment) < Self.absenceMemoryMilliseconds
     }
 
-    /// The length of a stall that ends now or ended lately, if the others may have given this node up in it; else 0.
+    /// The length of a stall that ends now or ended lately, if the others may have marked this node down in it; else 0.
     private func recentStallMilliseconds(_ now: Instant) -> UInt64 {
         let lateness = latenessNanoseconds / 1_000_000
         if lateness >= suspicionMilliseconds { return lateness }

@@ -74,7 +74,7 @@ extension Membership {
         if merged.liveness == .down, known.liveness == .alive, merged.generation == known.generation,
             sender != record.id, !merged.isTombstone
         {
-            // Others have given up whom this node does not even suspect: after a split, whole sides come in like that.
+            // Others have marked down whom this node does not even suspect: after a split, whole sides come in like that.
             // The subject is asked, with the verdict aboard, and has a probe's time to refute before it counts.
             if table.peers[index].verdict == nil {
                 let deadline = now.advanced(byMilliseconds: configuration.probeEndMilliseconds)
@@ -275,7 +275,7 @@ extension Membership {
             worsenHealth(by: 1)
             effects.append(.event(.refutedOwn(word.liveness)))
         }
-        // Who gave this node up has perhaps been given up itself, by this side of a split.
+        // Who marked this node down has perhaps been marked down itself, by this side of a split.
         tell(own.id, includingDown: word.liveness == .down, now: now)
     }
 

@@ -313,9 +313,9 @@ extension Membership {
         }
     }
 
-    // MARK: Convictions
+    // MARK: Marking members down
 
-    mutating func advanceConvictions(to now: Instant, effects: inout [MembershipEffect]) {
+    mutating func advanceMarkingDown(to now: Instant, effects: inout [MembershipEffect]) {
         if table.firstExpiry <= now {
             for index in table.indices(where: { ($0.expires ?? .distantFuture) <= now }).reversed() {
                 table.remove(at: index)
@@ -334,14 +334,14 @@ extension Membership {
                 effects: &effects
             )
         }
-        // Counted after the verdicts, which take opinions away; a conviction takes none, for a suspect had none.
+        // Counted after the verdicts, which take opinions away; marking a member down takes none, for a suspect had none.
         let opinions = opinionCount
         for index in table.pending {
             guard let suspicion = table.peers[index].suspicion, deadline(of: suspicion, opinions: opinions) <= now
             else {
                 continue
             }
-            statistics.convictions &+= 1
+            statistics.markedDown &+= 1
             var record = table.peers[index].record
             record.liveness = .down
             apply(record, at: index, by: own.id, now: now, effects: &effects)
@@ -369,7 +369,7 @@ extension Membership {
         worsenHealth(by: 1)
     }
 
-    /// What was due while the process stood still proves nothing about others.
+    /// What was due while the process paused proves nothing about others.
     mutating func recoverFromStall(milliseconds: UInt64, now: Instant, effects: inout [MembershipEffect]) {
         statistics.stalls &+= 1
         effects.append(.event(.stalled(milliseconds: milliseconds)))
@@ -385,7 +385,7 @@ extension Membership {
         let least = Suspicion.leastMilliseconds(members: table.memberCount + 1, configuration: configuration)
         if milliseconds >= least {
             damping.stalled(milliseconds: milliseconds, now)
-            // The others may have given this node up: ask two of them before anything else.
+            // The others may have marked this node down: ask two of them before anything else.
             for index in livingOthers.shuffled(using: &random).prefix(2) {
                 let record = table.peers[index].record
                 pull(from: record.id, at: record.cluster, effects: &effects)
@@ -395,7 +395,7 @@ extension Membership {
 
     // MARK: Hints from links
 
-    /// A link to that member broke or was refused: probes it at once, through others too. Convicts nobody by itself.
+    /// A link to that member broke or was refused: probes it at once, through others too. Marks nobody down by itself.
     package mutating func reportUnreachable(_ id: NodeID, now: Instant, effects: inout [MembershipEffect]) {
         guard stage == .joined, let peer = table[id], peer.record.isLiving else { return }
         startProbe(of: id, isUrgent: true, now: now, effects: &effects)

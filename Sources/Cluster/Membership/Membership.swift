@@ -2,13 +2,13 @@
 //
 // The problem: every node must know every other, must notice within seconds that one died, must not be talked into
 // that by a sick third, and must find the same answer as all others, with no node in charge. Heartbeats from all to all
-// cost the square of the members, and a heartbeat that is missed by one convicts a node that all others hear.
+// cost the square of the members, and a heartbeat that is missed by one marks down a node that all others hear.
 //
 // The idea is SWIM (Das, Gupta, Motivala, 2002): each node probes one other per interval, round-robin in an order of
 // its own; who does not answer directly is probed through others; who answers nobody is *suspected*, and may refute
-// that with a higher incarnation before it is given up. From Lifeguard (Dadgar, Phillips, Currey, 2017): an accusation
-// convicts quickly only with independent confirmations, and a node that has reason to doubt its own health probes
-// slower. Measured lateness adds to that: a node that stood still blames nobody for what it slept through.
+// that with a higher incarnation before it is marked down. From Lifeguard (Dadgar, Phillips, Currey, 2017): an accusation
+// leads to `down` quickly only with independent confirmations, and a node that has reason to doubt its own health probes
+// slower. Measured lateness adds to that: a node that paused blames nobody for what it slept through.
 //
 // What is known of a member is a record, and records merge (`MemberRecord.merged(with:)`): the owner's statement and
 // the others' verdict apart, each by maximum. So the order in which news arrives does not matter, and nodes whose
@@ -94,7 +94,7 @@ package struct Membership: Sendable {
     /// Where UDP does not pass.
     var streamed = StreamedEndpoints()
     /// Questions whether UDP passes, the oldest first.
-    var trials: [DatagramTrial] = []
+    var udpChecks: [UDPCheck] = []
 
     // Within one call.
     /// Where the datagram came from that is being answered, and whether over TCP: the answer goes back that way.
@@ -199,7 +199,7 @@ package struct Membership: Sendable {
     /// nodes forget them at slightly different times.
     package var hash: UInt64 { table.hashSum &+ ownHash }
 
-    /// How many members are up and not given up, this node included: as many as are in the ring.
+    /// How many members are up and not marked down, this node included: as many as are in the ring.
     package var upCount: Int { table.upCount + (own.lifecycle == .up && own.isLiving ? 1 : 0) }
 
     /// Whether any owner has ever said that it saw three members up.
@@ -354,7 +354,7 @@ package struct Membership: Sendable {
                 effects.append(.event(.datagramsBlocked(name: name, at: endpoint)))
             }
         } else {
-            if !trials.isEmpty { noteTrials(of: datagram, now: now) }
+            if !udpChecks.isEmpty { noteUDPChecks(of: datagram, now: now) }
             if datagram.message.isAnswer, streamed.notePassed(endpoint) {
                 effects.append(.event(.datagramsPass(name: name, at: endpoint)))
             }
@@ -457,8 +457,8 @@ package struct Membership: Sendable {
         }
     }
 
-    /// This node goes on in another life, with a higher generation that is on disk: what others said of the last one is over.
-    package mutating func beginNextLife(generation: UInt64, now: Instant, effects: inout [MembershipEffect]) {
+    /// This node goes on with a higher generation that is on disk: what others said of the last one is over.
+    package mutating func beginNextGeneration(generation: UInt64, now: Instant, effects: inout [MembershipEffect]) {
         precondition(generation > own.generation, "generation \(generation) after \(own.generation)")
         own.generation = generation
         own.sequence += 1
@@ -487,7 +487,7 @@ package struct Membership: Sendable {
             }
             advanceRelays(to: now, effects: &effects)
             advanceProbes(to: now, effects: &effects)
-            advanceConvictions(to: now, effects: &effects)
+            advanceMarkingDown(to: now, effects: &effects)
             advanceLostSeeds(to: now, effects: &effects)
             advanceDamping(to: now, effects: &effects)
             advanceDissemination(to: now, effects: &effects)

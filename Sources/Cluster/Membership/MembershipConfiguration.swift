@@ -63,11 +63,11 @@ package struct MembershipConfiguration: Hashable, Sendable {
 
     /// How long a member is down before the ring is made without it.
     package var ringAbsenceMilliseconds: UInt64 = 30_000
-    /// A member that comes back into the ring waits so long, doubled each time that it was given up; 0: never.
+    /// A member that comes back into the ring waits so long, doubled each time that it was marked down; 0: never.
     package var dampingMilliseconds: UInt64 = 1000
     /// Where doubling ends.
     package var dampingMostMilliseconds: UInt64 = 60_000
-    /// For each interval in which it was not given up, the wait is halved.
+    /// For each interval in which it was not marked down, the wait is halved.
     package var dampingCalmMilliseconds: UInt64 = 60_000
 
     /// One `down` member is probed per interval, for ever.

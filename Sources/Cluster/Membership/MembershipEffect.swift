@@ -45,7 +45,7 @@ package enum MembershipEvent: Hashable, Sendable {
     /// Only TCP reaches a node, or a seed: UDP is blocked on the way. Gossip goes over TCP until it passes again.
     case datagramsBlocked(name: String?, at: Endpoint)
     case datagramsPass(name: String?, at: Endpoint)
-    /// A member came back after it had been given up, and stays out of the ring for a while; this node, perhaps.
+    /// A member came back after it had been marked down, and stays out of the ring for a while; this node, perhaps.
     case damped(NodeID, name: String)
     /// The ring takes it back.
     case undamped(NodeID, name: String)
@@ -53,11 +53,11 @@ package enum MembershipEvent: Hashable, Sendable {
     case braked(lost: [String], ringSize: Int)
     /// They wait no longer.
     case brakeEnded(RingBrake.End)
-    /// The own process stood still for so long.
+    /// The own process paused for so long.
     case stalled(milliseconds: UInt64)
     /// This node has other cluster keys than before: these, the one that seals first.
     case keysChanged(ids: String)
-    /// A member is there in a new life.
+    /// A member is there in a new generation.
     case restarted(MemberRecord)
     /// A member is down that had said that it would stop.
     case stopped(name: String)
@@ -247,7 +247,7 @@ package struct MembershipStatistics: Hashable, Sendable {
     package var probesFailed: UInt64 = 0
     package var indirectProbesRequested: UInt64 = 0
     package var suspicions: UInt64 = 0
-    package var convictions: UInt64 = 0
+    package var markedDown: UInt64 = 0
     /// Suspicions that three others confirmed.
     package var suspicionsConfirmed: UInt64 = 0
     package var refutations: UInt64 = 0

@@ -56,7 +56,8 @@ struct SeedContacts: Sendable {
     let invitationNonce: UInt32
     private var nextNonce: UInt32
 
-    /// `firstNonce`: from 1, another one in each life of the node, lest answers to an earlier one be taken for its own.
+    /// `firstNonce`: from 1, another one in each generation of the node, lest answers to an earlier one be taken for
+    /// its own.
     init(
         seeds: [HostAndPort],
         remembered: [Endpoint],

@@ -12,7 +12,7 @@ struct StreamedEndpoints: Sendable {
     static let endpointsMax = 4096
     /// So many words over TCP without one by UDP between them show that UDP does not pass.
     static let proofs = 3
-    /// Words that come closer together count as one: what waited for a process that was about to start, or stood still,
+    /// Words that come closer together count as one: what waited for a process that was about to start, or paused,
     /// comes all at once, and by TCP first.
     static let proofSpacingMilliseconds: UInt64 = 200
 

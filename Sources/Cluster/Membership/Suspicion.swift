@@ -2,7 +2,7 @@ import ClusterCore
 
 /// A suspicion that runs: when it started here, and who accused by its own probes.
 ///
-/// An accusation that nobody confirms takes long to convict, for the accuser may be the sick one; each independent
+/// An accusation that nobody confirms takes long to lead to `down`, for the accuser may be the sick one; each independent
 /// confirmation shortens it logarithmically (Dadgar, Phillips, Currey: "Lifeguard", 2017).
 struct Suspicion: Hashable, Sendable {
     /// How many accusers are kept: the first, and three that confirm.
@@ -26,7 +26,7 @@ struct Suspicion: Hashable, Sendable {
         return true
     }
 
-    /// When the suspect is given up. `members` is the cluster's size, `opinions` how many members could confirm.
+    /// When the suspect is marked down. `members` is the cluster's size, `opinions` how many members could confirm.
     func deadline(members: Int, opinions: Int, configuration: MembershipConfiguration) -> Instant {
         let least = Self.leastMilliseconds(members: members, configuration: configuration)
         let most = least * configuration.suspicionMostFactor

@@ -35,7 +35,7 @@ struct Leader: Sendable {
 }
 
 extension Raft {
-    // MARK: In office
+    // MARK: As the leader
 
     mutating func lead(_ now: Instant, effects: inout [RaftEffect]) {
         let first = log.lastIndex + 1

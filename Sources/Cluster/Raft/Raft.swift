@@ -5,7 +5,7 @@
 // restart, and two that overlap can both be won.
 //
 // The idea is Raft (Ongaro, "Consensus: Bridging Theory and Practice", 2014). One *leader* a term orders the entries.
-// An entry is *committed*, and never lost, once a majority of the voters has it on disk. Each voter votes once a term,
+// An entry is *committed*, and never lost, once a quorum has it on disk. Each voter votes once a term,
 // and only for who has all that it has itself, so whoever wins an election has every committed entry.
 //
 // What else is taken from there, by section: snapshots (5), leadership transfer (3.10), joint consensus for changes of

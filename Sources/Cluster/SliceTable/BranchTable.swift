@@ -5,9 +5,9 @@ package struct Branch: Hashable, Comparable, Sendable {
     /// Index of the last entry that it shares with the branch before; 0 for the first one of a cluster.
     package var sharedIndex: UInt64
     /// Who began it. In the first branch of a cluster, the generation is the time of the bootstrap instead.
-    package var founder: Life
+    package var founder: NodeGeneration
 
-    package init(founder: Life, sharedIndex: UInt64) {
+    package init(founder: NodeGeneration, sharedIndex: UInt64) {
         self.founder = founder
         self.sharedIndex = sharedIndex
     }
@@ -54,8 +54,8 @@ package struct BranchTable: Hashable, Sendable {
     /// Oldest first, the present one last.
     package private(set) var all: [Branch] = []
     package internal(set) var weights: [Weight] = []
-    /// For each node its latest life that came back from another branch.
-    package internal(set) var returned: [Life] = []
+    /// For each node its latest generation that came back from another branch.
+    package internal(set) var returned: [NodeGeneration] = []
 
     package init() {}
 
@@ -81,13 +81,13 @@ package struct BranchTable: Hashable, Sendable {
     /// The table of a branch that begins now: nothing was agreed with others so far.
     func branched(_ branch: Branch) -> BranchTable { BranchTable(all + [branch]) }
 
-    /// Whether a life, or a later one of its node, has come back.
-    package func hasReturned(_ life: Life) -> Bool {
-        returned.contains { $0.node == life.node && $0.generation >= life.generation }
+    /// Whether a generation, or a later one of its node, has come back.
+    package func hasReturned(_ nodeGeneration: NodeGeneration) -> Bool {
+        returned.contains { $0.node == nodeGeneration.node && $0.generation >= nodeGeneration.generation }
     }
 
-    mutating func noteReturn(of life: Life) {
-        returned.removeAll { $0.node == life.node }
-        returned.append(life)
+    mutating func noteReturn(of nodeGeneration: NodeGeneration) {
+        returned.removeAll { $0.node == nodeGeneration.node }
+        returned.append(nodeGeneration)
     }
 }

@@ -3,7 +3,7 @@ import ClusterCore
 /// What a node knows of a slice when it decides about it: the table's row, and what else follows from the log.
 package struct SliceView: Hashable, Sendable {
     package var row: SliceRow
-    /// This node's slot; nil where its life has ended or the table does not know it yet.
+    /// This node's slot; nil where its generation has ended or the table does not know it yet.
     package var own: NodeSlot?
     /// Whether none that may have served the slice, and has ended, can have a lease.
     package var areEarlierOver: Bool
@@ -19,7 +19,7 @@ package struct SliceView: Hashable, Sendable {
     /// Of a node that has applied nothing.
     package init() { self.init(row: SliceRow(), own: nil, areEarlierOver: false, rules: .all) }
 
-    /// Whether it is to serve the slice. A row without replicas names who had the last one: that node's next life has
+    /// Whether it is to serve the slice. A row without replicas names who had the last one: that node's next generation has
     /// nothing, unless it goes on with what the last one had, by an entry of its own.
     package var isPrimary: Bool { own.map { row.primary == $0 && row.inSync.contains($0) } ?? false }
     package var isPrevious: Bool { own != nil && row.previous == own }
@@ -68,7 +68,7 @@ package struct ServingState: Hashable, Sendable {
 
     package init(emptyEpoch: UInt32 = 0) { self.emptyEpoch = emptyEpoch }
 
-    /// Entries were applied that changed the slice or this node's life.
+    /// Entries were applied that changed the slice or this node's generation.
     ///
     /// - Returns: whether the node must throw away what it has of the slice, before anything else.
     package mutating func apply(_ view: SliceView) -> Bool {

@@ -38,10 +38,12 @@ package struct SliceMark: Hashable, Sendable {
     /// Content that is between two marks is like nobody else's.
     ///
     /// - Parameters:
-    ///   - stream: that `life` opened last, or that is followed.
+    ///   - stream: that `nodeGeneration` opened last, or that is followed.
     ///   - isFollower: whether the content is that of who follows it: the two ends had the same before.
-    mutating func spoil(_ stream: UInt64, of life: Life, isFollower: Bool) {
-        let name = KeyHash.mix(life.node.high ^ KeyHash.mix(life.node.low ^ KeyHash.mix(life.generation)))
+    mutating func spoil(_ stream: UInt64, of nodeGeneration: NodeGeneration, isFollower: Bool) {
+        let name = KeyHash.mix(
+            nodeGeneration.node.high ^ KeyHash.mix(nodeGeneration.node.low ^ KeyHash.mix(nodeGeneration.generation))
+        )
         sum = KeyHash.mix(sum &+ KeyHash.mix((stream << 1 | (isFollower ? 1 : 0)) &+ name)) | 1
     }
 }
@@ -70,7 +72,7 @@ package struct SliceKeeper: Sendable {
 
     /// Whose writes this node takes.
     private struct Leader: Hashable, Sendable {
-        var life: Life
+        var nodeGeneration: NodeGeneration
         var epoch: UInt32
         var stream: UInt64
         /// Whether everything has come that the leader had at the beginning.
@@ -105,7 +107,7 @@ package struct SliceKeeper: Sendable {
         package var isLate: Bool
         /// Nodes for which answers of any slice have waited for too long: from now on answers wait for them a moment only.
         ///
-        /// They stay replicas of what nobody writes to. Were they dropped from all at once, a node that stood still for
+        /// They stay replicas of what nobody writes to. Were they dropped from all at once, a node that paused for
         /// a tenth of a second would leave the primary alone with everything, and a crash right then would lose it.
         package var late: SlotList
         /// Replicas that are busy, not silent. Replies go on waiting for them as long as their streams work.
@@ -116,7 +118,8 @@ package struct SliceKeeper: Sendable {
         package var appliedIndex: UInt64
         /// Nodes to which a stream can be opened.
         package var reachable: SlotList
-        /// Nodes that are about to stop: they are given nothing. A replica that one has counts until its life has ended.
+        /// Nodes that are about to stop: they are given nothing. A replica that one has counts until its generation has
+        /// ended.
         package var stopping: SlotList
 
         package init(
@@ -227,7 +230,7 @@ package struct SliceKeeper: Sendable {
 
     // MARK: The log
 
-    /// Entries were applied that changed the slice or this node's life.
+    /// Entries were applied that changed the slice or this node's generation.
     ///
     /// - Returns: whether the content is to be thrown away.
     package mutating func apply(_ view: SliceView) -> Bool {
@@ -375,7 +378,9 @@ package struct SliceKeeper: Sendable {
     }
 
     /// Writes are not counted until the next stream is opened: nobody follows, and none is waited for.
-    package mutating func stopCounting(as life: Life) { mark.spoil(lastStream, of: life, isFollower: false) }
+    package mutating func stopCounting(as nodeGeneration: NodeGeneration) {
+        mark.spoil(lastStream, of: nodeGeneration, isFollower: false)
+    }
 
     /// A follower has everything up to a position; the first time, it has all that was there before the stream too.
     ///
@@ -403,12 +408,12 @@ package struct SliceKeeper: Sendable {
 
     // MARK: Streams from others
 
-    /// Somebody who serves the slice, or is to, offers its writes, and says what it has. `slot`: where the log has that life;
-    /// nil where it has none.
+    /// Somebody who serves the slice, or is to, offers its writes, and says what it has. `slot`: where the log has that
+    /// generation; nil where it has none.
     package mutating func offer(
         _ stream: UInt64,
         of epoch: UInt32,
-        by life: Life,
+        by nodeGeneration: NodeGeneration,
         in slot: NodeSlot?,
         at other: SliceMark,
         _ view: SliceView
@@ -421,21 +426,22 @@ package struct SliceKeeper: Sendable {
         guard epoch != view.row.epoch || (slot != nil && slot == view.row.primary) else { return .refused }
         if let leader {
             let isLater =
-                epoch > leader.epoch || (epoch == leader.epoch && life == leader.life && stream > leader.stream)
+                epoch > leader.epoch
+                || (epoch == leader.epoch && nodeGeneration == leader.nodeGeneration && stream > leader.stream)
             guard isLater else { return .refused }
         }
         let isEqual = other == mark
-        leader = Leader(life: life, epoch: epoch, stream: stream, isComplete: isEqual)
+        leader = Leader(nodeGeneration: nodeGeneration, epoch: epoch, stream: stream, isComplete: isEqual)
         brokenAt = nil
-        if !isEqual { mark.spoil(stream, of: life, isFollower: true) }
+        if !isEqual { mark.spoil(stream, of: nodeGeneration, isFollower: true) }
         return isEqual ? .equal : .lacking
     }
 
     /// Whether what comes on a stream is to be taken.
-    package func follows(_ stream: UInt64, of life: Life, _ view: SliceView) -> Bool {
-        guard let leader, leader.life == life, leader.stream == stream, servingState.servingEpoch == 0 else {
-            return false
-        }
+    package func follows(_ stream: UInt64, of nodeGeneration: NodeGeneration, _ view: SliceView) -> Bool {
+        guard let leader, leader.nodeGeneration == nodeGeneration, leader.stream == stream,
+            servingState.servingEpoch == 0
+        else { return false }
         return servingState.takesStream(of: leader.epoch, view)
     }
 
@@ -457,7 +463,7 @@ package struct SliceKeeper: Sendable {
     /// What came is not what was sent, or cannot be taken: this node follows nobody, and is like nobody.
     package mutating func abandonStream() {
         guard let leader else { return }
-        mark.spoil(leader.stream, of: leader.life, isFollower: true)
+        mark.spoil(leader.stream, of: leader.nodeGeneration, isFollower: true)
         self.leader = nil
     }
 
@@ -466,7 +472,7 @@ package struct SliceKeeper: Sendable {
 
     /// The connection from a node broke.
     package mutating func noteBreak(of node: NodeID, now: Instant) {
-        if leader?.life.node == node { brokenAt = brokenAt ?? now }
+        if leader?.nodeGeneration.node == node { brokenAt = brokenAt ?? now }
     }
 
     /// The primary said that the log has dropped this replica.
@@ -486,7 +492,7 @@ package struct SliceKeeper: Sendable {
         guard servingState.servingEpoch == 0 else { return false }
         if dismissedIndex > view.row.revision { return true }
         guard let leader, let brokenAt else { return false }
-        return heard(leader.life.node) > brokenAt.advanced(byMilliseconds: milliseconds)
+        return heard(leader.nodeGeneration.node) > brokenAt.advanced(byMilliseconds: milliseconds)
     }
 
     /// The last primary has released the slice to this node.

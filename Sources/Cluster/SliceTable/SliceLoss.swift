@@ -4,12 +4,12 @@ package import ClusterCore
 /// gone.
 package struct SliceLoss: Hashable, Sendable {
     /// Who had every write. If one of them lives in the other branch, nothing was written without it.
-    package var lives: [Life]
+    package var nodeGenerations: [NodeGeneration]
     package var slices: [Range<Int>]
 
-    package init(_ slices: [Range<Int>], of lives: [Life]) {
+    package init(_ slices: [Range<Int>], of nodeGenerations: [NodeGeneration]) {
         self.slices = slices
-        self.lives = lives
+        self.nodeGenerations = nodeGenerations
     }
 }
 
@@ -30,9 +30,9 @@ package struct BranchLosses: Hashable, Sendable {
     /// - Returns: nil while it is worth waiting for more entries of the log.
     package func report(to table: SliceTable, waitedMilliseconds: UInt64) -> [SliceLoss]? {
         // A later generation does not count: a process that was restarted does not know what it wrote.
-        let unreported = unreachable.filter { !$0.lives.contains(where: table.branches.returned.contains) }
+        let unreported = unreachable.filter { !$0.nodeGenerations.contains(where: table.branches.returned.contains) }
         // Replicas that are members of that branch have nothing to report.
-        let isAwaited = unreported.contains { $0.lives.allSatisfy { table.slot(of: $0) == nil } }
+        let isAwaited = unreported.contains { $0.nodeGenerations.allSatisfy { table.slot(of: $0) == nil } }
         return isAwaited && waitedMilliseconds < Self.patienceMilliseconds ? nil : ended + unreported
     }
 }
@@ -40,11 +40,11 @@ package struct BranchLosses: Hashable, Sendable {
 extension SliceTable {
     /// What this branch lost after an entry, for another branch to which its nodes come.
     ///
-    /// - Parameter isThere: whether a life can be asked, or ask itself, what was written.
-    package func losses(after index: UInt64, isThere: (Life) -> Bool) -> BranchLosses {
-        // With the beginning of a branch end the lives that go on elsewhere.
+    /// - Parameter isThere: whether a generation can be asked, or ask itself, what was written.
+    package func losses(after index: UInt64, isThere: (NodeGeneration) -> Bool) -> BranchLosses {
+        // With the beginning of a branch end the generations that go on elsewhere.
         let beginnings = branches.all.map { $0.sharedIndex + 1 }
-        let areThere = lives.nodes.indices.map { isThere(life(in: NodeSlot($0))) }
+        let areThere = nodeGenerations.nodes.indices.map { isThere(nodeGeneration(in: NodeSlot($0))) }
         func isLost(_ row: SliceRow) -> Bool { row.lostIndex > index && !beginnings.contains(row.lostIndex) }
         var losses = BranchLosses()
         losses.ended = groupSlices { row in
@@ -68,6 +68,6 @@ extension SliceTable {
             if place == groups.count { groups.append((owners, [])) }
             groups[place].slices.add(slice)
         }
-        return groups.map { group in SliceLoss(group.slices, of: group.owners.map(life)) }
+        return groups.map { group in SliceLoss(group.slices, of: group.owners.map(nodeGeneration)) }
     }
 }

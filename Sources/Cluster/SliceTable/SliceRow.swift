@@ -10,9 +10,9 @@ package struct SliceRow: Hashable, Sendable {
     package internal(set) var emptyEpoch: UInt32 = 0
     /// Index of the entry with which that epoch began.
     package internal(set) var emptyIndex: UInt64 = 0
-    /// The last end of a life that may have served the slice then, by number; 0 where there was none.
+    /// The last end of a generation that may have served the slice then, by number; 0 where there was none.
     package internal(set) var endNumber: UInt32 = 0
-    /// Who is to serve. Where there are no replicas, the slice waits for this node's next life, or for an empty start.
+    /// Who is to serve. Where there are no replicas, the slice waits for this node's next generation, or for an empty start.
     package internal(set) var primary: NodeSlot?
     /// Who served before and may not have released the slice.
     package internal(set) var previous: NodeSlot?
@@ -75,7 +75,7 @@ package struct SliceRow: Hashable, Sendable {
 
     // MARK: What befalls it
 
-    /// A life is over, or will be. Its slice goes back to who served before, since that one may be serving still; else
+    /// A generation is over, or will be. Its slice goes back to who served before, since that one may be serving still; else
     /// to a replica.
     mutating func end(
         _ slot: NodeSlot,
@@ -120,7 +120,7 @@ package struct SliceRow: Hashable, Sendable {
         (primary, previous, inSync) = (nil, nil, SlotSet())
     }
 
-    /// No replica is left, and the node that had the last one has it still, in its next life.
+    /// No replica is left, and the node that had the last one has it still, in its next generation.
     mutating func resume(_ slot: NodeSlot) {
         inSync.insert(slot)
         hand(to: slot)

@@ -17,16 +17,16 @@ extension SliceTable {
         buffer.append(profile == nil ? Self.plainLayout : Self.newestLayout)
         profile?.append(to: &buffer)
         buffer.appendInteger(appliedIndex)
-        buffer.appendInteger(UInt32(lives.nodes.count))
-        for node in lives.nodes {
-            buffer.append(Life(node: node.id, generation: node.generation))
+        buffer.appendInteger(UInt32(nodeGenerations.nodes.count))
+        for node in nodeGenerations.nodes {
+            buffer.append(NodeGeneration(node: node.id, generation: node.generation))
             buffer.appendInteger(node.endedGeneration)
         }
-        buffer.appendInteger(lives.endCount)
-        buffer.appendInteger(UInt32(lives.ends.count))
-        for end in lives.ends {
+        buffer.appendInteger(nodeGenerations.endCount)
+        buffer.appendInteger(UInt32(nodeGenerations.ends.count))
+        for end in nodeGenerations.ends {
             buffer.appendInteger(end.number)
-            buffer.append(end.life)
+            buffer.append(end.nodeGeneration)
         }
         buffer.append(branches)
         buffer.appendInteger(UInt32(sliceCount))
@@ -54,38 +54,51 @@ extension SliceTable {
         guard layout == Self.plainLayout || layout == Self.newestLayout else { throw MalformedBytes() }
         let profile = layout == Self.plainLayout ? nil : try ClusterProfile(&reader)
         let appliedIndex: UInt64 = try reader.integer()
-        let lives = try Self.lives(&reader)
+        let nodeGenerations = try Self.nodeGenerations(&reader)
         let branches = try reader.branches()
         let count = try reader.count(ofBytes: 43)
         guard count > 0, count <= Slice.count else { throw MalformedBytes() }
-        try self.init(appliedIndex: appliedIndex, lives: lives, branches: branches, profile: profile, sliceCount: count)
-        {
+        try self.init(
+            appliedIndex: appliedIndex,
+            nodeGenerations: nodeGenerations,
+            branches: branches,
+            profile: profile,
+            sliceCount: count
+        ) {
             () throws(MalformedBytes) in
-            let row = try Self.row(&reader, nodeCount: lives.nodes.count)
-            guard row.revision <= appliedIndex, row.endNumber <= lives.endCount else { throw MalformedBytes() }
+            let row = try Self.row(&reader, nodeCount: nodeGenerations.nodes.count)
+            guard row.revision <= appliedIndex, row.endNumber <= nodeGenerations.endCount else {
+                throw MalformedBytes()
+            }
             return row
         }
         guard reader.remaining == 0 else { throw MalformedBytes() }
     }
 
-    private static func lives(_ reader: inout ByteReader) throws(MalformedBytes) -> LifeTable {
-        var nodes: [LifeTable.Node] = []
+    private static func nodeGenerations(_ reader: inout ByteReader) throws(MalformedBytes) -> GenerationTable {
+        var nodes: [GenerationTable.Node] = []
         for _ in 0..<(try reader.count(ofBytes: 32)) {
-            let life = try reader.life()
+            let nodeGeneration = try reader.nodeGeneration()
             let ended = try reader.generation()
-            guard life.generation == 0 || life.generation > ended else { throw MalformedBytes() }
-            nodes.append(LifeTable.Node(id: life.node, generation: life.generation, endedGeneration: ended))
+            guard nodeGeneration.generation == 0 || nodeGeneration.generation > ended else { throw MalformedBytes() }
+            nodes.append(
+                GenerationTable.Node(
+                    id: nodeGeneration.node,
+                    generation: nodeGeneration.generation,
+                    endedGeneration: ended
+                )
+            )
         }
         let endCount: UInt32 = try reader.integer()
         guard nodes.count < Int(nobody), Set(nodes.map(\.id)).count == nodes.count, endCount <= epochMax
         else { throw MalformedBytes() }
-        var ends: [LifeTable.End] = []
+        var ends: [GenerationTable.End] = []
         for _ in 0..<(try reader.count(ofBytes: 28)) {
             let number: UInt32 = try reader.integer()
             guard number > ends.last?.number ?? 0, number <= endCount else { throw MalformedBytes() }
-            ends.append(LifeTable.End(number: number, life: try reader.life()))
+            ends.append(GenerationTable.End(number: number, nodeGeneration: try reader.nodeGeneration()))
         }
-        return LifeTable(nodes: nodes, ends: ends, endCount: endCount)
+        return GenerationTable(nodes: nodes, ends: ends, endCount: endCount)
     }
 
     private static func row(_ reader: inout ByteReader, nodeCount: Int) throws(MalformedBytes) -> SliceRow {
@@ -132,7 +145,7 @@ extension ByteBuffer {
             appendInteger(weight.slices)
         }
         appendInteger(UInt32(branches.returned.count))
-        for life in branches.returned { append(life) }
+        for nodeGeneration in branches.returned { append(nodeGeneration) }
     }
 }
 
@@ -140,7 +153,7 @@ extension ByteReader {
     package mutating func branchList() throws(MalformedBytes) -> [Branch] {
         var result: [Branch] = []
         for _ in 0..<(try count(ofBytes: 32)) {
-            let founder = try life()
+            let founder = try nodeGeneration()
             result.append(Branch(founder: founder, sharedIndex: try integer()))
         }
         return result
@@ -152,7 +165,7 @@ extension ByteReader {
             let other: UInt64 = try integer()
             result.weights.append(.init(other: other, slices: try integer()))
         }
-        result.returned = try lives()
+        result.returned = try nodeGenerations()
         return result
     }
 }

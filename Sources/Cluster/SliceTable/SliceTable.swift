@@ -6,7 +6,7 @@
 //
 // The idea is a configuration that is kept apart from the data (Lin et al., "PacificA", 2008): a log in which all nodes
 // read the same entries in the same order. This table is what they add up to. It names the replicas that answers wait
-// for, so any of them has every acknowledged write and can take over; and it knows which lives of nodes have ended and
+// for, so any of them has every acknowledged write and can take over; and it knows which generations of nodes have ended and
 // which of those may still have a lease, so that two never serve at once.
 //
 // An entry that changes slices says up to where its sender had applied the log, and does nothing for a slice that
@@ -23,7 +23,7 @@ package struct SliceTable: Hashable, Sendable {
     private static let blockSize = 128
 
     private var blocks: [[SliceRow]]
-    private(set) var lives = LifeTable()
+    private(set) var nodeGenerations = GenerationTable()
     package private(set) var branches = BranchTable()
     /// Nil at cluster version 1.
     package private(set) var profile: ClusterProfile?
@@ -49,7 +49,7 @@ package struct SliceTable: Hashable, Sendable {
     /// What a snapshot says.
     init(
         appliedIndex: UInt64,
-        lives: LifeTable,
+        nodeGenerations: GenerationTable,
         branches: BranchTable,
         profile: ClusterProfile? = nil,
         sliceCount: Int,
@@ -57,7 +57,7 @@ package struct SliceTable: Hashable, Sendable {
     ) throws(MalformedBytes) {
         self.sliceCount = sliceCount
         self.appliedIndex = appliedIndex
-        self.lives = lives
+        self.nodeGenerations = nodeGenerations
         self.branches = branches
         self.profile = profile
         blocks = []
@@ -80,7 +80,7 @@ package struct SliceTable: Hashable, Sendable {
 
     /// A hash of the rows and generations: equal on all nodes that have applied the same entries.
     package var digest: UInt64 {
-        lives.nodes.reduce(rowsDigest) { digest, node in
+        nodeGenerations.nodes.reduce(rowsDigest) { digest, node in
             KeyHash.mix(KeyHash.mix(digest ^ node.id.low &+ node.generation) &+ node.endedGeneration)
         }
     }
@@ -89,17 +89,19 @@ package struct SliceTable: Hashable, Sendable {
     package var clusterID: UInt64? { profile?.id ?? branches.all.first?.mark }
 
     /// The newest generation of a node that any entry has named; 0 if none has. It never falls along one log.
-    package func newestGeneration(of node: NodeID) -> UInt64 { slot(of: node).map { life(in: $0).generation } ?? 0 }
+    package func newestGeneration(of node: NodeID) -> UInt64 {
+        slot(of: node).map { nodeGeneration(in: $0).generation } ?? 0
+    }
 
-    /// How the slices' rows name a life; nil where it has ended or no entry has named it.
-    package func slot(of life: Life) -> NodeSlot? { lives.slot(of: life) }
+    /// How the slices' rows name a generation; nil where it has ended or no entry has named it.
+    package func slot(of nodeGeneration: NodeGeneration) -> NodeSlot? { nodeGenerations.slot(of: nodeGeneration) }
 
-    /// How the slices' rows name the lives of a node; nil where no entry has named one.
-    package func slot(of node: NodeID) -> NodeSlot? { lives.slot(of: node) }
+    /// How the slices' rows name the generations of a node; nil where no entry has named one.
+    package func slot(of node: NodeID) -> NodeSlot? { nodeGenerations.slot(of: node) }
 
-    /// How many slices a life has given to others and not released yet.
-    package func movingCount(from life: Life) -> Int {
-        slot(of: life).flatMap { movingCounts[$0] } ?? 0
+    /// How many slices a generation has given to others and not released yet.
+    package func movingCount(from nodeGeneration: NodeGeneration) -> Int {
+        slot(of: nodeGeneration).flatMap { movingCounts[$0] } ?? 0
     }
 
     private mutating func countMoving(from slot: NodeSlot?, _ change: Int) {
@@ -108,32 +110,36 @@ package struct SliceTable: Hashable, Sendable {
         movingCounts[slot] = count == 0 ? nil : count
     }
 
-    /// How many slices a life serves, or has not released yet.
-    package func primaryCount(by life: Life) -> Int {
-        guard let slot = slot(of: life) else { return 0 }
+    /// How many slices a generation serves, or has not released yet.
+    package func primaryCount(by nodeGeneration: NodeGeneration) -> Int {
+        guard let slot = slot(of: nodeGeneration) else { return 0 }
         return blocks.reduce(0) { $0 + $1.count { $0.primary == slot || $0.previous == slot } }
     }
 
-    /// The life in a row; where that has ended, the latest one that did.
-    package func life(in slot: NodeSlot) -> Life {
-        let node = lives.nodes[Int(slot)]
-        return Life(node: node.id, generation: max(node.generation, node.endedGeneration))
+    /// The generation in a row; where that has ended, the latest one that did.
+    package func nodeGeneration(in slot: NodeSlot) -> NodeGeneration {
+        let node = nodeGenerations.nodes[Int(slot)]
+        return NodeGeneration(node: node.id, generation: max(node.generation, node.endedGeneration))
     }
 
-    /// Whether a life, or a later one of its node, has ended: it gets no lease any more.
-    package func hasEnded(_ life: Life) -> Bool { lives.hasEnded(life) }
+    /// Whether a generation, or a later one of its node, has ended: it gets no lease any more.
+    package func hasEnded(_ nodeGeneration: NodeGeneration) -> Bool { nodeGenerations.hasEnded(nodeGeneration) }
 
-    /// Lives that take part and have not ended, in the order in which entries first named their nodes.
-    package var lastingLives: [Life] {
-        lives.nodes.filter { $0.generation > 0 }.map { Life(node: $0.id, generation: $0.generation) }
+    /// Generations that take part and have not ended, in the order in which entries first named their nodes.
+    package var activeGenerations: [NodeGeneration] {
+        nodeGenerations.nodes.filter { $0.generation > 0 }.map {
+            NodeGeneration(node: $0.id, generation: $0.generation)
+        }
     }
 
-    /// Lives that have ended and may still have a lease, in the order of their ends.
-    package var unfinishedEnds: [Life] { lives.ends.map(\.life) }
-    package var unfinishedEndCount: Int { lives.ends.count }
+    /// Generations that have ended and may still have a lease, in the order of their ends.
+    package var unfinishedEnds: [NodeGeneration] { nodeGenerations.ends.map(\.nodeGeneration) }
+    package var unfinishedEndCount: Int { nodeGenerations.ends.count }
 
     /// What a node needs to know of a slice to decide about it.
-    package func view(of slice: Int, as own: Life) -> SliceView { view(of: slice, in: lives.slot(of: own)) }
+    package func view(of slice: Int, as own: NodeGeneration) -> SliceView {
+        view(of: slice, in: nodeGenerations.slot(of: own))
+    }
 
     /// The same for a node whose slot is known.
     package func view(of slice: Int, in own: NodeSlot?) -> SliceView {
@@ -141,7 +147,7 @@ package struct SliceTable: Hashable, Sendable {
         return SliceView(
             row: row,
             own: own,
-            areEarlierOver: lives.areOver(through: row.endNumber) || !rules.awaitsExpiredLeases,
+            areEarlierOver: nodeGenerations.areOver(through: row.endNumber) || !rules.awaitsExpiredLeases,
             rules: rules
         )
     }
@@ -153,21 +159,22 @@ package struct SliceTable: Hashable, Sendable {
     /// - Parameters:
     ///   - founder: who begins it, and votes alone at first.
     ///   - sharedIndex: up to here the log is the one before.
-    ///   - present: lives that are there too. All others are over: they serve in another branch, if at all.
+    ///   - present: generations that are there too. All others are over: they serve in another branch, if at all.
     ///   - emptied: slices whose replicas among them may lack writes.
     package func branched(
-        by founder: Life,
+        by founder: NodeGeneration,
         at sharedIndex: UInt64,
-        present: [Life],
+        present: [NodeGeneration],
         emptied: [Range<Int>]
     ) -> SliceTable {
         var table = self
         table.appliedIndex = sharedIndex + 1
         table.branches = branches.branched(Branch(founder: founder, sharedIndex: sharedIndex))
         var changed: [Int] = []
-        for life in lastingLives + unfinishedEnds where life != founder && !present.contains(life) {
-            table.end(life, isOver: true, reassignments: [], at: table.appliedIndex, &changed)
-            table.lives.finish(life)
+        for nodeGeneration in activeGenerations + unfinishedEnds
+        where nodeGeneration != founder && !present.contains(nodeGeneration) {
+            table.end(nodeGeneration, isOver: true, reassignments: [], at: table.appliedIndex, &changed)
+            table.nodeGenerations.finish(nodeGeneration)
         }
         for slices in emptied {
             table.update(slices, at: table.appliedIndex, changed: &changed) { $0.empty(at: sharedIndex + 1) }
@@ -196,47 +203,49 @@ package struct SliceTable: Hashable, Sendable {
     /// - Parameters:
     ///   - index: its place in the log; above that of the last one. Entries that share one place do not see each other's
     ///     slices.
-    ///   - changed: gets the slices whose row is another now, rising within an entry's run. That a life is over changes no
-    ///     row, and yet lets others begin: after `over`, `begin` and `resume`, a node looks at all slices that it is to
-    ///     serve and does not.
+    ///   - changed: gets the slices whose row is another now, rising within an entry's run. That a generation is over
+    ///     changes no row, and yet lets others begin: after `over`, `begin` and `resume`, a node looks at all slices
+    ///     that it is to serve and does not.
     package mutating func apply(_ entry: TableEntry, at index: UInt64, changed: inout [Int]) {
         precondition(index >= appliedIndex, "entry \(index) comes after \(appliedIndex)")
         appliedIndex = index
         switch entry {
-        case .begin(let life): _ = admit(life, at: index, changed: &changed)
+        case .begin(let nodeGeneration): _ = admit(nodeGeneration, at: index, changed: &changed)
         case .change(let change): apply(change, at: index, changed: &changed)
-        case .end(let life, let isOver, let reassignments):
-            end(life, isOver: isOver, reassignments: reassignments, at: index, &changed)
-        case .over(let life): lives.finish(life)
+        case .end(let nodeGeneration, let isOver, let reassignments):
+            end(nodeGeneration, isOver: isOver, reassignments: reassignments, at: index, &changed)
+        case .over(let nodeGeneration): nodeGenerations.finish(nodeGeneration)
         case .startEmpty(let assignments, let knownIndex):
             for assignment in assignments {
                 startEmpty(assignment, knownIndex: knownIndex, at: index, changed: &changed)
             }
         case .weigh(let other, let slices):
             if branches.weight(against: other) == nil { branches.weights.append(.init(other: other, slices: slices)) }
-        case .comeBack(let life, var emptied, let lost):
-            guard !branches.hasReturned(life) else { return }
-            branches.noteReturn(of: life)
-            end(life, isOver: true, reassignments: [], at: index, &changed)
-            for loss in lost where !loss.lives.contains(where: { slot(of: $0) != nil }) { emptied += loss.slices }
+        case .comeBack(let nodeGeneration, var emptied, let lost):
+            guard !branches.hasReturned(nodeGeneration) else { return }
+            branches.noteReturn(of: nodeGeneration)
+            end(nodeGeneration, isOver: true, reassignments: [], at: index, &changed)
+            for loss in lost where !loss.nodeGenerations.contains(where: { slot(of: $0) != nil }) {
+                emptied += loss.slices
+            }
             for slices in emptied { update(slices, at: index, changed: &changed) { $0.empty(at: index) } }
-        case .resume(let life, let last): resume(life, after: last, at: index, changed: &changed)
+        case .resume(let nodeGeneration, let last): resume(nodeGeneration, after: last, at: index, changed: &changed)
         case .configure(let profile): adopt(profile)
         }
     }
 
-    /// The slot of a life that takes part; nil where it cannot. A new one has nothing of what only its node had before, so
-    /// no slice waits for it any more.
-    private mutating func admit(_ life: Life, at index: UInt64, changed: inout [Int]) -> NodeSlot? {
-        if let slot = lives.slot(of: life) { return slot }
-        guard let slot = lives.admit(life) else { return nil }
-        stopWaiting(for: life, at: index, changed: &changed)
+    /// The slot of a generation that takes part; nil where it cannot. A new one has nothing of what only its node had
+    /// before, so no slice waits for it any more.
+    private mutating func admit(_ nodeGeneration: NodeGeneration, at index: UInt64, changed: inout [Int]) -> NodeSlot? {
+        if let slot = nodeGenerations.slot(of: nodeGeneration) { return slot }
+        guard let slot = nodeGenerations.admit(nodeGeneration) else { return nil }
+        stopWaiting(for: nodeGeneration, at: index, changed: &changed)
         return slot
     }
 
     /// No slice waits any more for what only a node had.
-    private mutating func stopWaiting(for life: Life, at index: UInt64, changed: inout [Int]) {
-        let slot = lives.slot(of: life.node)
+    private mutating func stopWaiting(for nodeGeneration: NodeGeneration, at index: UInt64, changed: inout [Int]) {
+        let slot = nodeGenerations.slot(of: nodeGeneration.node)
         update(0..<sliceCount, at: index, changed: &changed) { row in
             if row.inSync.isEmpty, row.primary == slot { row.primary = nil }
         }
@@ -266,14 +275,14 @@ package struct SliceTable: Hashable, Sendable {
     }
 
     private mutating func apply(_ change: SliceChange, at index: UInt64, changed: inout [Int]) {
-        guard let sender = lives.slot(of: change.sender) else { return }
+        guard let sender = nodeGenerations.slot(of: change.sender) else { return }
         var subject: NodeSlot?
         var room = Int.max
         switch change.action {
-        case .drop(let replica): subject = lives.slot(of: replica)
+        case .drop(let replica): subject = nodeGenerations.slot(of: replica)
         case .add(let replica): subject = admit(replica, at: index, changed: &changed)
         case .transfer(let replica):
-            subject = lives.slot(of: replica)
+            subject = nodeGenerations.slot(of: replica)
             room = Self.transfersMax - movingCount(from: change.sender)
         case .settle: break
         }
@@ -297,17 +306,19 @@ package struct SliceTable: Hashable, Sendable {
     }
 
     private mutating func end(
-        _ life: Life,
+        _ nodeGeneration: NodeGeneration,
         isOver: Bool,
         reassignments: [SliceAssignment],
         at index: UInt64,
         _ changed: inout [Int]
     ) {
-        let known = lives.slot(of: life.node).map { self.life(in: $0) }
-        let end = lives.end(life, isOver: isOver)
+        let known = nodeGenerations.slot(of: nodeGeneration.node).map { self.nodeGeneration(in: $0) }
+        let end = nodeGenerations.end(nodeGeneration, isOver: isOver)
         defer {
-            // What an earlier life had is not this one's, and none that follows goes on with it.
-            if let known, known.generation < life.generation { stopWaiting(for: known, at: index, changed: &changed) }
+            // What an earlier generation had is not this one's, and none that follows goes on with it.
+            if let known, known.generation < nodeGeneration.generation {
+                stopWaiting(for: known, at: index, changed: &changed)
+            }
         }
         guard let (slot, number) = end else { return }
         func leave(_ slices: Range<Int>, nextPrimary: NodeSlot?) {
@@ -316,7 +327,7 @@ package struct SliceTable: Hashable, Sendable {
             }
         }
         for assignment in reassignments {
-            leave(assignment.slices, nextPrimary: assignment.owners.first.flatMap(lives.slot))
+            leave(assignment.slices, nextPrimary: assignment.owners.first.flatMap(nodeGenerations.slot))
         }
         // A second time changes nothing.
         leave(0..<sliceCount, nextPrimary: nil)
@@ -336,9 +347,16 @@ package struct SliceTable: Hashable, Sendable {
         }
     }
 
-    private mutating func resume(_ life: Life, after last: UInt64, at index: UInt64, changed: inout [Int]) {
-        guard last < life.generation, lives.hasEnded(Life(node: life.node, generation: last)),
-            !lives.hasEnded(Life(node: life.node, generation: last + 1)), let slot = lives.admit(life)
+    private mutating func resume(
+        _ nodeGeneration: NodeGeneration,
+        after last: UInt64,
+        at index: UInt64,
+        changed: inout [Int]
+    ) {
+        guard last < nodeGeneration.generation,
+            nodeGenerations.hasEnded(NodeGeneration(node: nodeGeneration.node, generation: last)),
+            !nodeGenerations.hasEnded(NodeGeneration(node: nodeGeneration.node, generation: last + 1)),
+            let slot = nodeGenerations.admit(nodeGeneration)
         else { return }
         update(0..<sliceCount, at: index, changed: &changed) { row in
             if row.inSync.isEmpty, row.primary == slot { row.resume(slot) }

@@ -11,9 +11,9 @@ extension ByteReader {
         return count
     }
 
-    mutating func lives() throws(MalformedBytes) -> [Life] {
-        var result: [Life] = []
-        for _ in 0..<(try count(ofBytes: 24)) { result.append(try life()) }
+    mutating func nodeGenerations() throws(MalformedBytes) -> [NodeGeneration] {
+        var result: [NodeGeneration] = []
+        for _ in 0..<(try count(ofBytes: 24)) { result.append(try nodeGeneration()) }
         return result
     }
 
@@ -28,19 +28,19 @@ extension ByteReader {
         var result: [SliceAssignment] = []
         for _ in 0..<(try count(ofBytes: 8)) {
             let run = try run()
-            result.append(SliceAssignment(run, to: try lives()))
+            result.append(SliceAssignment(run, to: try nodeGenerations()))
         }
         return result
     }
 
     fileprivate mutating func change(_ kind: TableEntry.Kind) throws(MalformedBytes) -> SliceChange {
-        let sender = try life()
+        let sender = try nodeGeneration()
         let knownIndex: UInt64 = try integer()
         let action: SliceChange.Action =
             switch kind {
-            case .drop: .drop(try life())
-            case .add: .add(try life())
-            case .transfer: .transfer(to: try life())
+            case .drop: .drop(try nodeGeneration())
+            case .add: .add(try nodeGeneration())
+            case .transfer: .transfer(to: try nodeGeneration())
             default: .settle
             }
         return SliceChange(action, sender: sender, knownIndex: knownIndex, slices: try runs())
@@ -49,8 +49,8 @@ extension ByteReader {
     fileprivate mutating func losses() throws(MalformedBytes) -> [SliceLoss] {
         var result: [SliceLoss] = []
         for _ in 0..<(try count(ofBytes: 8)) {
-            let lives = try lives()
-            result.append(SliceLoss(try runs(), of: lives))
+            let nodeGenerations = try nodeGenerations()
+            result.append(SliceLoss(try runs(), of: nodeGenerations))
         }
         return result
     }
@@ -77,15 +77,15 @@ extension ByteBuffer {
         }
     }
 
-    fileprivate mutating func append(_ lives: [Life]) {
-        appendInteger(UInt32(lives.count))
-        for life in lives { append(life) }
+    fileprivate mutating func append(_ nodeGenerations: [NodeGeneration]) {
+        appendInteger(UInt32(nodeGenerations.count))
+        for nodeGeneration in nodeGenerations { append(nodeGeneration) }
     }
 
     fileprivate mutating func append(_ losses: [SliceLoss]) {
         appendInteger(UInt32(losses.count))
         for loss in losses {
-            append(loss.lives)
+            append(loss.nodeGenerations)
             append(loss.slices)
         }
     }
@@ -148,23 +148,23 @@ extension TableEntry {
         buffer.append(kind.rawValue)
         switch self {
         case .change(let change): buffer.append(change)
-        case .end(let life, let isOver, let reassignments):
-            buffer.append(life)
+        case .end(let nodeGeneration, let isOver, let reassignments):
+            buffer.append(nodeGeneration)
             buffer.append(isOver ? 1 as UInt8 : 0)
             buffer.append(reassignments)
-        case .over(let life), .begin(let life): buffer.append(life)
+        case .over(let nodeGeneration), .begin(let nodeGeneration): buffer.append(nodeGeneration)
         case .startEmpty(let assignments, let knownIndex):
             buffer.appendInteger(knownIndex)
             buffer.append(assignments)
         case .weigh(let other, let slices):
             buffer.appendInteger(other)
             buffer.appendInteger(slices)
-        case .comeBack(let life, let emptied, let lost):
-            buffer.append(life)
+        case .comeBack(let nodeGeneration, let emptied, let lost):
+            buffer.append(nodeGeneration)
             buffer.append(emptied)
             buffer.append(lost)
-        case .resume(let life, let last):
-            buffer.append(life)
+        case .resume(let nodeGeneration, let last):
+            buffer.append(nodeGeneration)
             buffer.appendInteger(last)
         case .configure(let profile): profile.append(to: &buffer)
         }
@@ -179,12 +179,12 @@ extension TableEntry {
             switch kind {
             case .drop, .add, .transfer, .settle: result.append(.change(try reader.change(kind)))
             case .end:
-                let life = try reader.life()
+                let nodeGeneration = try reader.nodeGeneration()
                 let isOver: UInt8 = try reader.integer()
                 guard isOver < 2 else { throw MalformedBytes() }
-                result.append(.end(life, isOver: isOver == 1, reassignments: try reader.assignments()))
-            case .over: result.append(.over(try reader.life()))
-            case .begin: result.append(.begin(try reader.life()))
+                result.append(.end(nodeGeneration, isOver: isOver == 1, reassignments: try reader.assignments()))
+            case .over: result.append(.over(try reader.nodeGeneration()))
+            case .begin: result.append(.begin(try reader.nodeGeneration()))
             case .startEmpty:
                 let knownIndex: UInt64 = try reader.integer()
                 result.append(.startEmpty(try reader.assignments(), knownIndex: knownIndex))
@@ -192,12 +192,12 @@ extension TableEntry {
                 let other: UInt64 = try reader.integer()
                 result.append(.weigh(other, slices: try reader.integer()))
             case .comeBack:
-                let life = try reader.life()
+                let nodeGeneration = try reader.nodeGeneration()
                 let emptied = try reader.runs()
-                result.append(.comeBack(life, emptied: emptied, lost: try reader.losses()))
+                result.append(.comeBack(nodeGeneration, emptied: emptied, lost: try reader.losses()))
             case .resume:
-                let life = try reader.life()
-                result.append(.resume(life, after: try reader.generation()))
+                let nodeGeneration = try reader.nodeGeneration()
+                result.append(.resume(nodeGeneration, after: try reader.generation()))
             case .configure: result.append(.configure(try ClusterProfile(&reader)))
             }
         }

@@ -8,11 +8,11 @@
 // 1. A node takes the latest cluster time among the voters that have served. A starting node thus agrees with the cluster
 //    before its first lease, also in a pair.
 // 2. The result is limited to the median of the voters' own times: it moves if a majority of all voters is on one side.
-//    Own times are not steered, so network delay and drift cannot accumulate. A wrong cluster time ends when a majority of
-//    the voters has restarted with correct clocks. Where there is one voter, all nodes take its cluster time.
+//    Own times are not steered, so network delay and drift cannot accumulate. A wrong cluster time ends when a
+//    quorum has restarted with correct clocks. Where there is one voter, all nodes take its cluster time.
 //
 // A stamp is old when it arrives, so it is a lower bound. Corrections forwards apply at once. Corrections backwards must be
-// confirmed for a while, and make the time stand still instead of running backwards, unless they are large.
+// confirmed for a while, and make the time pause instead of running backwards, unless they are large.
 
 package import ClusterCore
 
@@ -23,7 +23,7 @@ package struct ClusterClock: Sendable {
         case none
         /// Pass `setting` to the workers.
         case publish
-        /// The monotonic clock may have stood still: void the lease and all read permits, and publish.
+        /// The monotonic clock may have paused: void the lease and all read permits, and publish.
         case voidLease
         /// The time was set back by so many milliseconds: expiry times are meaningless now. Publish too.
         case steppedBack(milliseconds: UInt64)
@@ -61,7 +61,7 @@ package struct ClusterClock: Sendable {
     private static let sampleMilliseconds: UInt64 = 1000
     /// How long every stamp must show that this node is ahead.
     package static let confirmationMilliseconds: UInt64 = 2000
-    /// The time stands still for at most this long. A larger correction sets it back.
+    /// The time pauses for at most this long. A larger correction sets it back.
     package static let holdMillisecondsMax: Int64 = 30_000
     /// Versions have 47 bits for the time.
     private static let timeMax: UInt64 = 1 << 46
@@ -132,7 +132,7 @@ package struct ClusterClock: Sendable {
     private mutating func notePause(leaseUntil: Instant) -> Action {
         guard rules.detectsPauses else { return .publish }
         setting.voidLeaseUntil = max(setting.voidLeaseUntil, leaseUntil)
-        // These origins refer to the monotonic clock before it stood still.
+        // These origins refer to the monotonic clock before it paused.
         samples.removeAll()
         lead = nil
         return .voidLease

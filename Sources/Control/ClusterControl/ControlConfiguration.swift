@@ -46,7 +46,7 @@ package struct ControlConfiguration: Sendable {
     package var stallMilliseconds: UInt64 = 150
     /// The interval between the regular reports that a node sends to the others.
     package var reportMilliseconds: UInt64 = 200
-    /// How long the members of a new cluster must stand still before one of them begins its log.
+    /// How long the members of a new cluster must stay the same before one of them begins its log.
     package var foundMilliseconds: UInt64 = 50
     /// How long a side of a split without a majority waits before it goes on, where it may.
     package var branchMilliseconds: UInt64 = 3000

@@ -51,9 +51,9 @@ package enum ControlEffect {
     case storeLog(LogWrite, number: Int)
     /// Put this in the place of all that the disk of the cluster log holds, and answer with `logReplaced`.
     case replaceLog(StoredLog)
-    /// This node's life is over, and it serves nothing any more. Draw a higher generation, bring it to disk, and answer with
-    /// `begin`.
-    case beginLife
+    /// This node's generation is over, and it serves nothing any more. Draw a higher generation, bring it to disk, and
+    /// answer with `begin`.
+    case beginGeneration
     /// A member wants to know this of the admin port: say `answer` with the same number.
     case question(id: UInt64, target: String, from: PeerNumber)
 }

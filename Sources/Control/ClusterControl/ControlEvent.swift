@@ -16,9 +16,9 @@ package enum ControlEvent: Sendable {
     case ringChanged(hash: UInt64, members: Int)
     /// A replica at that member was late: writes go on without.
     case late(name: String)
-    /// This node had been given up, and begins again with what it has.
+    /// This node had been fenced, and begins again with what it has.
     case lifeEnded
-    /// It goes on without the others, since no majority of the voters answers.
+    /// It goes on without the others, since no quorum answers.
     case separated
     /// It leaves its side of a split for the other.
     case rejoins

@@ -80,11 +80,11 @@ extension ControlPlane {
     // MARK: - Who is gone for good
 
     /// The operator's word that a member which is down will not return: it is no member any more, counts towards no
-    /// majority, and what only it had is lost. All members hear of it. A process that still runs in that life stops
-    /// when it hears of it; a new life joins like a newcomer.
+    /// majority, and what only it had is lost. All members hear of it. A process that still runs in that generation stops
+    /// when it hears of it; a new generation joins like a newcomer.
     package mutating func forget(node name: String, _ call: inout ControlCall) -> OrderOutcome {
         let outcome = outcomeOfForgetting(name, now: call.now)
-        guard outcome == .accepted, let id = peers.member(called: name).map({ peers[$0].life.node }) else {
+        guard outcome == .accepted, let id = peers.member(called: name).map({ peers[$0].nodeGeneration.node }) else {
             return outcome
         }
         return withMembership(&call) { $0.forget(id, now: $1, effects: &$2) } == .forgotten ? .accepted : .unknownNode

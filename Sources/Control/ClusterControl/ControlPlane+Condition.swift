@@ -45,11 +45,11 @@ extension ControlPlane {
             if member.isLiving {
                 isThere[index] = true
                 condition.unsettled += Int(peer.report.primaries) - Int(min(peer.report.primaries, peer.report.settled))
-                if let slot = log.table.slot(of: peer.life) { places[slot] = condition.members.count }
+                if let slot = log.table.slot(of: peer.nodeGeneration) { places[slot] = condition.members.count }
             } else {
                 // Gossip will tell in a moment that it has left.
                 if peer.report.drain?.state == .done { continue }
-                member.isCutOff = record.liveness == .alive && !log.table.hasEnded(peer.life)
+                member.isCutOff = record.liveness == .alive && !log.table.hasEnded(peer.nodeGeneration)
                 member.expectedMilliseconds = expectedMilliseconds(index, now.instant)
                 if let since = peer.disconnectedSince ?? peer.downSince { lostAt = max(lostAt ?? since, since) }
             }
@@ -98,7 +98,7 @@ extension ControlPlane {
         if index == PeerTable.ownIndex { return true }
         guard hasLease ? record.isLiving : record.liveness == .alive else { return false }
         return record.lifecycle == .joining
-            || (peers[index].isControlConnected && !log.table.hasEnded(peers[index].life))
+            || (peers[index].isControlConnected && !log.table.hasEnded(peers[index].nodeGeneration))
     }
 
     /// For how much longer a member that said that it would stop is waited for; nil where it is not.

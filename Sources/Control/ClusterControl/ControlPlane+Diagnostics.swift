@@ -52,7 +52,7 @@ extension ControlPlane {
             }
             guard seconds > 0 else { return nil }
             for slice in 0..<Slice.count where log.table[slice].inSync.isEmpty {
-                if let slot = log.table[slice].primary { nodes.insert(log.table.life(in: slot).node) }
+                if let slot = log.table[slice].primary { nodes.insert(log.table.nodeGeneration(in: slot).node) }
             }
         } else if seconds > 0, !isSafe {
             nodes = Set(log.appliedVoters.all)

@@ -54,7 +54,7 @@ extension ControlPlane {
         switch lane {
         case .control:
             peers.setControlLane(index, isUp: isUp, now: call.now.instant)
-            if !isUp { localLog.log.noteDisconnection(of: peers[index].life.node, now: call.now.instant) }
+            if !isUp { localLog.log.noteDisconnection(of: peers[index].nodeGeneration.node, now: call.now.instant) }
         case .data: peers.setDataLane(index, worker: worker, isUp: isUp)
         case .exchange, .gossip, .gateway: return
         }

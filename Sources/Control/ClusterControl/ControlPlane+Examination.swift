@@ -22,7 +22,7 @@ extension ControlPlane {
     mutating func advanceExamination(_ call: inout ControlCall) {
         guard let examiner = requests.examiner else { return }
         let sights = examiner.members.map { member in
-            let shown = membership.datagramTrial(with: member.record.id, number: examiner.number)
+            let shown = membership.udpCheckResult(with: member.record.id, number: examiner.number)
             return Examiner.Sight(
                 isConnected: peers.isReachable(Int(member.number.value)),
                 isHeardByDatagram: shown.isHeard,
@@ -78,8 +78,8 @@ extension ControlPlane {
         let index = Int(peer.value)
         var heard = false
         if configuration.usesDatagrams {
-            let node = peers[index].life.node
-            heard = membership.datagramTrial(with: node, number: number).isHeard
+            let node = peers[index].nodeGeneration.node
+            heard = membership.udpCheckResult(with: node, number: number).isHeard
             withMembership(&call) { $0.tryDatagrams(to: node, number: number, now: $1, effects: &$2) }
         }
         let isKnown = peers[index].record.map { $0.protocolVersion >= ExaminationReply.allSettingsVersion } ?? false

@@ -82,11 +82,11 @@ extension ControlPlane {
         }
         var primaryCount = 0
         var progress = NodeLifecycle.Progress(
-            hasLifeEnded: log.table.hasEnded(peers.own.life),
+            hasGenerationEnded: log.table.hasEnded(peers.own.nodeGeneration),
             isLogWriting: log.isWriting
         )
         if lifecycle.isHandingOff, lifecycle.isDeparting {
-            primaryCount = log.table.primaryCount(by: peers.own.life)
+            primaryCount = log.table.primaryCount(by: peers.own.nodeGeneration)
             progress.isHandoffDone = (primaryCount == 0 && !log.hasVoteToPassOn) || !peers.isAnyoneLeft
             progress.canOnlyForward = primaryCount == 0 && peers.isAnyoneLeft
         } else if lifecycle.isHandingOff {
@@ -116,7 +116,7 @@ extension ControlPlane {
         case .closeClients: call.effects.append(.closeClients)
         case .stepBack:
             refreshLease(&call)
-            endOwnLife(&call)
+            endOwnGeneration(&call)
         case .checkpoint:
             // A node that keeps its slices has paused its clients by now.
             if lifecycle.isRestarting, lifecycle.isDeparting { localLog.log.compactSoon() }
@@ -126,7 +126,7 @@ extension ControlPlane {
         case .restart: call.effects.append(.restart(KeptRoutes(log.table)))
         case .stopServing(let isLeaving):
             refreshLease(&call)
-            endOwnLife(&call)
+            endOwnGeneration(&call)
             withMembership(&call) {
                 if isLeaving {
                     $0.setLifecycle(.left, now: $1, effects: &$2)
@@ -143,7 +143,7 @@ extension ControlPlane {
     /// A joiner becomes a settled member once it has every slice that the ring wants it to have.
     private mutating func advanceJoining(_ call: inout ControlCall) {
         guard case .joined = membership.phase, leaseUntil > call.now.instant, ring.isMade,
-            let own = log.table.slot(of: peers.own.life)
+            let own = log.table.slot(of: peers.own.nodeGeneration)
         else { return }
         for slice in 0..<Slice.count where ring.owners(of: slice).contains(Self.own) {
             let row = log.table[slice]
@@ -172,7 +172,7 @@ extension ControlPlane {
                 let inSync = log.table[slice].inSync
                 for owner in ring.owners(of: slice)
                 where owner != publisher.primaries[slice] && peers.isOwnerExpected(owner) {
-                    guard let slot = log.table.slot(of: peers[owner].life), inSync.contains(slot) else {
+                    guard let slot = log.table.slot(of: peers[owner].nodeGeneration), inSync.contains(slot) else {
                         return
                     }
                 }

@@ -27,7 +27,10 @@ extension ControlPlane {
     private mutating func carryOut(_ effect: ClusterLogEffect, _ call: inout ControlCall) {
         switch effect {
         case .send(let message, let node):
-            guard let index = peers.lastIndex(where: { $0.life.node == node && !$0.isGone && $0.isControlConnected })
+            guard
+                let index = peers.lastIndex(where: {
+                    $0.nodeGeneration.node == node && !$0.isGone && $0.isControlConnected
+                })
             else { return }
             var buffer = ByteBuffer()
             message.encode(into: &buffer)
@@ -36,9 +39,9 @@ extension ControlPlane {
             call.turn.send(.log(buffer.array(), stamp: stamp?.encoded ?? []), to: PeerNumber(UInt32(index)))
         case .store(let write): call.effects.append(.storeLog(write, number: localLog.number))
         case .news(let news): follow(news, &call)
-        case .ended: endLife(&call)
+        case .ended: endGeneration(&call)
         case .separate: separate(&call)
-        case .leave(let departure): leave(departure, &call)
+        case .leave(let logSwitch): leave(logSwitch, &call)
         case .recover: recover(&call)
         case .confirmed(let requests):
             call.send(.readRoundsConfirmed(requests.map { ReadRound(firstSlice: $0.owner, number: $0.number) }))
@@ -54,18 +57,23 @@ extension ControlPlane {
     mutating func receiveLog(_ bytes: [UInt8], stamp: [UInt8], from index: Int, _ call: inout ControlCall) {
         guard var message = try? bytes.withUnsafeBytes({ try ClusterLogMessage(decoding: $0) }) else { return }
         message.stamp = stamp.withUnsafeBytes { try? LogStamp(decoding: $0) }
-        let life = peers[index].life
+        let nodeGeneration = peers[index].nodeGeneration
         if let stamp = message.stamp {
-            hearTime(stamp.time, from: life.node, isVoter: log.appliedVoters.contains(life.node), &call)
+            hearTime(
+                stamp.time,
+                from: nodeGeneration.node,
+                isVoter: log.appliedVoters.contains(nodeGeneration.node),
+                &call
+            )
         }
-        withLog(&call) { log, now, effects in log.receive(message, from: life, now: now, effects: &effects) }
+        withLog(&call) { log, now, effects in log.receive(message, from: nodeGeneration, now: now, effects: &effects) }
     }
 
     mutating func advanceLog(_ call: inout ControlCall) {
         if log.mayAdvance(to: call.now.instant) {
             withLog(&call) { log, now, effects in log.advance(to: now, effects: &effects) }
         }
-        let entries = localLog.takeDueProposals(of: peers.own.life, now: call.now.instant)
+        let entries = localLog.takeDueProposals(of: peers.own.nodeGeneration, now: call.now.instant)
         if entries.isEmpty { return }
         withLog(&call) { log, now, effects in log.propose(entries, now: now, effects: &effects) }
     }
@@ -105,27 +113,31 @@ extension ControlPlane {
     mutating func finishReplacement(_ call: inout ControlCall) {
         guard localLog.mayFinishReplacement else { return }
         let randomSeed = drawRandom()
-        localLog.finishReplacement(life: peers.own.life, now: call.now.instant, randomSeed: randomSeed)
+        localLog.finishReplacement(
+            nodeGeneration: peers.own.nodeGeneration,
+            now: call.now.instant,
+            randomSeed: randomSeed
+        )
         localLog.log.mayBranch = !isSafe
         followProfile(log.newestProfile, &call)
         refreshLogMembers(&call)
         followAll(&call)
     }
 
-    // MARK: - Lives
+    // MARK: - Generations
 
-    /// The others gave this node up. It begins again, and what it has is a base for a resync.
-    private mutating func endLife(_ call: inout ControlCall) {
+    /// The others fenced this node. It begins again, and what it has is a base for a resync.
+    private mutating func endGeneration(_ call: inout ControlCall) {
         guard !lifecycle.isStopping else { return }
         count(.lifeEnded, &call)
-        call.effects.append(.beginLife)
+        call.effects.append(.beginGeneration)
     }
 
     /// This node serves nothing any more, by its own word: nobody has to wait for its lease.
-    mutating func endOwnLife(_ call: inout ControlCall) {
-        let life = peers.own.life
+    mutating func endOwnGeneration(_ call: inout ControlCall) {
+        let nodeGeneration = peers.own.nodeGeneration
         withLog(&call) { log, now, effects in
-            log.propose([.end(life, isOver: true, reassignments: [])], now: now, effects: &effects)
+            log.propose([.end(nodeGeneration, isOver: true, reassignments: [])], now: now, effects: &effects)
             log.handOffLead(now: now, effects: &effects)
         }
     }
@@ -133,13 +145,13 @@ extension ControlPlane {
     /// This node has another generation from now on, which is on disk.
     package mutating func begin(generation: UInt64, _ call: inout ControlCall) {
         peers.beginOwnGeneration(generation)
-        let life = peers.own.life
-        call.send(.begin(life))
+        let nodeGeneration = peers.own.nodeGeneration
+        call.send(.begin(nodeGeneration))
         ring.invalidateDesiredOwners()
-        withLog(&call) { log, now, _ in log.beginNextLife(generation: generation, now: now) }
-        // Others may have heard of the life before, and given it slices.
+        withLog(&call) { log, now, _ in log.beginNextGeneration(generation: generation, now: now) }
+        // Others may have heard of the generation before, and given it slices.
         followAll(&call)
-        withMembership(&call) { $0.beginNextLife(generation: generation, now: $1, effects: &$2) }
+        withMembership(&call) { $0.beginNextGeneration(generation: generation, now: $1, effects: &$2) }
         refreshMembers(&call)
     }
 
@@ -155,7 +167,7 @@ extension ControlPlane {
     /// Rows of the table are others now: the shards follow.
     private mutating func follow(_ news: TableNews, _ call: inout ControlCall) {
         hasten(call.now.instant)
-        // An entry that gives slices to a life has it take part.
+        // An entry that gives slices to a generation has it take part.
         for index in peers.others { tellShards(of: index, &call) }
         let concernsAll = decideAboutKeptStore(&call) || news.concernsAll
         let (table, changed) = (log.table, concernsAll ? nil : Set(news.slices).sorted())
@@ -163,7 +175,7 @@ extension ControlPlane {
         var slices = changed ?? Array(0..<Slice.count)
         localLog.removeDecidedProposals(among: slices, now: call.now.instant)
         if let keptIndex = publisher.keptIndex {
-            guard table.appliedIndex >= keptIndex || table.slot(of: peers.own.life) != nil else { return }
+            guard table.appliedIndex >= keptIndex || table.slot(of: peers.own.nodeGeneration) != nil else { return }
             publisher.keptIndex = nil
             slices = Array(0..<Slice.count)
         }
@@ -182,11 +194,12 @@ extension ControlPlane {
         publisher.invalidate()
     }
 
-    /// The number of the present life in a slot of the table. The log may tell of it before gossip does.
+    /// The number of the present generation in a slot of the table. The log may tell of it before gossip does.
     private mutating func number(in slot: NodeSlot?) -> PeerNumber {
-        guard let life = slot.map(log.table.life(in:)) else { return .none }
-        // This node's next life has the same number.
-        return life.node == peers.own.life.node ? peers.number(of: life) ?? .none : peers.number(for: life)
+        guard let nodeGeneration = slot.map(log.table.nodeGeneration(in:)) else { return .none }
+        // This node's next generation has the same number.
+        return nodeGeneration.node == peers.own.nodeGeneration.node
+            ? peers.number(of: nodeGeneration) ?? .none : peers.number(for: nodeGeneration)
     }
 
     // MARK: - Members
@@ -199,12 +212,12 @@ extension ControlPlane {
         guard case .joined = membership.phase else { return }
         let now = call.now.instant
         let members = membership.members.map { record in
-            let number = peers.number(of: Life(node: record.id, generation: record.generation))
+            let number = peers.number(of: NodeGeneration(node: record.id, generation: record.generation))
             let downSince = number.flatMap { peers[$0].downSince }
             let isStopping =
                 number.map { $0 == Self.own ? lifecycle.isDeparting : peers[$0].isStopping } ?? false
             return LogMember(
-                life: Life(node: record.id, generation: record.generation),
+                nodeGeneration: NodeGeneration(node: record.id, generation: record.generation),
                 zone: record.zone,
                 isSettled: record.lifecycle == .up,
                 isDown: record.liveness == .down,
@@ -216,7 +229,7 @@ extension ControlPlane {
             )
         }
         localLog.log.mayBranch = !isSafe
-        let desired = ring.currentDesiredOwners { peers[$0].life }
+        let desired = ring.currentDesiredOwners { peers[$0].nodeGeneration }
         guard members != log.members || desired != log.desired else { return }
         localLog.log.update(members: members, desired: desired, now: now)
         refreshLease(&call)

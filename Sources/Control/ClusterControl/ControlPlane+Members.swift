@@ -13,8 +13,8 @@ extension ControlPlane {
     mutating func refreshMembers(_ call: inout ControlCall) {
         var living: Set<PeerNumber> = []
         for record in membership.members {
-            let life = Life(node: record.id, generation: record.generation)
-            let number = peers.number(for: life)
+            let nodeGeneration = NodeGeneration(node: record.id, generation: record.generation)
+            let number = peers.number(for: nodeGeneration)
             living.insert(number)
             let index = Int(number.value)
             guard !peers[index].isGone else { continue }
@@ -25,11 +25,11 @@ extension ControlPlane {
             guard !living.contains(PeerNumber(UInt32(index))) else { continue }
             retire(index, &call)
         }
-        // A later life of a node ends the earlier ones, known by name only though they may be.
+        // A later generation of a node ends the earlier ones, known by name only though they may be.
         for index in peers.others where !peers[index].isGone {
-            let life = peers[index].life
+            let nodeGeneration = peers[index].nodeGeneration
             let isOutdated = membership.members.contains {
-                $0.id == life.node && $0.generation > life.generation
+                $0.id == nodeGeneration.node && $0.generation > nodeGeneration.generation
             }
             if isOutdated { retire(index, &call) }
         }
@@ -50,7 +50,7 @@ extension ControlPlane {
         )
     }
 
-    /// The present lives of all members, by their numbers.
+    /// The present generations of all members, by their numbers.
     var presentMembers: [(index: Int, record: MemberRecord)] {
         peers.indices.compactMap { index in
             guard !peers[index].isGone, let record = peers[index].record, !record.isTombstone else { return nil }
@@ -58,7 +58,7 @@ extension ControlPlane {
         }
     }
 
-    /// That life of the member is over.
+    /// That generation of the member is over.
     private mutating func retire(_ index: Int, _ call: inout ControlCall) {
         noteEndOfDrain(of: index, &call)
         peers.retire(index)
@@ -73,8 +73,8 @@ extension ControlPlane {
         let isThere = peers.isReachable(index) && peer.record?.liveness != .down
         let status = ReplicationCommand.Peer(
             number: PeerNumber(UInt32(index)),
-            life: peer.life,
-            slot: log.table.slot(of: peer.life),
+            nodeGeneration: peer.nodeGeneration,
+            slot: log.table.slot(of: peer.nodeGeneration),
             isReachable: isThere,
             isStopping: peer.isStopping,
             readsReplicas: peer.report.readsReplicas
@@ -98,7 +98,7 @@ extension ControlPlane {
         var fresh: [RingMember] = []
         var freshNumbers: [PeerNumber] = []
         for record in ringRecords(isBraked: ring.brake.engagement != nil, call.now) {
-            guard let number = peers.number(of: Life(node: record.id, generation: record.generation)),
+            guard let number = peers.number(of: NodeGeneration(node: record.id, generation: record.generation)),
                 !peers[number].isGone
             else { continue }
             fresh.append(RingMember(id: record.id, weight: record.weight, zone: record.zone))

@@ -10,7 +10,7 @@ extension ControlPlane {
     func send(_ request: ReadRequest, to slot: NodeSlot, _ turn: inout Turn) {
         // Slots mean other nodes in another log.
         guard !localLog.isBeingReplaced, request.branch == log.table.branches.mark,
-            let number = peers.number(of: log.table.life(in: slot)), number != Self.own,
+            let number = peers.number(of: log.table.nodeGeneration(in: slot)), number != Self.own,
             peers[number].isControlConnected
         else { return }
         turn.send(.readRequest(request), to: number)
@@ -18,13 +18,15 @@ extension ControlPlane {
 
     func receive(_ request: ReadRequest, from index: Int, _ call: inout ControlCall) {
         guard !localLog.isBeingReplaced, request.branch == log.table.branches.mark,
-            let slot = log.table.slot(of: peers[index].life)
+            let slot = log.table.slot(of: peers[index].nodeGeneration)
         else { return }
         call.send(.readRequest(request, from: PeerNumber(UInt32(index)), slot: slot))
     }
 
     func receive(_ permit: ReadPermit, from index: Int, _ call: inout ControlCall) {
-        guard permit.askedAt <= call.now.instant, let primary = log.table.slot(of: peers[index].life) else { return }
+        guard permit.askedAt <= call.now.instant, let primary = log.table.slot(of: peers[index].nodeGeneration) else {
+            return
+        }
         call.send(.readPermit(permit, from: primary))
     }
 }

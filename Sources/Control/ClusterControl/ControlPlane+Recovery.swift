@@ -127,21 +127,23 @@ extension ControlPlane {
         if log.appliedIndex > 0 { replaceLog(log.recovered(), nil, &call) } else { bootstrap(&call) }
     }
 
-    mutating func leave(_ departure: Departure, _ call: inout ControlCall) {
-        switch departure.cause {
+    mutating func leave(_ logSwitch: LogSwitch, _ call: inout ControlCall) {
+        switch logSwitch.cause {
         case .split: call.effects.append(.log(.rejoins))
         case .otherCluster: call.effects.append(.log(.joinsOlderCluster))
         case .fork:
-            count(.forkDetected(name: name(of: departure.contact)), &call)
+            count(.forkDetected(name: name(of: logSwitch.contact)), &call)
         }
         var writtenAfter: UInt64?
-        var arrival = Arrival(contact: departure.contact, branch: departure.branch, emptied: nil)
-        switch departure.writes {
+        var arrival = Arrival(contact: logSwitch.contact, branch: logSwitch.branch, emptied: nil)
+        switch logSwitch.writes {
         case nil: break
         case .nothing: arrival.emptied = []
         case .all: arrival.emptied = [0..<Slice.count]
         case .after(let index):
-            let present = Set([log.life] + peers.compactMap { $0.isControlConnected ? $0.life : nil })
+            let present = Set(
+                [log.nodeGeneration] + peers.compactMap { $0.isControlConnected ? $0.nodeGeneration : nil }
+            )
             (arrival.emptied, writtenAfter) = ([], index)
             arrival.lost = log.table.losses(after: index, isThere: present.contains)
         }
@@ -155,7 +157,7 @@ extension ControlPlane {
             call.send(.forgetWrites)
         }
         // After the log is cleared: an older cluster may still be at an earlier version.
-        if departure.cause == .otherCluster, let version = departure.version, version < clusterVersion {
+        if logSwitch.cause == .otherCluster, let version = logSwitch.version, version < clusterVersion {
             setVersion(version, &call)
         }
     }

@@ -50,13 +50,13 @@ extension ControlPlane {
     /// The shards continue from a checkpoint. Call it before any event.
     package mutating func inherit(_ store: KeptStore) {
         recovery.keptStore = store
-        localLog.log.predecessor = store.origin.life
+        localLog.log.predecessor = store.origin.nodeGeneration
     }
 
     /// A hot restart has started this process. Call it before any event.
     package mutating func inherit(_ routes: KeptRoutes) {
         lifecycle.noteSuccessor()
-        let numbers = routes.lives.map { $0.node == log.id ? .none : peers.number(for: $0) }
+        let numbers = routes.nodeGenerations.map { $0.node == log.id ? .none : peers.number(for: $0) }
         for (slice, route) in routes.routes.enumerated() {
             let primary = Int(route.primary) < numbers.count ? numbers[Int(route.primary)] : .none
             publisher.setPrimary(primary, epoch: route.epoch, of: slice)
@@ -72,7 +72,7 @@ extension ControlPlane {
     ///
     /// - Returns: whether the shards have forgotten their slices, and need the whole table.
     mutating func decideAboutKeptStore(_ call: inout ControlCall) -> Bool {
-        guard let kept = recovery.keptStore, log.table.slot(of: peers.own.life) != nil else { return false }
+        guard let kept = recovery.keptStore, log.table.slot(of: peers.own.nodeGeneration) != nil else { return false }
         recovery.keptStore = nil
         switch kept.decide(log.table, now: call.now, rules: configuration.rules) {
         case .use: return false

@@ -38,7 +38,7 @@ extension ControlPlane {
     private func mayDefer(_ proposal: ServingState.Proposal, of slice: Int) -> Bool {
         guard proposal.kind == .drop else { return proposal.kind == .add }
         guard !localLog.isBeingReplaced, log.table[slice].inSync.contains(proposal.replica),
-            let number = peers.number(of: log.table.life(in: proposal.replica))
+            let number = peers.number(of: log.table.nodeGeneration(in: proposal.replica))
         else { return false }
         return peers.isReachable(Int(number.value)) && !ring.owners(of: slice).contains(number)
     }

@@ -16,7 +16,9 @@ extension ControlPlane {
         let slice = Slice.index(of: hash)
         let row = log.table[slice]
         let primary = publisher.primaries[slice]
-        let others = row.inSync.compactMap { peers.number(of: log.table.life(in: $0)) }.filter { $0 != primary }
+        let others = row.inSync.compactMap { peers.number(of: log.table.nodeGeneration(in: $0)) }.filter {
+            $0 != primary
+        }
         return KeyPlacement(
             hash: hash,
             slice: slice,

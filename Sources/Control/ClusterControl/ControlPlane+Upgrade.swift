@@ -88,7 +88,7 @@ extension ControlPlane {
 
     /// The number of the member that opened a connection; `.none` if the connection is to be closed.
     package mutating func admit(_ hello: Hello, _ call: inout ControlCall) -> PeerNumber {
-        guard let number = peers.number(of: hello.life), !peers[number].isGone, peers[number].record != nil
+        guard let number = peers.number(of: hello.nodeGeneration), !peers[number].isGone, peers[number].record != nil
         else {
             if hello.lane == .control, case .seeking = membership.phase {
                 withMembership(&call) { $0.noteMemberCall(from: hello.origin, now: $1, effects: &$2) }

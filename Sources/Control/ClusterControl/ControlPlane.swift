@@ -58,8 +58,8 @@ package struct ControlPlane: ~Copyable {
 
     /// Counts since the start.
     package struct Outcomes: Sendable {
-        /// How often this node was given up although its process lived.
-        package var livesEnded: UInt64 = 0
+        /// How often this node was fenced although its process lived.
+        package var generationsEnded: UInt64 = 0
         /// How often it went on without a majority.
         package var separations: UInt64 = 0
         /// How often it continued the cluster empty, and how often it discarded a forked log.
@@ -99,9 +99,9 @@ package struct ControlPlane: ~Copyable {
         ring = DesiredRing(brakeMilliseconds: configuration.brakeMilliseconds, now: now)
         lifecycle = NodeLifecycle(configuration)
         recovery = RecoveryState(memory: memory)
-        let life = Life(node: own.id, generation: own.generation)
+        let nodeGeneration = NodeGeneration(node: own.id, generation: own.generation)
         let local = LocalLog(
-            life: life,
+            nodeGeneration: nodeGeneration,
             stored: stored,
             configuration: configuration.log,
             now: now,
@@ -189,7 +189,7 @@ package struct ControlPlane: ~Copyable {
 
     /// Takes the time that another node sent with a ping or pong. Must precede the lease that the pong may grant.
     mutating func hearTime(_ stamp: ClockStamp, from node: NodeID, isVoter: Bool, _ call: inout ControlCall) {
-        let own = peers.own.life.node
+        let own = peers.own.nodeGeneration.node
         guard isVoter, node != own else { return }
         let all = log.appliedVoters.all
         let voters = ClusterClock.Voters(count: all.count, includesSelf: all.contains(own))
@@ -368,7 +368,7 @@ package struct ControlPlane: ~Copyable {
             case .pull(let endpoint): call.effects.append(.pull(from: endpoint))
             case .changed: refreshMembers(&call)
             case .event(.down(let id, let name))
-            where peers.contains { $0.life.node == id && $0.isStopping && !$0.isGone }:
+            where peers.contains { $0.nodeGeneration.node == id && $0.isStopping && !$0.isGone }:
                 note(.stopped(name: name), &call)
             case .event(let event): note(event, &call)
             case .stop(let reason):
@@ -390,7 +390,7 @@ package struct ControlPlane: ~Copyable {
     /// Logs an event, and counts it in `outcome`.
     mutating func count(_ event: ControlEvent, _ call: inout ControlCall) {
         switch event {
-        case .lifeEnded: outcome.livesEnded += 1
+        case .lifeEnded: outcome.generationsEnded += 1
         case .separated: outcome.separations += 1
         case .recovered: outcome.recoveries += 1
         case .forkDetected: outcome.forksDetected += 1

@@ -47,16 +47,16 @@ struct DesiredRing: Sendable {
 
     func owners(of slice: Int) -> ArraySlice<PeerNumber> { owners[(slice * ownerCount)..<((slice + 1) * ownerCount)] }
 
-    /// The same for the cluster log, which names lives.
-    func desired(_ life: (PeerNumber) -> Life) -> DesiredOwners {
+    /// The same for the cluster log, which names generations.
+    func desired(_ nodeGeneration: (PeerNumber) -> NodeGeneration) -> DesiredOwners {
         if numbers.isEmpty || numbers.contains(.none) { return .none }
-        return DesiredOwners(owners: numbers.map(life), width: ownerCount, places: ring.ownerTable)
+        return DesiredOwners(owners: numbers.map(nodeGeneration), width: ownerCount, places: ring.ownerTable)
     }
 
     /// `desired`, made anew only after a change of the ring or `invalidateDesiredOwners`.
-    mutating func currentDesiredOwners(_ life: (PeerNumber) -> Life) -> DesiredOwners {
+    mutating func currentDesiredOwners(_ nodeGeneration: (PeerNumber) -> NodeGeneration) -> DesiredOwners {
         if let cachedDesiredOwners { return cachedDesiredOwners }
-        let desired = desired(life)
+        let desired = desired(nodeGeneration)
         cachedDesiredOwners = desired
         return desired
     }

@@ -5,13 +5,13 @@ import SliceTable
 /// An outdated route costs a hop, because the primary checks every request.
 package struct KeptRoutes: Hashable, Sendable {
     struct Route: Hashable, Sendable {
-        /// An index into `lives`; beyond them if the slice has no primary.
+        /// An index into `nodeGenerations`; beyond them if the slice has no primary.
         var primary: UInt16
         var epoch: UInt32
     }
 
     let appliedIndex: UInt64
-    private(set) var lives: [Life] = []
+    private(set) var nodeGenerations: [NodeGeneration] = []
     /// One for each slice.
     private(set) var routes: [Route] = []
 
@@ -24,9 +24,9 @@ package struct KeptRoutes: Hashable, Sendable {
             var route = Route(primary: .max, epoch: row.epoch)
             if !row.inSync.isEmpty, let slot = row.primary {
                 route.primary = UInt16(slots.firstIndex(of: slot) ?? slots.count)
-                if Int(route.primary) == lives.count {
+                if Int(route.primary) == nodeGenerations.count {
                     slots.append(slot)
-                    lives.append(table.life(in: slot))
+                    nodeGenerations.append(table.nodeGeneration(in: slot))
                 }
             }
             routes.append(route)
@@ -34,18 +34,20 @@ package struct KeptRoutes: Hashable, Sendable {
     }
 
     /// Whether other nodes are the primaries of all slices.
-    package func canOnlyForward(at node: NodeID) -> Bool { !lives.isEmpty && lives.allSatisfy { $0.node != node } }
+    package func canOnlyForward(at node: NodeID) -> Bool {
+        !nodeGenerations.isEmpty && nodeGenerations.allSatisfy { $0.node != node }
+    }
 
     package init(_ reader: inout ByteReader) throws(MalformedBytes) {
         appliedIndex = try reader.integer()
-        for _ in 0..<(try reader.integer(UInt16.self)) { lives.append(try reader.life()) }
+        for _ in 0..<(try reader.integer(UInt16.self)) { nodeGenerations.append(try reader.nodeGeneration()) }
         for _ in 0..<Slice.count { routes.append(Route(primary: try reader.integer(), epoch: try reader.integer())) }
     }
 
     package func append(to buffer: inout ByteBuffer) {
         buffer.appendInteger(appliedIndex)
-        buffer.appendInteger(UInt16(lives.count))
-        for life in lives { buffer.append(life) }
+        buffer.appendInteger(UInt16(nodeGenerations.count))
+        for nodeGeneration in nodeGenerations { buffer.append(nodeGeneration) }
         for route in routes {
             buffer.appendInteger(route.primary)
             buffer.appendInteger(route.epoch)

@@ -54,7 +54,7 @@ struct KeyExchange: Sendable {
     /// The keys that a member said it has, the one that it seals with first; nil where it has not said so far.
     func keys(of peer: PeerNumber) -> [ClusterKeyID]? { told[peer] }
 
-    /// That life of a member is over.
+    /// That generation of a member is over.
     mutating func forget(_ peer: PeerNumber) { told[peer] = nil }
 
     /// Carries out an operator's change.

@@ -32,15 +32,21 @@ struct LocalLog: ~Copyable {
     var deferred = DeferredProposals()
     private let configuration: ClusterLogConfiguration
 
-    init(life: Life, stored: StoredLog, configuration: ClusterLogConfiguration, now: Instant, randomSeed: UInt64) {
+    init(
+        nodeGeneration: NodeGeneration,
+        stored: StoredLog,
+        configuration: ClusterLogConfiguration,
+        now: Instant,
+        randomSeed: UInt64
+    ) {
         self.configuration = configuration
-        log = Self.log(life, stored, nil, configuration, now, randomSeed)
+        log = Self.log(nodeGeneration, stored, nil, configuration, now, randomSeed)
         proposals = ProposalBook(configuration)
     }
 
     /// Begins with a log. The shell has checked with `ClusterLog.checkFormat` that a stored one is readable.
     private static func log(
-        _ life: Life,
+        _ nodeGeneration: NodeGeneration,
         _ stored: StoredLog,
         _ arrival: Arrival?,
         _ configuration: ClusterLogConfiguration,
@@ -49,7 +55,7 @@ struct LocalLog: ~Copyable {
     ) -> ClusterLog {
         do throws(MalformedBytes) {
             return try ClusterLog(
-                life: life,
+                nodeGeneration: nodeGeneration,
                 stored: stored,
                 arrival: arrival,
                 configuration: configuration,
@@ -72,14 +78,16 @@ struct LocalLog: ~Copyable {
 
     /// Notes what a shard wants recorded for a slice. The shard may be behind the log.
     mutating func note(_ proposal: ServingState.Proposal, of slice: Int, now: Instant) {
-        guard log.table.slot(of: log.life) != nil, log.table[slice].revision <= proposal.knownIndex else { return }
+        guard log.table.slot(of: log.nodeGeneration) != nil, log.table[slice].revision <= proposal.knownIndex else {
+            return
+        }
         proposals.note(proposal, of: slice, now: now)
         if proposal.kind == .drop { nextBatch = now }
     }
 
     /// Forgets the proposals that the log has decided, by the same rule as `ServingState.apply`.
     mutating func removeDecidedProposals(among slices: [Int], now: Instant) {
-        let hasEnded = log.table.slot(of: log.life) == nil
+        let hasEnded = log.table.slot(of: log.nodeGeneration) == nil
         for slice in slices {
             guard let open = proposals.proposal(of: slice), hasEnded || log.table[slice].revision > open.knownIndex
             else { continue }
@@ -88,11 +96,11 @@ struct LocalLog: ~Copyable {
     }
 
     /// The entries that are to be proposed now.
-    mutating func takeDueProposals(of life: Life, now: Instant) -> [TableEntry] {
+    mutating func takeDueProposals(of nodeGeneration: NodeGeneration, now: Instant) -> [TableEntry] {
         guard !isBeingReplaced, proposalsDue <= now else { return [] }
         for (proposal, slice) in deferred.takeDue(now: now) { note(proposal, of: slice, now: now) }
         nextBatch = now.advanced(byMilliseconds: Self.batchMilliseconds)
-        return proposals.due(life, log.table, now: now)
+        return proposals.due(nodeGeneration, log.table, now: now)
     }
 
     // MARK: - Replacement
@@ -114,9 +122,9 @@ struct LocalLog: ~Copyable {
     var mayFinishReplacement: Bool { replacement.map { $0.isStored && !$0.awaitsWritten } ?? false }
 
     /// Starts the new log. Proposals for the old one are dropped.
-    mutating func finishReplacement(life: Life, now: Instant, randomSeed: UInt64) {
+    mutating func finishReplacement(nodeGeneration: NodeGeneration, now: Instant, randomSeed: UInt64) {
         guard let new = replacement.take() else { preconditionFailure("log \(number) is not being replaced") }
-        log = Self.log(life, new.stored, new.arrival, configuration, now, randomSeed)
+        log = Self.log(nodeGeneration, new.stored, new.arrival, configuration, now, randomSeed)
         proposals = ProposalBook(configuration)
         deferred = DeferredProposals()
     }

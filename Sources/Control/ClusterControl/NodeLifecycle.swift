@@ -3,7 +3,7 @@ import ClusterCore
 /// The life cycle of a node's process. It decides when clients are accepted, when they are disconnected, and when the
 /// process exits. Shells report events to it through `ControlPlane`, and carry out its actions.
 ///
-///     starting ─▶ ready ─▶ announcing ─▶ handingOff ─▶ endingLife ─▶ checkpointing ─▶ forwarding
+///     starting ─▶ ready ─▶ announcing ─▶ handingOff ─▶ endingGeneration ─▶ checkpointing ─▶ forwarding
 ///
 ///     a stop:     forwarding ─▶ drainingClients ─▶ finished
 ///     a restart:  forwarding ◀▶ pausingClients ─▶ finished
@@ -28,7 +28,7 @@ package struct NodeLifecycle: Sendable {
         /// The node passes its slices to in-sync replicas, and keeps serving the clients that it has.
         case handingOff(until: Instant)
         /// The node only forwards. It still acknowledges writes as a replica, until the log has ended its generation.
-        case endingLife(until: Instant)
+        case endingGeneration(until: Instant)
         /// The shards are giving up the store. The node forwards until `forwardsUntil` afterwards; nil: it finishes.
         case checkpointing(forwardsUntil: Instant?)
         case forwarding(until: Instant)
@@ -73,7 +73,7 @@ package struct NodeLifecycle: Sendable {
         var isHandoffDone = false
         /// Other nodes serve all slices.
         var canOnlyForward = false
-        var hasLifeEnded = false
+        var hasGenerationEnded = false
         /// A restart would wait for the disk while its clients are paused.
         var isLogWriting = false
     }
@@ -147,7 +147,7 @@ package struct NodeLifecycle: Sendable {
     /// When `advance` leaves the present state at the latest.
     var deadline: Instant {
         switch state {
-        case .announcing(let until), .handingOff(let until), .endingLife(let until), .forwarding(let until),
+        case .announcing(let until), .handingOff(let until), .endingGeneration(let until), .forwarding(let until),
             .pausingClients(let until, _), .drainingClients(let until, _), .farewell(let until, _):
             until
         case .starting, .ready, .checkpointing, .finished: .distantFuture
@@ -288,9 +288,9 @@ package struct NodeLifecycle: Sendable {
             guard progress.canOnlyForward, acceptsClients || isRestarting else { return endService(now: now) }
             hasStoppedServing = true
             let wait = isRestarting ? Self.logMilliseconds : farewellMilliseconds
-            state = .endingLife(until: now.advanced(byMilliseconds: wait))
+            state = .endingGeneration(until: now.advanced(byMilliseconds: wait))
             return isRestarting ? .stepBack : .stopServing(isLeaving: false)
-        case .endingLife(let until) where progress.hasLifeEnded || until <= now:
+        case .endingGeneration(let until) where progress.hasGenerationEnded || until <= now:
             state = .checkpointing(forwardsUntil: until)
             return .checkpoint
         case .forwarding(let until) where until <= now:

@@ -5,12 +5,12 @@ import PeerProtocol
 /// Every generation of every member that this node has heard of, by peer number, with its connections and its last
 /// report. Number 0 is nobody and 1 is this node. Entries are never removed, so a number stays valid.
 struct PeerTable: RandomAccessCollection, Sendable {
-    /// What is known of one life of a member.
+    /// What is known of one generation of a member.
     struct Peer {
-        var life: Life
+        var nodeGeneration: NodeGeneration
         /// Nil once the member is gone or was never more than a name in another's table.
         var record: MemberRecord?
-        /// A later life of the same node exists, or it left: this one serves nothing any more.
+        /// A later generation of the same node exists, or it left: this one serves nothing any more.
         var isGone = false
         /// It said that it stops: it is given nothing any more.
         var isStopping = false
@@ -29,7 +29,7 @@ struct PeerTable: RandomAccessCollection, Sendable {
         /// How often: once a second at most, and again for as long as it goes on.
         var lateCount: UInt64 = 0
 
-        var name: String { record?.name ?? hexadecimal(life.node.high) }
+        var name: String { record?.name ?? hexadecimal(nodeGeneration.node.high) }
     }
 
     static let ownIndex = 1
@@ -37,7 +37,7 @@ struct PeerTable: RandomAccessCollection, Sendable {
     static let lateReportMilliseconds: UInt64 = 1000
 
     private var peers: [Peer]
-    private var numbers: [Life: PeerNumber]
+    private var numbers: [NodeGeneration: PeerNumber]
     /// One bit for each worker.
     private let allLanes: UInt64
     /// The report that all peers have; nil if some may have another.
@@ -48,9 +48,12 @@ struct PeerTable: RandomAccessCollection, Sendable {
     private(set) var gatewayTimeoutsAt: Instant?
 
     init(own: MemberRecord, workers: Int, now: Instant) {
-        let life = Life(node: own.id, generation: own.generation)
-        peers = [Peer(life: Life(node: NodeID(high: 0, low: 0), generation: 0)), Peer(life: life, record: own)]
-        numbers = [life: PeerNumber(UInt32(Self.ownIndex))]
+        let nodeGeneration = NodeGeneration(node: own.id, generation: own.generation)
+        peers = [
+            Peer(nodeGeneration: NodeGeneration(node: NodeID(high: 0, low: 0), generation: 0)),
+            Peer(nodeGeneration: nodeGeneration, record: own),
+        ]
+        numbers = [nodeGeneration: PeerNumber(UInt32(Self.ownIndex))]
         allLanes = workers >= 64 ? UInt64.max : (UInt64(1) << UInt64(workers)) - 1
         changedAt = now
     }
@@ -66,7 +69,7 @@ struct PeerTable: RandomAccessCollection, Sendable {
     subscript(index: Int) -> Peer { _read { yield peers[index] } }
     subscript(number: PeerNumber) -> Peer { _read { yield peers[Int(number.value)] } }
 
-    func number(of life: Life) -> PeerNumber? { numbers[life] }
+    func number(of nodeGeneration: NodeGeneration) -> PeerNumber? { numbers[nodeGeneration] }
 
     /// The index of another node; nil for nobody, for this node and for an unknown number.
     func index(ofOther number: PeerNumber) -> Int? { others.contains(Int(number.value)) ? Int(number.value) : nil }
@@ -100,7 +103,7 @@ struct PeerTable: RandomAccessCollection, Sendable {
         }
     }
 
-    /// The present life of the member with that name, id or address; tombstones are no members.
+    /// The present generation of the member with that name, id or address; tombstones are no members.
     func member(called name: String) -> Int? {
         peers.indices.first { index in
             guard !peers[index].isGone, let record = peers[index].record else { return false }
@@ -110,12 +113,12 @@ struct PeerTable: RandomAccessCollection, Sendable {
 
     // MARK: - Membership
 
-    /// The number of a life of a member, known or new.
-    mutating func number(for life: Life) -> PeerNumber {
-        if let number = numbers[life] { return number }
+    /// The number of a generation of a member, known or new.
+    mutating func number(for nodeGeneration: NodeGeneration) -> PeerNumber {
+        if let number = numbers[nodeGeneration] { return number }
         let number = PeerNumber(UInt32(peers.count))
-        numbers[life] = number
-        peers.append(Peer(life: life))
+        numbers[nodeGeneration] = number
+        peers.append(Peer(nodeGeneration: nodeGeneration))
         return number
     }
 
@@ -134,11 +137,11 @@ struct PeerTable: RandomAccessCollection, Sendable {
 
     /// This node's next generation keeps its number.
     mutating func beginOwnGeneration(_ generation: UInt64) {
-        let old = own.life
-        let life = Life(node: old.node, generation: generation)
+        let old = own.nodeGeneration
+        let nodeGeneration = NodeGeneration(node: old.node, generation: generation)
         numbers[old] = nil
-        numbers[life] = PeerNumber(UInt32(Self.ownIndex))
-        peers[Self.ownIndex].life = life
+        numbers[nodeGeneration] = PeerNumber(UInt32(Self.ownIndex))
+        peers[Self.ownIndex].nodeGeneration = nodeGeneration
     }
 
     mutating func noteChange(now: Instant) { changedAt = now }

@@ -65,7 +65,7 @@ struct TopologyPublisher: Sendable {
             shown.append(
                 Topology.Peer(
                     number: PeerNumber(UInt32(index)),
-                    life: peers[index].life,
+                    nodeGeneration: peers[index].nodeGeneration,
                     name: record.name,
                     cluster: record.cluster,
                     zone: record.zone,

@@ -9,7 +9,7 @@ import PeerProtocol
 package final class Topology: Sendable {
     package struct Peer: Hashable, Sendable {
         package var number: PeerNumber
-        package var life: Life
+        package var nodeGeneration: NodeGeneration
         package var name: String
         package var cluster: Endpoint
         /// Empty if it has none.
@@ -19,14 +19,14 @@ package final class Topology: Sendable {
 
         package init(
             number: PeerNumber,
-            life: Life,
+            nodeGeneration: NodeGeneration,
             name: String,
             cluster: Endpoint,
             zone: String = "",
             readsReplicas: Bool = false
         ) {
             self.number = number
-            self.life = life
+            self.nodeGeneration = nodeGeneration
             self.name = name
             self.cluster = cluster
             self.zone = zone
@@ -126,8 +126,8 @@ package final class Topology: Sendable {
         peers.first { $0.number == number }
     }
 
-    /// This node's life, once it is among the peers.
-    package var ownLife: Life? { peer(own)?.life }
+    /// This node's generation, once it is among the peers.
+    package var ownNodeGeneration: NodeGeneration? { peer(own)?.nodeGeneration }
 
     /// Whether a member is known to be in another zone than this node.
     package func isInOtherZone(_ number: PeerNumber) -> Bool {
@@ -135,8 +135,8 @@ package final class Topology: Sendable {
         return zone != ownZone
     }
 
-    package func number(of life: Life) -> PeerNumber? {
-        peers.first { $0.life == life }?.number
+    package func number(of nodeGeneration: NodeGeneration) -> PeerNumber? {
+        peers.first { $0.nodeGeneration == nodeGeneration }?.number
     }
 
     /// The owners that the slice should have, primary first.

@@ -25,7 +25,7 @@ package struct Context: Sendable {
 
     var monotonicMilliseconds: UInt64 { latestInstant.nanoseconds / 1_000_000 }
 
-    /// This process's *steady time*, which never stands still or goes back, but may jump forwards.
+    /// This process's *steady time*, which never pauses or goes back, but may jump forwards.
     var steadyMilliseconds: UInt64 { monotonicMilliseconds &+ pausedMilliseconds }
 }
 

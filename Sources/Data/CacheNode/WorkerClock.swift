@@ -2,7 +2,7 @@ package import ClusterCore
 
 /// A worker's view of the cluster time and the lease.
 ///
-/// After a pause during which the monotonic clock stood still, a worker may run before the control thread has voided the
+/// After a pause during which the monotonic clock stopped, a worker may run before the control thread has voided the
 /// lease. So it compares the two clocks itself, after it has read requests and before it executes them.
 package struct WorkerClock: Sendable {
     private var setting: ClockSetting

@@ -362,7 +362,7 @@ enum Metrics {
         page.counter(
             "henge_lives_ended_total",
             "Times this node was fenced by the cluster while its process was still running.",
-            snapshot.outcomes.livesEnded
+            snapshot.outcomes.generationsEnded
         )
         page.counter(
             "henge_separations_total",

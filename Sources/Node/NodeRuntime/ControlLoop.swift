@@ -34,7 +34,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
     /// Who waits for an examination.
     private var examinations: [@Sendable (Examination?) -> Void] = []
     private var loginsLoggedAt: Instant?
-    /// Workers that may still be sending what the node answered in the life that is over.
+    /// Workers that may still be sending what the node answered in the generation that is over.
     private var unconfirmed = 0
     private var end = NodeEnd.stopped
     private var pause: ClientPause
@@ -195,7 +195,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
         case .confirmed:
             unconfirmed -= 1
             if unconfirmed == 0 {
-                storage.beginLife { [shared] generation in shared.control.post(.begin(generation: generation)) }
+                storage.beginGeneration { [shared] generation in shared.control.post(.begin(generation: generation)) }
             }
         case .begin(let generation): begin(generation)
         case .releaseBrake(let reply):
@@ -314,8 +314,9 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
             storage.replaceLog(by: stored) { [shared] isStored in
                 shared.control.post(isStored ? .logReplaced : .logFailed)
             }
-        case .beginLife:
-            // What was answered in the life that is over leaves first: others serve as soon as they hear of the next one.
+        case .beginGeneration:
+            // What was answered in the generation that is over leaves first: others serve as soon as they hear of the
+            // next one.
             unconfirmed = shared.workers.count
             for worker in shared.workers { worker.post(.confirm) }
         case .useKeys(let ring):

@@ -63,7 +63,7 @@ package final class Gateway: Restartable {
         addresses.secured = own.securedClient.map { [$0] } ?? []
         addresses.changedAt = SystemClock.read().unixSeconds
         let follower = TopologyFollower(
-            life: Life(node: own.id, generation: own.generation),
+            nodeGeneration: NodeGeneration(node: own.id, generation: own.generation),
             name: own.name,
             zone: own.zone,
             clients: addresses,

@@ -159,7 +159,10 @@ package final class Node: Restartable {
                 let pages = arena.map { HugePages(arena: $0, shards: shards, isBlank: store == nil) }
                 let plane = ReplicationPlane(
                     shards: shards,
-                    life: Life(node: configuration.own.id, generation: configuration.own.generation),
+                    nodeGeneration: NodeGeneration(
+                        node: configuration.own.id,
+                        generation: configuration.own.generation
+                    ),
                     topology: firstTopology.wait(),
                     configuration: configuration.control.replication
                 )

@@ -17,7 +17,7 @@ package protocol NodeStorage: AnyObject, Sendable {
     /// Puts this in the place of the cluster log on disk, and says whether it is there.
     func replaceLog(by stored: StoredLog, done: @escaping @Sendable (Bool) -> Void)
     /// Draws the node's next generation, and calls back when it is on disk.
-    func beginLife(done: @escaping @Sendable (UInt64) -> Void)
+    func beginGeneration(done: @escaping @Sendable (UInt64) -> Void)
     /// The node serves, so its earlier restarts with a new id no longer count against their limit.
     func resetRestartCount()
 }

@@ -87,8 +87,8 @@ final class ReplicationLoop: LinkOwner {
             refreshContext()
             plane.carryOut(command, &turn)
             deliver()
-            if case .begin(let life) = command {
-                hello.generation = life.generation
+            if case .begin(let nodeGeneration) = command {
+                hello.generation = nodeGeneration.generation
                 links.callAgain()
             }
         case .link(let descriptor, let peer, let caller, let bytes, let seal):

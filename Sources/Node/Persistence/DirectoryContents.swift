@@ -15,7 +15,7 @@ package struct DirectoryContents {
     /// The node that would start, with its next generation.
     package let identity: NodeIdentity
     /// The node and its generation before this start; nil if it starts with a new id.
-    package let lastLife: Life?
+    package let lastGeneration: NodeGeneration?
     /// The stored cluster keys; nil if there are none.
     package let keyRing: KeyRing?
     /// `node.json` as it is; nil if there is none.
@@ -62,8 +62,8 @@ package struct DirectoryContents {
         if next.hasLog == nil { Self.migrate(&next, log: log) }
         isLogLost = next.hasLog == true && log.journal == nil
         if isLogLost { next.renew() }
-        lastLife = stored?.id == next.id ? stored?.life : nil
-        isGenerationStored = manifest?.isGenerationUnused == true && manifest?.life == next.life
+        lastGeneration = stored?.id == next.id ? stored?.nodeGeneration : nil
+        isGenerationStored = manifest?.isGenerationUnused == true && manifest?.nodeGeneration == next.nodeGeneration
         if !isGenerationStored { next.raiseGeneration() }
         identity = next
         isLogSynced = manifest != nil

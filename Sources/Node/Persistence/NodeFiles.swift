@@ -33,7 +33,7 @@ package final class NodeFiles: NodeStorage {
     private var identity: NodeIdentity { data.identity.value }
 
     /// The node, with the newest generation that it has drawn.
-    package var life: Life { identity.life }
+    package var nodeGeneration: NodeGeneration { identity.nodeGeneration }
 
     /// The descriptor that holds the directory's lock.
     package var lock: Int32 { data.lock }
@@ -119,7 +119,7 @@ package final class NodeFiles: NodeStorage {
         logger.error("cannot save the cluster log", metadata: ["error": "\(error)"])
     }
 
-    package func beginLife(done: @escaping @Sendable (UInt64) -> Void) {
+    package func beginGeneration(done: @escaping @Sendable (UInt64) -> Void) {
         var drawn: UInt64 = 0
         data.identity.change {
             $0.raiseGeneration()

@@ -32,7 +32,7 @@ package struct NodeIdentity: Equatable, Sendable {
         id = NodeID(using: &random)
     }
 
-    var life: Life { Life(node: id, generation: generation) }
+    var nodeGeneration: NodeGeneration { NodeGeneration(node: id, generation: generation) }
 
     /// The endpoints that gossip contacts beside the seeds.
     package var rememberedEndpoints: [Endpoint] {

@@ -28,7 +28,7 @@ package struct RestartManifest: Sendable {
     }
 
     /// The node, with the generation that its data directory holds.
-    package private(set) var life: Life
+    package private(set) var nodeGeneration: NodeGeneration
     /// Whether no process has used that generation yet.
     package var isGenerationUnused = false
     /// By the monotonic clock.
@@ -47,8 +47,8 @@ package struct RestartManifest: Sendable {
     /// A command line, and its `Preflight.Reply.flags`.
     package var flags: (arguments: [String], parsed: String)?
 
-    package init(life: Life, madeAt: Instant) {
-        self.life = life
+    package init(nodeGeneration: NodeGeneration, madeAt: Instant) {
+        self.nodeGeneration = nodeGeneration
         self.madeAt = madeAt
     }
 
@@ -70,7 +70,7 @@ package struct RestartManifest: Sendable {
         buffer.appendInteger(0 as UInt64)
         let start = buffer.count
         field(.node) {
-            $0.append(life)
+            $0.append(nodeGeneration)
             $0.append(isGenerationUnused ? 1 : 0 as UInt8)
             $0.appendInteger(madeAt.nanoseconds)
         }
@@ -110,7 +110,7 @@ package struct RestartManifest: Sendable {
             try reader.integer() == Tag.node.rawValue
         else { throw MalformedBytes() }
         var field = ByteReader(try reader.block())
-        life = try field.life()
+        nodeGeneration = try field.nodeGeneration()
         isGenerationUnused = try field.integer(UInt8.self) != 0
         madeAt = Instant(nanoseconds: try field.integer())
         func descriptor() throws(MalformedBytes) -> Int32 {

@@ -19,7 +19,7 @@ struct SavedStore {
     private static let headerBytesMax = 1 << 30
     /// Hashed and copied while it is in the processor's cache. A multiple of the size of a huge page.
     private static let blockBytes = 2 << 20
-    /// A `Life` and a checksum.
+    /// A `NodeGeneration` and a checksum.
     private static let trailerBytes = 32
     private static let damaged = Refusal(description: "the file is truncated or damaged")
 
@@ -33,12 +33,12 @@ struct SavedStore {
     /// Writes the file whole, or leaves none.
     ///
     /// - Parameters:
-    ///   - life: the node, with the generation that its data directory holds.
+    ///   - nodeGeneration: the node, with the generation that its data directory holds.
     ///   - progress: called after each block.
     func save(
         _ checkpoint: StoreCheckpoint,
         _ arena: SharedArena,
-        as life: Life,
+        as nodeGeneration: NodeGeneration,
         progress: () -> Void
     ) throws(SystemError) {
         let operation = SystemError.Operation.other("write \(path)")
@@ -55,7 +55,7 @@ struct SavedStore {
         var buffer = ByteBuffer()
         buffer.append(Self.magic)
         buffer.appendBlock {
-            $0.append(life)
+            $0.append(nodeGeneration)
             $0.appendInteger(SystemClock.wallMilliseconds())
             $0.appendInteger(checkpoint.format)
             $0.appendInteger(checkpoint.parts.count)
@@ -102,14 +102,14 @@ struct SavedStore {
 
     /// Leaves the file that was taken to the next start.
     ///
-    /// - Parameter life: the node, with the generation that its data directory holds.
-    func putBack(_ header: Header, as life: Life) throws(SystemError) {
+    /// - Parameter nodeGeneration: the node, with the generation that its data directory holds.
+    func putBack(_ header: Header, as nodeGeneration: NodeGeneration) throws(SystemError) {
         let operation = SystemError.Operation.other("write \(path)")
         let file = open(partialPath, O_WRONLY | O_APPEND | O_CLOEXEC)
         guard file >= 0 else { throw .last(operation) }
         defer { close(file) }
         var buffer = ByteBuffer()
-        buffer.append(life)
+        buffer.append(nodeGeneration)
         let checksum = KeyHash.hash(buffer.bytes, seed: header.checksum)
         buffer.appendInteger(checksum)
         guard WholeFile.write(buffer.bytes, to: file), fsync(file) == 0, rename(partialPath, path) == 0 else {
@@ -120,7 +120,7 @@ struct SavedStore {
 
     /// The start of a file.
     struct Header {
-        var life: Life
+        var nodeGeneration: NodeGeneration
         var savedAtUnixMilliseconds: UInt64
         var format: UInt64
         var shardCount: Int
@@ -142,7 +142,7 @@ struct SavedStore {
         let checksum = try readNumber(from: file)
         let header = try? ByteReader.read(bytes) { reader throws(MalformedBytes) in
             Header(
-                life: try reader.life(),
+                nodeGeneration: try reader.nodeGeneration(),
                 savedAtUnixMilliseconds: try reader.integer(),
                 format: try reader.integer(),
                 shardCount: try reader.integer(),
@@ -154,12 +154,12 @@ struct SavedStore {
         var trailer = [UInt8](repeating: 0, count: trailerBytes)
         guard pread(file, &trailer, trailerBytes, status.st_size - trailerBytes) == trailerBytes else { throw damaged }
         let expected = trailer.dropLast(8).withUnsafeBytes { KeyHash.hash($0, seed: checksum) }
-        let life = try? ByteReader.read(trailer) { reader throws(MalformedBytes) in
-            let life = try reader.life()
+        let nodeGeneration = try? ByteReader.read(trailer) { reader throws(MalformedBytes) in
+            let nodeGeneration = try reader.nodeGeneration()
             guard try reader.integer() as UInt64 == expected else { throw MalformedBytes() }
-            return life
+            return nodeGeneration
         }
-        header.life = life ?? header.life
+        header.nodeGeneration = nodeGeneration ?? header.nodeGeneration
         return header
     }
 

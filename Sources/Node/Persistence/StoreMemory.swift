@@ -65,7 +65,7 @@ package final class StoreMemory: Sendable {
     /// - Parameter last: the node and its generation, as the data directory had them before this start.
     package static func open(
         _ settings: NodeSettings,
-        after last: Life?,
+        after last: NodeGeneration?,
         _ manifest: RestartManifest?,
         logger: Logger,
         progress: () -> Void
@@ -115,12 +115,12 @@ package final class StoreMemory: Sendable {
     private static func inherit(
         _ manifest: RestartManifest,
         _ settings: NodeSettings,
-        after last: Life?,
+        after last: NodeGeneration?,
         _ logger: Logger
     ) throws(Refusal) -> Opened {
         guard let store = manifest.store else { preconditionFailure("the manifest has no store") }
         let validUntil = try check(
-            (manifest.life, store.format, store.shardCount),
+            (manifest.nodeGeneration, store.format, store.shardCount),
             ageMilliseconds: SystemClock.monotonic().milliseconds(since: manifest.madeAt),
             settings,
             after: last
@@ -139,7 +139,7 @@ package final class StoreMemory: Sendable {
     private static func load(
         _ file: Int32,
         _ settings: NodeSettings,
-        after last: Life?,
+        after last: NodeGeneration?,
         _ logger: Logger,
         progress: () -> Void
     ) throws(Refusal) -> Opened {
@@ -149,7 +149,7 @@ package final class StoreMemory: Sendable {
             throw Refusal(description: "the clock is behind the time at which they were saved")
         }
         let validUntil = try check(
-            (header.life, header.format, header.shardCount),
+            (header.nodeGeneration, header.format, header.shardCount),
             ageMilliseconds: now - header.savedAtUnixMilliseconds,
             settings,
             after: last
@@ -172,13 +172,13 @@ package final class StoreMemory: Sendable {
     ///
     /// - Returns: until when the items may be used.
     private static func check(
-        _ store: (life: Life, format: UInt64, shardCount: Int),
+        _ store: (nodeGeneration: NodeGeneration, format: UInt64, shardCount: Int),
         ageMilliseconds: UInt64,
         _ settings: NodeSettings,
-        after last: Life?
+        after last: NodeGeneration?
     ) throws(Refusal) -> Instant {
-        guard store.life.node == last?.node else { throw Refusal(description: "they belong to another node") }
-        guard store.life == last else { throw Refusal(description: "they are not from the node's last stop") }
+        guard store.nodeGeneration.node == last?.node else { throw Refusal(description: "they belong to another node") }
+        guard store.nodeGeneration == last else { throw Refusal(description: "they are not from the node's last stop") }
         let lifetime = UInt64(settings.savedLifetimeSeconds) * 1000
         guard ageMilliseconds < lifetime else { throw Refusal(description: "they are older than store.saved-lifetime") }
         guard canUse(format: store.format, shardCount: store.shardCount, settings) else {
@@ -195,11 +195,11 @@ package final class StoreMemory: Sendable {
     // MARK: - The end
 
     /// Leaves the file of the saved store to the next start if the node has not used its items, and otherwise removes it.
-    package func releaseLoadedFile(isUnused: Bool, as life: Life) {
+    package func releaseLoadedFile(isUnused: Bool, as nodeGeneration: NodeGeneration) {
         guard let header = loaded.withLock({ $0.take() }) else { return }
         guard isUnused else { return file.discard() }
         do throws(SystemError) {
-            try file.putBack(header, as: life)
+            try file.putBack(header, as: nodeGeneration)
             logger.notice("kept the saved store, because the node has not joined its cluster")
         } catch {
             logger.error("cannot keep the saved store; the node will start empty", metadata: ["reason": "\(error)"])
@@ -232,13 +232,13 @@ package final class StoreMemory: Sendable {
     package var forManifest: RestartManifest.Store? { passed.withLock { $0 } }
 
     /// Writes the saved store, if there is a checkpoint. A failure is only logged.
-    package func save(as life: Life, progress: () -> Void) {
+    package func save(as nodeGeneration: NodeGeneration, progress: () -> Void) {
         guard let arena, let checkpoint = checkpoint.withLock({ $0 }) else { return }
         // It may still be removing the file that was loaded.
         fileQueue.sync {}
         let began = SystemClock.monotonic()
         do throws(SystemError) {
-            try file.save(checkpoint, arena, as: life, progress: progress)
+            try file.save(checkpoint, arena, as: nodeGeneration, progress: progress)
             logger.notice(
                 "saved the store",
                 metadata: [

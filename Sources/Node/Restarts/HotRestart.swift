@@ -127,15 +127,15 @@ package final class HotRestart: Sendable {
     ) -> CommandError {
         guard let plan = plan.withLock({ $0 }) else { preconditionFailure("a restart without a plan") }
         // A gateway draws a new id at each start.
-        let life = files?.life ?? Life(node: NodeID(high: 0, low: 0), generation: 1)
-        var manifest = RestartManifest(life: life, madeAt: SystemClock.monotonic())
+        let nodeGeneration = files?.nodeGeneration ?? NodeGeneration(node: NodeID(high: 0, low: 0), generation: 1)
+        var manifest = RestartManifest(nodeGeneration: nodeGeneration, madeAt: SystemClock.monotonic())
         addRoutes(&manifest)
         manifest.tasks = tasks(nil)
         manifest.store = memory?.forManifest
         manifest.flags = plan.reply.flags.map { (image.program.arguments, $0) }
         manifest.keep(process.keptConnections())
         files?.finishSaving()
-        manifest.isGenerationUnused = plan.generation == manifest.life.generation
+        manifest.isGenerationUnused = plan.generation == manifest.nodeGeneration.generation
         manifest.sockets = listeners.inUse
         manifest.lock = files?.lock
         let successor = Successor(image: image, notifier: notifier, logger: logger)

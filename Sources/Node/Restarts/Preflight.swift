@@ -188,7 +188,7 @@ package struct Preflight: Sendable {
         try probe(plan, beside: request.sockets)
         return Reply(
             // A node that would take a new id discards its items.
-            keepsStore: directory?.lastLife != nil
+            keepsStore: directory?.lastGeneration != nil
                 && StoreMemory.canUse(format: request.storeFormat, shardCount: request.shardCount, plan.settings),
             flags: (try? JSONEncoder().encode(resolved.flags)).map { String(decoding: $0, as: UTF8.self) },
             adminAddresses: plan.adminAddresses

@@ -103,7 +103,7 @@ enum Server {
             if queuesClients { try listeners.queueClients(at: configuration.clientPlaces) }
             return try listeners.clusterSockets(configuration)
         }
-        let opened = StoreMemory.open(settings, after: directory.lastLife, manifest, logger: logger) {
+        let opened = StoreMemory.open(settings, after: directory.lastGeneration, manifest, logger: logger) {
             service.extendTimeout("loading the saved store")
         }
         let memory = StoreMemory(opened, settings, logger: logger)
@@ -130,7 +130,7 @@ enum Server {
         )
         Node.prepareProcess(for: configuration.live, observer.log)
         var isStoreUnused = true
-        defer { memory.releaseLoadedFile(isUnused: isStoreUnused, as: files.life) }
+        defer { memory.releaseLoadedFile(isUnused: isStoreUnused, as: files.nodeGeneration) }
         let node = try starting { () throws(SystemError) in
             try Node(
                 configuration,
@@ -194,7 +194,9 @@ enum Server {
         for admin in admins { await admin.stop() }
         switch end {
         case .stopped, .restarting:
-            if running.savesOnStop { memory.save(as: files.life) { service.extendTimeout("saving the store") } }
+            if running.savesOnStop {
+                memory.save(as: files.nodeGeneration) { service.extendTimeout("saving the store") }
+            }
             logger.notice("stopped")
         case .failed(let failure):
             logger.critical("ended", metadata: ["reason": "\(failure)"])

@@ -114,7 +114,7 @@ public struct CarriedOut: Hashable, Sendable {
 package struct Requester: Hashable, Sendable {
     /// Where the cluster log's table has the node that asked.
     package var slot: NodeSlot
-    /// Tells its life from others that have had that place.
+    /// Tells its generation from others that have had that place.
     package var tag: UInt32
     /// The worker there, counted from 1.
     package var worker: UInt8
@@ -128,9 +128,13 @@ package struct Requester: Hashable, Sendable {
         self.id = id
     }
 
-    /// The tag of a life.
-    package static func tag(of life: Life) -> UInt32 {
-        UInt32(truncatingIfNeeded: KeyHash.mix(life.node.low ^ KeyHash.mix(life.node.high ^ life.generation)))
+    /// The tag of a generation.
+    package static func tag(of nodeGeneration: NodeGeneration) -> UInt32 {
+        UInt32(
+            truncatingIfNeeded: KeyHash.mix(
+                nodeGeneration.node.low ^ KeyHash.mix(nodeGeneration.node.high ^ nodeGeneration.generation)
+            )
+        )
     }
 
     func append(to buffer: inout ByteBuffer) {

@@ -140,9 +140,9 @@ package struct Hello: Hashable, Sendable {
         /// From 1, rises with each hello of the sender's thread: of two connections the one with the greater is the later one.
         package var serial: UInt64
         /// Whom the sender takes the other side for.
-        package var addressee: Life
+        package var addressee: NodeGeneration
 
-        package init(serial: UInt64, addressee: Life) {
+        package init(serial: UInt64, addressee: NodeGeneration) {
             self.serial = serial
             self.addressee = addressee
         }
@@ -174,7 +174,7 @@ package struct Hello: Hashable, Sendable {
     package func gatewayWorker(of count: Int) -> Int { Int((node.low &+ UInt64(worker)) % UInt64(count)) }
 
     /// Who says it.
-    package var life: Life { Life(node: node, generation: generation) }
+    package var nodeGeneration: NodeGeneration { NodeGeneration(node: node, generation: generation) }
 
     package init(clusterName: String, node: NodeID, generation: UInt64, lane: Lane, worker: UInt8) {
         self.clusterName = clusterName
@@ -218,7 +218,7 @@ package struct Hello: Hashable, Sendable {
         self.lane = lane
         worker = try fields.integer()
         let serial: UInt64 = fields.remaining > 0 ? try fields.integer() : 0
-        if serial > 0 { sharing = Sharing(serial: serial, addressee: try fields.life()) }
+        if serial > 0 { sharing = Sharing(serial: serial, addressee: try fields.nodeGeneration()) }
         if fields.remaining > 0, try fields.integer(UInt8.self) != 0 {
             addressee = try fields.nodeID()
             origin = Endpoint(try fields.shortText())

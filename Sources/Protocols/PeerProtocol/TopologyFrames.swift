@@ -30,15 +30,21 @@ package struct TopologyRequest: Hashable, Sendable {
 package struct TopologyUpdate: Hashable, Sendable {
     package struct Node: Hashable, Sendable {
         package var number: PeerNumber
-        package var life: Life
+        package var nodeGeneration: NodeGeneration
         package var name: String
         package var cluster: Endpoint
         package var zone: String
         package var readsReplicas: Bool
 
-        package init(number: PeerNumber, life: Life, name: String, cluster: Endpoint, zone: String, readsReplicas: Bool)
-        {
-            (self.number, self.life, self.name) = (number, life, name)
+        package init(
+            number: PeerNumber,
+            nodeGeneration: NodeGeneration,
+            name: String,
+            cluster: Endpoint,
+            zone: String,
+            readsReplicas: Bool
+        ) {
+            (self.number, self.nodeGeneration, self.name) = (number, nodeGeneration, name)
             (self.cluster, self.zone, self.readsReplicas) = (cluster, zone, readsReplicas)
         }
     }
@@ -81,7 +87,7 @@ package struct TopologyUpdate: Hashable, Sendable {
         Frame.endFields(start, in: &buffer)
         for node in nodes {
             buffer.appendVarint(node.number.value)
-            buffer.append(node.life)
+            buffer.append(node.nodeGeneration)
             for text in [node.name, node.cluster.description, node.zone] { buffer.appendShortText(text) }
             buffer.append(node.readsReplicas ? 1 : 0)
         }
@@ -105,11 +111,20 @@ package struct TopologyUpdate: Hashable, Sendable {
         ownerCount = Int(try fields.integer(UInt8.self))
         guard (1...Self.ownerCountMax).contains(ownerCount) else { throw MalformedBytes() }
         for _ in 0..<(try fields.integer(UInt16.self)) {
-            let (number, life, name) = (PeerNumber(try reader.varint()), try reader.life(), try reader.shortText())
+            let (number, nodeGeneration, name) = (
+                PeerNumber(try reader.varint()), try reader.nodeGeneration(), try reader.shortText()
+            )
             guard let cluster = Endpoint(try reader.shortText()) else { throw MalformedBytes() }
             let (zone, reads) = (try reader.shortText(), try reader.integer(UInt8.self) != 0)
             nodes.append(
-                Node(number: number, life: life, name: name, cluster: cluster, zone: zone, readsReplicas: reads)
+                Node(
+                    number: number,
+                    nodeGeneration: nodeGeneration,
+                    name: name,
+                    cluster: cluster,
+                    zone: zone,
+                    readsReplicas: reads
+                )
             )
         }
         while reader.remaining > 0 {

@@ -50,7 +50,7 @@ final class LogNode {
     /// Counts starts: what was meant for an earlier one is void.
     var run = 0
     var generation: UInt64 = 0
-    /// Until when the process stands still.
+    /// Until when the process pauses.
     var pausedUntil = Instant(nanoseconds: 0)
     /// Since when it does not run, or cannot be reached by most others; nil while all is well.
     var awaySince: Instant?
@@ -63,5 +63,5 @@ final class LogNode {
         proposals = ProposalBook(configuration)
     }
 
-    var life: Life { Life(node: id, generation: generation) }
+    var nodeGeneration: NodeGeneration { NodeGeneration(node: id, generation: generation) }
 }

@@ -20,7 +20,7 @@ extension LogWorld {
     private func hasLease(_ node: LogNode) -> Bool { (node.log?.leaseUntil).map { $0 > now } ?? false }
 
     private func say(_ word: SliceWord, _ slice: Int, from node: LogNode, toSlot slot: NodeSlot) {
-        guard let receiver = node.log?.table.life(in: slot).node else { return }
+        guard let receiver = node.log?.table.nodeGeneration(in: slot).node else { return }
         say(word, slice, from: node, to: receiver)
     }
 
@@ -77,7 +77,7 @@ extension LogWorld {
     func propose(at node: LogNode) {
         for slice in 0..<sliceCount { node.proposals.note(node.slices[slice].keeper.proposal, of: slice, now: now) }
         guard let table = node.log?.table else { return }
-        let entries = node.proposals.due(node.life, table, now: now)
+        let entries = node.proposals.due(node.nodeGeneration, table, now: now)
         if entries.isEmpty { return }
         act(node) { log, now, effects in log.propose(entries, now: now, effects: &effects) }
     }
@@ -128,7 +128,7 @@ extension LogWorld {
 
     // MARK: Words
 
-    func receive(_ word: SliceWord, _ slice: Int, from sender: Life, at node: LogNode) {
+    func receive(_ word: SliceWord, _ slice: Int, from sender: NodeGeneration, at node: LogNode) {
         guard let view = node.log?.view(of: slice) else { return }
         func answer(_ word: SliceWord) { say(word, slice, from: node, to: sender.node) }
         switch word {
@@ -171,7 +171,7 @@ extension LogWorld {
     }
 
     /// A word of another branch: nothing is taken from it, and its stream must begin anew.
-    func refuse(_ word: SliceWord, _ slice: Int, from sender: Life, at node: LogNode) {
+    func refuse(_ word: SliceWord, _ slice: Int, from sender: NodeGeneration, at node: LogNode) {
         switch word {
         case .offer(let stream, _, _), .content(let stream, _, _), .write(let stream, _):
             say(.refusal(stream: stream), slice, from: node, to: sender.node)

@@ -5,14 +5,14 @@ import SimulationSupport
 package import SliceTable
 
 /// Some nodes with the cluster log in virtual time, and clients that write to slices of one item. Messages are lost and
-/// late, nodes crash, pause and are cut off, lives end though they are well. A seed is one course of events.
+/// late, nodes crash, pause and are cut off, generations end though they are well. A seed is one course of events.
 ///
 /// What must hold: no two nodes serve a slice, no client sees an older write than one that any client has seen, and after
 /// the faults everybody serves what the ring assigns.
 package final class LogWorld {
     private enum Event {
-        case message(ClusterLogMessage, from: Life, to: Int, run: Int)
-        case word(SliceWord, slice: Int, branch: UInt64, from: Life, to: Int, run: Int)
+        case message(ClusterLogMessage, from: NodeGeneration, to: Int, run: Int)
+        case word(SliceWord, slice: Int, branch: UInt64, from: NodeGeneration, to: Int, run: Int)
         case diskDone(Int, number: Int)
         case start(Int)
         case turn
@@ -144,7 +144,7 @@ package final class LogWorld {
             guard next <= end else { break }
             now = max(now, next)
             if let due {
-                // A new log, or a new life, has things to do at once.
+                // A new log, or a new generation, has things to do at once.
                 let before = (due.beginnings, due.generation)
                 act(due) { log, now, effects in log.advance(to: now, effects: &effects) }
                 if let deadline = due.log?.nextDeadline, deadline <= now, before == (due.beginnings, due.generation) {
@@ -175,7 +175,7 @@ package final class LogWorld {
         tell(
             "n\(node.index), life \(node.generation), branches \(node.log?.table.branches.all.map(\.sharedIndex) ?? [])"
                 + " up to \(node.log?.appliedIndex ?? 0); voters \(node.log?.appliedVoters.all.map(\.low) ?? [])"
-                + ", leader \(node.log?.raft.leader?.low ?? 0), lasting \(node.log?.table.lastingLives.count ?? 0)"
+                + ", leader \(node.log?.raft.leader?.low ?? 0), lasting \(node.log?.table.activeGenerations.count ?? 0)"
                 + ", term \(node.log?.raft.term ?? 0), last \(node.log?.raft.last.index ?? 0), arrival \(node.log?.arrival?.contact.low ?? 0)"
         )
     }
@@ -259,7 +259,7 @@ package final class LogWorld {
                     return
                 }
                 send(from: node, to: receiver) { to, run in
-                    .message(message, from: node.life, to: to, run: run)
+                    .message(message, from: node.nodeGeneration, to: to, run: run)
                 }
             case .store(let write):
                 precondition(node.write == nil, "two writes at once")
@@ -276,9 +276,9 @@ package final class LogWorld {
                 tell("n\(node.index) learns that its life \(node.generation) has ended")
                 for slice in 0..<sliceCount { applyRow(slice, at: node) }
                 node.generation += 1
-                node.log?.beginNextLife(generation: node.generation, now: now)
+                node.log?.beginNextGeneration(generation: node.generation, now: now)
             case .separate: separate(node)
-            case .leave(let departure): leave(node, departure)
+            case .leave(let logSwitch): leave(node, logSwitch)
             case .confirmed: preconditionFailure("nobody has asked for a confirmation")
             case .weigh(let other, let index):
                 let written = node.slices.count { $0.writtenAt > index }
@@ -288,10 +288,10 @@ package final class LogWorld {
         }
     }
 
-    private func leave(_ node: LogNode, _ departure: Departure) {
-        if departure.cause == .fork { fail("n\(node.index) sees a forked log, although no disk was restored") }
-        var arrival = Arrival(contact: departure.contact, branch: departure.branch, emptied: nil)
-        switch departure.writes {
+    private func leave(_ node: LogNode, _ logSwitch: LogSwitch) {
+        if logSwitch.cause == .fork { fail("n\(node.index) sees a forked log, although no disk was restored") }
+        var arrival = Arrival(contact: logSwitch.contact, branch: logSwitch.branch, emptied: nil)
+        switch logSwitch.writes {
         case nil: break
         case .nothing: arrival.emptied = []
         case .all: arrival.emptied = [0..<sliceCount]
@@ -326,7 +326,7 @@ package final class LogWorld {
     func say(_ word: SliceWord, _ slice: Int, from node: LogNode, to receiver: NodeID) {
         let branch = node.log?.table.branches.mark ?? 0
         send(from: node, to: receiver, isReliable: true) { to, run in
-            .word(word, slice: slice, branch: branch, from: node.life, to: to, run: run)
+            .word(word, slice: slice, branch: branch, from: node.nodeGeneration, to: to, run: run)
         }
     }
 
@@ -363,7 +363,7 @@ package final class LogWorld {
         let seed = random.next()
         do throws(MalformedBytes) {
             node.log = try ClusterLog(
-                life: node.life,
+                nodeGeneration: node.nodeGeneration,
                 stored: stored,
                 arrival: arrival,
                 configuration: configuration,
@@ -389,8 +389,8 @@ package final class LogWorld {
         begin(node, stored, nil)
     }
 
-    private func isThere(_ life: Life, for node: LogNode) -> Bool {
-        nodes.contains { $0.life == life && ($0 === node || isConnected($0, node)) }
+    private func isThere(_ nodeGeneration: NodeGeneration, for node: LogNode) -> Bool {
+        nodes.contains { $0.nodeGeneration == nodeGeneration && ($0 === node || isConnected($0, node)) }
     }
 
     package func crash(_ index: Int, milliseconds: UInt64?) {
@@ -446,8 +446,8 @@ package final class LogWorld {
         case 7: split(0)
         case 8: act(nodes[index]) { log, now, effects in log.handOffLead(now: now, effects: &effects) }
         default:
-            // A life that is well, and is ended all the same.
-            let other = nodes[Int.random(in: nodes.indices, using: &random)].life
+            // A generation that is well, and is ended all the same.
+            let other = nodes[Int.random(in: nodes.indices, using: &random)].nodeGeneration
             act(nodes[index]) { log, now, effects in
                 log.propose([.end(other, isOver: false, reassignments: [])], now: now, effects: &effects)
             }
@@ -471,7 +471,7 @@ package final class LogWorld {
         }
         let members = nodes.map { other in
             LogMember(
-                life: other.life,
+                nodeGeneration: other.nodeGeneration,
                 isDown: isAway(other, milliseconds: 2500),
                 isGone: isAway(other, milliseconds: 5000)
             )
@@ -482,7 +482,7 @@ package final class LogWorld {
         for slice in 0..<sliceCount {
             for offset in 0..<width { places.append(UInt16((slice + offset) % owners.count)) }
         }
-        let desired = DesiredOwners(owners: owners.map(\.life), width: width, places: places)
+        let desired = DesiredOwners(owners: owners.map(\.nodeGeneration), width: width, places: places)
         if node.log?.members != members || node.log?.desired != desired {
             node.log?.update(members: members, desired: desired, now: now)
         }

@@ -67,7 +67,7 @@ extension GossipCampaign {
     private mutating func lookAtLoad(of observer: Int) {
         guard let membership = simulator.nodes[observer].membership else { return }
         let load = membership.load
-        // Each of them has one id, but the twin.
+        // Each of them has one id, but the clone.
         let ids = members.count
         // Its record, and accusations.
         let pieces = simulator.nodes[observer].configuration.suspicionConfirmations + 2
@@ -106,12 +106,12 @@ extension GossipCampaign {
         guard joined > joinedBefore, let observer = members.first(where: { simulator.nodes[$0].isRunning }) else {
             return
         }
-        for index in members where simulator.nodes[index].membership == nil && simulator.nodes[index].life > 0 {
+        for index in members where simulator.nodes[index].membership == nil && simulator.nodes[index].startCount > 0 {
             if simulator.view(of: index, by: observer)?.isLiving == true { outcome.reached.insert(.joinDuringCrash) }
         }
     }
 
-    /// A node that has stopped by itself: right for one of two twins and for one whose generation is lost, wrong for
+    /// A node that has stopped by itself: right for one of two clones and for one whose generation is lost, wrong for
     /// all others.
     private mutating func attend(to index: Int) {
         guard let reason = simulator.nodes[index].stopReason, simulator.nodes[index].membership != nil else { return }
@@ -149,7 +149,7 @@ extension GossipCampaign {
         let isAgreed = outcome.agreedAfter != nil
         if !isAgreed { breach(.noAgreement, "the members do not agree a minute after the last fault") }
         for observer in running {
-            for index in members where simulator.nodes[index].life > 0 && index != observer {
+            for index in members where simulator.nodes[index].startCount > 0 && index != observer {
                 let record = simulator.view(of: index, by: observer)
                 if running.contains(index) {
                     if record?.lifecycle != .up || record?.liveness != .alive {
@@ -160,9 +160,9 @@ extension GossipCampaign {
                 }
                 // Whoever heard it is there still: all others must have heard of it by now.
                 if let farewell = farewells[index], farewell.isHeard, goneForGood.contains(index),
-                    farewell.witnesses.contains(where: { isStill($0.index, inLife: $0.life) }),
+                    farewell.witnesses.contains(where: { isStill($0.index, withStartCount: $0.startCount) }),
                     let record, !record.isTombstone,
-                    // A twin that lived elsewhere in a later generation has not left.
+                    // A clone that lived elsewhere in a later generation has not left.
                     record.generation <= simulator.nodes[index].record.generation
                 {
                     breach(.ghost, "node \(observer) has node \(index) for a member, which left and was heard")
@@ -178,8 +178,8 @@ extension GossipCampaign {
         }
     }
 
-    private func isStill(_ index: Int, inLife life: Int) -> Bool {
-        simulator.nodes[index].isRunning && simulator.nodes[index].life == life
+    private func isStill(_ index: Int, withStartCount startCount: Int) -> Bool {
+        simulator.nodes[index].isRunning && simulator.nodes[index].startCount == startCount
     }
 
     mutating func count(_ statistics: MembershipStatistics) {

@@ -157,7 +157,7 @@ extension GossipCampaign {
         case .stored: generation = isRestored ? 500 : highest[subject]
         case .lost: generation = simulator.nodes[index].record.generation
         case .wallClock:
-            let offset = KeyHash.mix(seed ^ UInt64(index) << 32 ^ UInt64(simulator.nodes[index].life)) % 60_000
+            let offset = KeyHash.mix(seed ^ UInt64(index) << 32 ^ UInt64(simulator.nodes[index].startCount)) % 60_000
             generation = 1_000_000 + simulator.now.nanoseconds / 1_000_000 + offset
         }
         simulator.edit(index) {
@@ -167,7 +167,7 @@ extension GossipCampaign {
         }
         // Those that it has heard of and that have not left since, as a node keeps them on its disk.
         let others = members.filter {
-            $0 != index && !goneForGood.contains($0) && ($0 < count || simulator.nodes[$0].life > 0)
+            $0 != index && !goneForGood.contains($0) && ($0 < count || simulator.nodes[$0].startCount > 0)
         }
         simulator.start(
             index,
@@ -209,7 +209,7 @@ extension GossipCampaign {
                 && simulator.nodes[other].membership?.phase == .joined
         }
         leaving[index] = Farewell(
-            witnesses: witnesses.map { ($0, simulator.nodes[$0].life) },
+            witnesses: witnesses.map { ($0, simulator.nodes[$0].startCount) },
             abandonedBefore: membership.statistics.updatesAbandoned
         )
         log("node \(index) leaves")
@@ -253,7 +253,7 @@ extension GossipCampaign {
             let before = simulator.nodes[capture.receiver].hash
             simulator.deliver(capture.bytes, to: capture.receiver, from: capture.from)
             let node = simulator.nodes[capture.receiver]
-            guard node.life == capture.life, capture.wasMember, !capture.wasHeldBack else { continue }
+            guard node.startCount == capture.startCount, capture.wasMember, !capture.wasHeldBack else { continue }
             if node.hash == before {
                 outcome.reached.insert(.replayed)
             } else {

@@ -5,7 +5,7 @@ import SimulationSupport
 // The faults of a plan on a network of members, from one seed; then all is healed, and the members must agree.
 //
 // The first nodes are those that the seed asked for. Behind them are ten that join when a plan says so, one process for
-// a twin, which has another node's id, and two nodes of another cluster.
+// a clone, which has another node's id, and two nodes of another cluster.
 
 package struct GossipCampaign {
     /// What must hold, by the names under which breaches are told.
@@ -101,7 +101,7 @@ package struct GossipCampaign {
 
     /// Who heard that a node leaves: slots, and which of their starts.
     struct Farewell {
-        var witnesses: [(index: Int, life: Int)]
+        var witnesses: [(index: Int, startCount: Int)]
         var abandonedBefore: UInt64
         var isHeard = false
     }
@@ -263,7 +263,7 @@ package struct GossipCampaign {
             let node = simulator.nodes[index]
             guard let membership = node.membership else {
                 // A joiner that a mass restart has ended comes back as well.
-                if index < count || node.life > 0 { start(index) }
+                if index < count || node.startCount > 0 { start(index) }
                 continue
             }
             // The operator corrects a wrong list, and sees to it that there is one node of an id.

@@ -27,7 +27,7 @@ package struct GossipFigures {
         case idle
         /// Datagrams a second that a member sends while nothing happens.
         case packets
-        /// One member stands still for 2 s, runs for 1 s, and so on: how often a minute another one's ring changes, after
+        /// One member pauses for 2 s, runs for 1 s, and so on: how often a minute another one's ring changes, after
         /// the first minute, where the ring drops at once who is down.
         case flapping
         /// The same where one member is cut off for 20 s and reachable for 20 s.
@@ -40,8 +40,8 @@ package struct GossipFigures {
         case churn
         /// The greatest of those.
         case churnMost
-        /// A tenth of the members stand still for 1 to 5 s, and run as long in between, for ten minutes: members that
-        /// never stood still and were held for down by one that was.
+        /// A tenth of the members pause for 1 to 5 s, and run as long in between, for ten minutes: members that
+        /// never paused and were held for down by one that was.
         case stalls
 
         package var unit: String {
@@ -307,15 +307,15 @@ package struct GossipFigures {
             }
             simulator.run(milliseconds: 100)
         }
-        var convictions = 0
+        var markedDown = 0
         for node in simulator.nodes {
             for (_, event) in node.events {
                 guard case .down(let id, _) = event,
                     let index = simulator.nodes.firstIndex(where: { $0.record.id == id })
                 else { continue }
-                if !isSick[index] { convictions += 1 }
+                if !isSick[index] { markedDown += 1 }
             }
         }
-        return Double(convictions)
+        return Double(markedDown)
     }
 }

@@ -49,7 +49,7 @@ package struct GossipSimulator {
         /// Whether it was a hello that a member does not merge yet; delivered again later, it may be merged.
         package var wasHeldBack: Bool
         /// Which start of the receiver's took it.
-        package var life: Int
+        package var startCount: Int
         package var from: Endpoint
         package var bytes: [UInt8]
     }
@@ -82,7 +82,7 @@ package struct GossipSimulator {
         /// Datagrams that wait for the process at most: what a socket's buffer holds.
         package var inboxMax = 1000
         /// How often it was started.
-        package fileprivate(set) var life = 0
+        package fileprivate(set) var startCount = 0
         fileprivate var busyUntil = Instant(nanoseconds: 0)
         /// When a node would show its ring, by how many members are up.
         fileprivate(set) var ringPace = RingPace<Int>(now: Instant(nanoseconds: 0))
@@ -188,7 +188,7 @@ package struct GossipSimulator {
     package mutating func start(_ index: Int, remembered: [Endpoint] = [], losesGeneration: Bool = false) {
         if !losesGeneration { nodes[index].record.generation += 1 }
         nodes[index].stopReason = nil
-        nodes[index].life += 1
+        nodes[index].startCount += 1
         nodes[index].busyUntil = now
         nodes[index].inbox = []
         nodes[index].pausedUntil = nil
@@ -433,7 +433,7 @@ package struct GossipSimulator {
                 receiver: index,
                 wasMember: nodes[index].membership?.phase == .joined,
                 wasHeldBack: isContestedHello(bytes, to: index, from: from),
-                life: nodes[index].life,
+                startCount: nodes[index].startCount,
                 from: from,
                 bytes: bytes
             )

@@ -148,7 +148,7 @@ extension World {
         if !client.inFlight.isEmpty {
             if time - client.sentAt > Self.clientPatienceMilliseconds * 1_000_000 {
                 log("client \(client.index) gives up on \(client.process?.node.name ?? "nobody")")
-                // One that stood still answers once it goes on.
+                // One that paused answers once it goes on.
                 let patience = Self.clientPatienceMilliseconds * 1_000_000
                 if let process = client.process, !process.isPaused, time - process.resumedAt > patience {
                     monitor.unanswered += 1

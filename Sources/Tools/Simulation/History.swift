@@ -79,7 +79,7 @@ final class History {
     /// Keys that an abandoned write may have deleted. Looked up only.
     private var removableKeys: Set<String> = []
 
-    /// How long a request that was given up may still take effect: until a node that stood still goes on.
+    /// How long a request that was given up may still take effect: until a node that paused goes on.
     private static let aftermathNanoseconds: UInt64 = 20_000_000_000
 
     private func fail(_ text: String) { onFailure?(text) }

@@ -45,7 +45,7 @@ struct Monitor {
     var isLogLost = false
     /// While a second cluster is allowed, the id of the first.
     var olderClusterID: UInt64?
-    /// Nodes that were forgotten in their present life, whose processes end when they hear of it.
+    /// Nodes that were forgotten in their present generation, whose processes end when they hear of it.
     var forgotten: Set<Int> = []
     /// The highest epoch in which each slice was ever served.
     var served: [UInt32] = Array(repeating: 0, count: Slice.count)
@@ -182,8 +182,8 @@ extension World {
         for process in runningMembers where process.isAlive {
             let topology = process.control.topology
             guard monitor.topologies[process.number] != topology.version else { continue }
-            let names = Dictionary(uniqueKeysWithValues: topology.peers.map { ($0.number, $0.life.node) })
-            // A member whose life is over here is about to be replaced.
+            let names = Dictionary(uniqueKeysWithValues: topology.peers.map { ($0.number, $0.nodeGeneration.node) })
+            // A member whose generation is over here is about to be replaced.
             guard let owners = Self.owners(topology.desired, names) else { continue }
             monitor.topologies[process.number] = topology.version
             if let known = monitor.rings[topology.ringHash] {
@@ -271,7 +271,7 @@ extension World {
     package func unrest() -> String? {
         let alive = runningMembers
         guard !alive.isEmpty else { return "nobody is there" }
-        // What a loss holds up can still cost a node its life.
+        // What a loss holds up can still get a node fenced.
         let isLate = connections.contains { connection in
             connection.atOpener.isOpen && connection.atAcceptor.isOpen
                 && max(connection.atOpener.lastArrival, connection.atAcceptor.lastArrival) > time + 50_000_000
@@ -335,8 +335,8 @@ extension World {
             process.shards.withEach { shard in
                 shard.servedSlices { slice, _ in
                     for peer in shard.replicas(of: slice) ?? [] where missing == nil {
-                        guard let life = topology.peer(peer)?.life,
-                            let other = alive.first(where: { $0.node.id == life.node })
+                        guard let nodeGeneration = topology.peer(peer)?.nodeGeneration,
+                            let other = alive.first(where: { $0.node.id == nodeGeneration.node })
                         else { continue }
                         if !other.shards.withShard(other.shards.index(of: slice), { $0.isEqual(slice) }) {
                             missing = (slice, other)
@@ -355,9 +355,9 @@ extension World {
 
     /// Who believes in a wrong primary.
     private func disagreement(_ alive: [Process]) -> String? {
-        var primaries: [Life?] = Array(repeating: nil, count: Slice.count)
+        var primaries: [NodeGeneration?] = Array(repeating: nil, count: Slice.count)
         for process in alive {
-            let own = Life(node: process.node.id, generation: process.generation)
+            let own = NodeGeneration(node: process.node.id, generation: process.generation)
             process.shards.withEach { $0.servedSlices { slice, _ in primaries[slice] = own } }
         }
         for process in alive {
@@ -365,7 +365,7 @@ extension World {
             var wrong = 0
             for slice in 0..<Slice.count {
                 let number = topology.primaries[slice]
-                if topology.peer(number)?.life != primaries[slice] { wrong += 1 }
+                if topology.peer(number)?.nodeGeneration != primaries[slice] { wrong += 1 }
             }
             if wrong > 0 { return "\(process.node.name) is wrong about the holders of \(wrong) slices" }
         }

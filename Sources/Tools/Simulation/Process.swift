@@ -119,13 +119,13 @@ final class WorkerBox {
     }
 }
 
-/// One life of a node.
+/// One generation of a node.
 final class Process {
     let node: SimulatedNode
     let number: Int
     /// The newest cluster version that its program supports.
     let program: ClusterVersion
-    /// Rises where the others gave the process up and it went on.
+    /// Rises where the others fenced the process and it went on.
     var generation: UInt64
     let shards: ShardTable
     var control: ControlPlane
@@ -181,7 +181,7 @@ final class Process {
         self.arena = arena
         replication = ReplicationPlane(
             shards: shards,
-            life: Life(node: node.id, generation: generation),
+            nodeGeneration: NodeGeneration(node: node.id, generation: generation),
             topology: control.topology,
             configuration: control.configuration.replication
         )

@@ -102,7 +102,7 @@ package struct Scenario: Sendable {
         case setClock(Int, Int64)
         /// Both clocks run faster by so many thousandths.
         case slewClock(Int, Int64)
-        /// A pause during which the monotonic clock stands still; `resume` ends it.
+        /// A pause during which the monotonic clock stops; `resume` ends it.
         case freeze(Int)
         /// The next start runs the program that supports this cluster version.
         case install(Int, ClusterVersion)
@@ -307,7 +307,7 @@ extension Scenario {
             let outcome = world.forget(index, at: asked)
             if outcome != .accepted { world.fail("\(world.nodes[index].name) is not forgotten: \(outcome)") }
         case .form(let asked):
-            // Who hears a majority of the voters needs no such word.
+            // Who hears a quorum needs no such word.
             if let process = world.nodes[asked].process, process.control.snapshot(now: world.now(process)).hasLease {
                 return
             }

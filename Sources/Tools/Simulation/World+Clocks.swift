@@ -12,7 +12,7 @@ extension World {
         nodes[index].clock.slew(thousandths: thousandths, at: time)
     }
 
-    /// Pauses a virtual machine: its monotonic clock stands still until `resume`.
+    /// Pauses a virtual machine: its monotonic clock stops until `resume`.
     package func freeze(_ index: Int) {
         guard isAlive(index) else { return }
         pause(index)

@@ -41,7 +41,7 @@ extension World {
         machine.directory.id = NodeID(using: &random)
         let (now, zone) = (machine.instant(at: time), options.zones == 0 ? "" : "z\(machine.index % options.zones)")
         let follower = TopologyFollower(
-            life: Life(node: machine.id, generation: 1),
+            nodeGeneration: NodeGeneration(node: machine.id, generation: 1),
             name: machine.name,
             zone: zone,
             seeds: seeds.map { HostAndPort(host: $0.host, port: 11_311) },

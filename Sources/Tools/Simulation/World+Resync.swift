@@ -40,7 +40,7 @@ extension World {
             for (slice, replicas) in served {
                 let items = hashes(of: slice, at: process, frequencyMin: primaryFrequencyMin)
                 for replica in replicas {
-                    let id = process.control.topology.peer(replica)?.life.node
+                    let id = process.control.topology.peer(replica)?.nodeGeneration.node
                     guard let other = runningMembers.first(where: { $0.node.id == id }) else { continue }
                     guard index == nil || other.node.index == index else { continue }
                     total += items.count

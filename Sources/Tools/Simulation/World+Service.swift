@@ -99,7 +99,7 @@ extension World {
     /// Fails unless exactly these running members have been fenced since their process started.
     func expectFenced(_ indices: [Int]) {
         for process in runningMembers {
-            let wasFenced = process.control.snapshot(now: now(process)).outcomes.livesEnded > 0
+            let wasFenced = process.control.snapshot(now: now(process)).outcomes.generationsEnded > 0
             guard wasFenced != indices.contains(process.node.index) else { continue }
             fail(wasFenced ? "FENCED: \(process.node.name) was fenced" : "\(process.node.name) was never fenced")
         }

@@ -566,7 +566,7 @@ package final class World {
         case .replaceLog(let stored):
             let count = process.node.directory.logDisk.replace(by: stored)
             scheduleSync(.synced(process, count, number: Int?.none), of: process)
-        case .beginLife:
+        case .beginGeneration:
             scheduleSync(.began(process, generation: process.node.raiseGeneration(at: time)), of: process)
         case .remember(let sawThree, let peers):
             if sawThree { process.node.directory.sawThree = true }

@@ -31,8 +31,8 @@ struct PrimaryAndReplica: ~Copyable {
             )
         }
 
-        var life: Life {
-            Life(node: NodeID(high: 0, low: UInt64(number.value)), generation: 1)
+        var nodeGeneration: NodeGeneration {
+            NodeGeneration(node: NodeID(high: 0, low: UInt64(number.value)), generation: 1)
         }
     }
 
@@ -77,7 +77,7 @@ struct PrimaryAndReplica: ~Copyable {
     private func begin() {
         var table = SliceTable()
         var changed: [Int] = []
-        let owners = [primary.life, replica.life]
+        let owners = [primary.nodeGeneration, replica.nodeGeneration]
         table.apply(
             .startEmpty([SliceAssignment(0..<Slice.count, to: owners)], knownIndex: 0),
             at: 1,
@@ -85,16 +85,16 @@ struct PrimaryAndReplica: ~Copyable {
         )
         for (side, other) in [(replica, primary), (primary, replica)] {
             side.shards.withEach {
-                $0.begin(side.life)
+                $0.begin(side.nodeGeneration)
                 $0.setPeer(
                     other.number,
-                    other.life,
-                    slot: table.slot(of: other.life),
+                    other.nodeGeneration,
+                    slot: table.slot(of: other.nodeGeneration),
                     isReachable: true,
                     now: side.turn.context.now.instant
                 )
                 for slice in $0.slices {
-                    let view = table.view(of: slice, as: side.life)
+                    let view = table.view(of: slice, as: side.nodeGeneration)
                     $0.apply(view, to: slice, &side.turn)
                 }
             }

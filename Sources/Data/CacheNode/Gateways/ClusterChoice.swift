@@ -58,7 +58,7 @@ struct ClusterChoice {
 
     /// - Parameter isClusterGone: no known node has responded for a whole round of attempts.
     mutating func decide(about update: TopologyUpdate, isClusterGone: Bool) -> Decision {
-        if update.nodes.contains(where: { isMember($0.life.node, at: $0.cluster) }) { return .follow }
+        if update.nodes.contains(where: { isMember($0.nodeGeneration.node, at: $0.cluster) }) { return .follow }
         guard isClusterGone || !rules.gatewaysKeepCluster else {
             return .ignore(isFirst: !exchange(&hasIgnoredCluster, with: true))
         }
@@ -67,6 +67,6 @@ struct ClusterChoice {
     }
 
     mutating func adopt(_ update: TopologyUpdate) {
-        (addresses, ids) = (update.nodes.map(\.cluster), update.nodes.map(\.life.node))
+        (addresses, ids) = (update.nodes.map(\.cluster), update.nodes.map(\.nodeGeneration.node))
     }
 }

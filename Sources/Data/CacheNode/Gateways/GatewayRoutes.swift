@@ -9,7 +9,7 @@ struct GatewayRoutes {
     private let clients: Topology.Clients
     private var version: UInt64 = 0
     /// The gateway's numbers for the nodes that it sends requests to. A number is never used again.
-    private var numbers: [Life: PeerNumber] = [:]
+    private var numbers: [NodeGeneration: PeerNumber] = [:]
     private var lastNumber = Self.ownNumber
 
     // By the peer numbers of the node that is followed.
@@ -20,10 +20,10 @@ struct GatewayRoutes {
     private var ownerCount = 1
     private var clusterVersion = ClusterVersion.first
 
-    init(life: Life, name: String, zone: String, clients: Topology.Clients) {
+    init(nodeGeneration: NodeGeneration, name: String, zone: String, clients: Topology.Clients) {
         own = Topology.Peer(
             number: Self.ownNumber,
-            life: life,
+            nodeGeneration: nodeGeneration,
             name: name,
             cluster: Endpoint(.v4(0), port: 0),
             zone: zone
@@ -50,13 +50,13 @@ struct GatewayRoutes {
         var peers = [own]
         var translation: [(theirs: PeerNumber, ours: PeerNumber)] = []
         for node in nodes where primaries.contains(node.number) || desired.contains(node.number) {
-            let number = numbers[node.life] ?? PeerNumber(lastNumber.value + 1)
+            let number = numbers[node.nodeGeneration] ?? PeerNumber(lastNumber.value + 1)
             lastNumber = max(lastNumber, number)
             translation.append((node.number, number))
             peers.append(
                 Topology.Peer(
                     number: number,
-                    life: node.life,
+                    nodeGeneration: node.nodeGeneration,
                     name: node.name,
                     cluster: node.cluster,
                     zone: node.zone,
@@ -64,7 +64,7 @@ struct GatewayRoutes {
                 )
             )
         }
-        numbers = Dictionary(peers.dropFirst().map { ($0.life, $0.number) }) { first, _ in first }
+        numbers = Dictionary(peers.dropFirst().map { ($0.nodeGeneration, $0.number) }) { first, _ in first }
         func translate(_ number: PeerNumber) -> PeerNumber { translation.first { $0.theirs == number }?.ours ?? .none }
         version += 1
         return Topology(

@@ -57,7 +57,7 @@ package struct TopologyFeed: Sendable {
         update.nodes = topology.peers.map {
             TopologyUpdate.Node(
                 number: $0.number,
-                life: $0.life,
+                nodeGeneration: $0.nodeGeneration,
                 name: $0.name,
                 cluster: $0.cluster,
                 zone: $0.zone,

@@ -79,7 +79,7 @@ package struct TopologyFollower {
     ///   - clients: where this gateway's clients connect.
     ///   - previous: `knownNodes` of the previous process.
     package init(
-        life: Life,
+        nodeGeneration: NodeGeneration,
         name: String,
         zone: String,
         clients: Topology.Clients = Topology.Clients(),
@@ -91,7 +91,7 @@ package struct TopologyFollower {
     ) {
         (self.seeds, self.rules, startedAt) = (GatewaySeeds(seeds), rules, now)
         cluster = ClusterChoice(seeds: seeds.map(\.description), previous: previous, rules: rules)
-        routes = GatewayRoutes(life: life, name: name, zone: zone, clients: clients)
+        routes = GatewayRoutes(nodeGeneration: nodeGeneration, name: name, zone: zone, clients: clients)
         topology = routes.publish(isCutOff: false)
         (state, heardAt) = (.idle(until: now), now)
         random = Xoshiro256(seed: randomSeed)

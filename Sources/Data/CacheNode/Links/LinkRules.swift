@@ -7,11 +7,13 @@ package import PeerProtocol
 //                                                                  works     opened by the member: answers go back on it
 //
 // Each thread has one connection for what it has to say to a member; so what two threads say to each other keeps its order,
-// and what a connection takes with it can be told. *Twins*, the workers of the same number in two nodes, share one, whoever
-// opened it: then the requests of one and its answers to the other are one packet. Other threads have one for each direction.
+// and what a connection takes with it can be told. *Paired workers*, the workers of the same number in two nodes, share
+// one, whoever opened it: then the requests of one and its answers to the other are one packet. Other threads have one
+// for each direction.
 //
-// Twins that call each other at once keep the call of the lesser node, as Erlang's nodes do. A twin that calls later has given
-// up what there was, and its call takes the place of that; the serial in a hello tells a later call from a late one.
+// Paired workers that call each other at once keep the call of the lesser node, as Erlang's nodes do. A paired worker
+// that calls later has given up what there was, and its call takes the place of that; the serial in a hello tells a
+// later call from a late one.
 //
 // The sockets are others': the node's event loops and the simulator's network say what became of a connection, which they
 // number as they like, and do what is answered.
@@ -28,7 +30,7 @@ package struct LinkRules: Sendable {
     /// How long a member that is gone by gossip may still answer what it was asked: one that left in order has done with
     /// everything, and nobody need wonder whether a write took effect.
     package static let farewellMilliseconds: UInt64 = 300
-    /// Who stands still for so long may have missed that its lease was given back.
+    /// Who pauses for so long may have missed that its lease was given back.
     package static let pauseMilliseconds: UInt64 = 50
     /// See `mustClose`.
     static let oldBacklogBytesMax = 256 << 20
@@ -59,11 +61,11 @@ package struct LinkRules: Sendable {
 
     private struct Link: Sendable {
         var peer: PeerNumber
-        var life: Life
+        var nodeGeneration: NodeGeneration
         /// Which of the member's threads asks on it; nil where only this one does.
         var caller: UInt8?
         var stage: Stage
-        /// Of the twin's hello; 0 where it is not shared.
+        /// Of the paired worker's hello; 0 where it is not shared.
         var serial: UInt64 = 0
         /// The newest cluster version that the member supports; nil until it has sent its hello.
         var supported: ClusterVersion?
@@ -97,7 +99,7 @@ package struct LinkRules: Sendable {
         retryAt = retryAt.filter { topology.peer($0.key) != nil }
         var gone = links.filter { $0.value.supported.map { $0 < topology.clusterVersion } ?? false }.map(\.key)
         for (number, link) in links where topology.peer(link.peer) == nil && !gone.contains(number) {
-            if topology.peers.contains(where: { isOutlived(link, by: $0.life) }) {
+            if topology.peers.contains(where: { isOutlived(link, by: $0.nodeGeneration) }) {
                 gone.append(number)
                 continue
             }
@@ -112,10 +114,10 @@ package struct LinkRules: Sendable {
         return gone.sorted()
     }
 
-    /// Whether the connection is with an earlier life of that node. A process that goes on in another life asks again what it
-    /// had asked there: read after that, a write would take effect twice.
-    private func isOutlived(_ link: Link, by life: Life) -> Bool {
-        link.life.node == life.node && link.life.generation < life.generation
+    /// Whether the connection is with an earlier generation of that node. A process that goes on in another generation
+    /// asks again what it had asked there: read after that, a write would take effect twice.
+    private func isOutlived(_ link: Link, by nodeGeneration: NodeGeneration) -> Bool {
+        link.nodeGeneration.node == nodeGeneration.node && link.nodeGeneration.generation < nodeGeneration.generation
             && rules.ignoresOldGenerations
     }
 
@@ -148,7 +150,12 @@ package struct LinkRules: Sendable {
     /// A member is being called.
     package mutating func called(_ peer: Topology.Peer, as link: UInt32, now: Instant) {
         let until = now.advanced(byMilliseconds: Self.attemptMilliseconds)
-        links[link] = Link(peer: peer.number, life: peer.life, caller: nil, stage: .called(until: until))
+        links[link] = Link(
+            peer: peer.number,
+            nodeGeneration: peer.nodeGeneration,
+            caller: nil,
+            stage: .called(until: until)
+        )
         outgoing[peer.number] = link
         nextDeadline = min(nextDeadline, until)
     }
@@ -160,10 +167,10 @@ package struct LinkRules: Sendable {
     package mutating func reached(_ link: UInt32, own: Hello) -> Hello {
         links[link]?.stage = .reached
         var own = restricted(own)
-        guard let life = links[link]?.life else { return own }
-        own.addressee = life.node
+        guard let nodeGeneration = links[link]?.nodeGeneration else { return own }
+        own.addressee = nodeGeneration.node
         own.origin = topology.flatMap { $0.peer($0.own)?.cluster }
-        return own.lane == .data ? sharing(own, with: life) : own
+        return own.lane == .data ? sharing(own, with: nodeGeneration) : own
     }
 
     private var clusterVersion: ClusterVersion { topology?.clusterVersion ?? .first }
@@ -176,7 +183,7 @@ package struct LinkRules: Sendable {
         return hello
     }
 
-    private mutating func sharing(_ own: Hello, with addressee: Life) -> Hello {
+    private mutating func sharing(_ own: Hello, with addressee: NodeGeneration) -> Hello {
         serial += 1
         var hello = own
         hello.sharing = Hello.Sharing(serial: serial, addressee: addressee)
@@ -188,7 +195,8 @@ package struct LinkRules: Sendable {
     /// - Returns: what it means that the connection works now; nil where it is to be closed.
     package mutating func greeted(_ link: UInt32, by hello: Hello) -> [Change]? {
         guard var called = links[link], case .reached = called.stage, hello.clusterName == clusterName,
-            topology?.peer(called.peer)?.life == hello.life, hello.supportedVersion >= clusterVersion
+            topology?.peer(called.peer)?.nodeGeneration == hello.nodeGeneration,
+            hello.supportedVersion >= clusterVersion
         else { return nil }
         called.supported = hello.supportedVersion
         called.stage = .works
@@ -202,7 +210,7 @@ package struct LinkRules: Sendable {
     /// - Returns: nil where it is to be closed. Else earlier ones, to be closed before it is `accepted`. What was sent there must
     ///   not be read after what comes here: the member has given that up, and asked others, or asks again.
     package func displaced(by hello: Hello, from peer: PeerNumber, own: Hello) -> [UInt32]? {
-        if let sharing = hello.sharing, sharing.addressee != own.life { return nil }
+        if let sharing = hello.sharing, sharing.addressee != own.nodeGeneration { return nil }
         // A call for the previous user of this address would displace the caller's working connection.
         if let addressee = hello.addressee, addressee != own.node, clusterRules.allowsAddressReuse {
             return nil
@@ -214,7 +222,7 @@ package struct LinkRules: Sendable {
             guard serial > present.serial else { return nil }
             earlier = number
         }
-        return links.filter { $0.key == earlier || isOutlived($0.value, by: hello.life) }.keys.sorted()
+        return links.filter { $0.key == earlier || isOutlived($0.value, by: hello.nodeGeneration) }.keys.sorted()
     }
 
     private static func serial(ofTwin hello: Hello, own: Hello) -> UInt64? {
@@ -231,13 +239,19 @@ package struct LinkRules: Sendable {
         own: Hello
     ) -> (greeting: Hello, changes: [Change]) {
         let serial = Self.serial(ofTwin: hello, own: own)
-        links[link] = Link(peer: peer, life: hello.life, caller: hello.worker, stage: .works, serial: serial ?? 0)
+        links[link] = Link(
+            peer: peer,
+            nodeGeneration: hello.nodeGeneration,
+            caller: hello.worker,
+            stage: .works,
+            serial: serial ?? 0
+        )
         links[link]?.supported = hello.supportedVersion
         let own = restricted(own)
         guard serial != nil else { return (own, changes(of: link, isUp: true)) }
         precondition(outgoing[peer] == nil, "two connections with a twin")
         outgoing[peer] = link
-        return (sharing(own, with: hello.life), changes(of: link, isUp: true))
+        return (sharing(own, with: hello.nodeGeneration), changes(of: link, isUp: true))
     }
 
     /// A connection has ended, whoever ended it. That means nothing to others where it never worked.

@@ -106,7 +106,7 @@ package struct Latencies: Sendable {
     }
 }
 
-/// What passed between this node and one life of a member.
+/// What passed between this node and one generation of a member.
 package struct PeerFigures: Sendable {
     /// How long answers waited whose last replica was the member's.
     package var waits = LatencyHistogram()

@@ -2,10 +2,11 @@ import ClusterCore
 import PeerProtocol
 import SliceTable
 
-/// What a shard knows of the members' lives: it changes seldom, and is asked several times whenever a slice is looked at.
+/// What a shard knows of the members' generations: it changes seldom, and is asked several times whenever a slice is
+/// looked at.
 struct PeerDirectory: Sendable {
     struct Peer: Sendable {
-        var life: Life
+        var nodeGeneration: NodeGeneration
         /// Where the log's table has it; nil: it does not take part yet.
         var slot: NodeSlot?
         /// Whether every connection to it works, and it is not known to be down.
@@ -25,7 +26,7 @@ struct PeerDirectory: Sendable {
 
     /// What slices ask of the member in a slot.
     struct Place: Sendable {
-        /// Nobody where this node does not know the life in the slot.
+        /// Nobody where this node does not know the generation in the slot.
         var number = PeerNumber.none
         /// See `Requester`.
         var tag: UInt32 = 0
@@ -41,11 +42,11 @@ struct PeerDirectory: Sendable {
     private var places: [Place] = []
     /// By number.
     private var slots: [NodeSlot?] = []
-    private var lives: [Life?] = []
+    private var nodeGenerations: [NodeGeneration?] = []
 
     /// Members to which a stream was opened since `takeStreams`.
     private var streamed: Set<PeerNumber> = []
-    /// By the slot of the member's life.
+    /// By the slot of the member's generation.
     private var figures: [PeerFigures] = []
     /// Something is to go on without a replica, as soon as the voters have answered this node once more.
     private var wantsLease = false
@@ -71,31 +72,34 @@ struct PeerDirectory: Sendable {
 
     func slot(of number: PeerNumber) -> NodeSlot? { Int(number.value) < slots.count ? slots[Int(number.value)] : nil }
 
-    func life(of number: PeerNumber) -> Life? { Int(number.value) < lives.count ? lives[Int(number.value)] : nil }
+    func nodeGeneration(of number: PeerNumber) -> NodeGeneration? {
+        Int(number.value) < nodeGenerations.count ? nodeGenerations[Int(number.value)] : nil
+    }
 
     /// When a node was last known to be running: `now` while it is reachable, 0 if it is unknown.
     func lastHeard(from node: NodeID, now: Instant) -> Instant {
-        members.values.first { $0.life.node == node }.map { $0.unreachableSince ?? now } ?? Instant(nanoseconds: 0)
+        members.values.first { $0.nodeGeneration.node == node }.map { $0.unreachableSince ?? now }
+            ?? Instant(nanoseconds: 0)
     }
 
     /// Adds or replaces a member. Returns whether anything has changed.
     mutating func update(
         _ peer: PeerNumber,
-        _ life: Life,
+        _ nodeGeneration: NodeGeneration,
         slot: NodeSlot?,
         isReachable: Bool,
         isStopping: Bool,
         now: Instant
     ) -> Bool {
         let known = members[peer]
-        let told = (life, slot, isReachable, isStopping)
-        if let known, (known.life, known.slot, known.isReachable, known.isStopping) == told { return false }
+        let told = (nodeGeneration, slot, isReachable, isStopping)
+        if let known, (known.nodeGeneration, known.slot, known.isReachable, known.isStopping) == told { return false }
         if let slot, known?.slot != slot {
             while figures.count <= Int(slot) { figures.append(PeerFigures()) }
             figures[Int(slot)] = PeerFigures()
         }
         members[peer] = Peer(
-            life: life,
+            nodeGeneration: nodeGeneration,
             slot: slot,
             isReachable: isReachable,
             unreachableSince: isReachable ? nil : known?.unreachableSince ?? now,
@@ -118,21 +122,21 @@ struct PeerDirectory: Sendable {
     mutating func takeStreams(to peer: PeerNumber) -> Bool { streamed.remove(peer) != nil }
 
     private mutating func refresh() {
-        lives.removeAll(keepingCapacity: true)
+        nodeGenerations.removeAll(keepingCapacity: true)
         places.removeAll(keepingCapacity: true)
         slots.removeAll(keepingCapacity: true)
         for (number, peer) in members {
-            while lives.count <= Int(number.value) { lives.append(nil) }
-            lives[Int(number.value)] = peer.life
+            while nodeGenerations.count <= Int(number.value) { nodeGenerations.append(nil) }
+            nodeGenerations[Int(number.value)] = peer.nodeGeneration
             guard let slot = peer.slot else { continue }
             while places.count <= Int(slot) { places.append(Place()) }
             while slots.count <= Int(number.value) { slots.append(nil) }
             slots[Int(number.value)] = slot
-            // Of two lives in a slot the later one is there now.
+            // Of two generations in a slot the later one is there now.
             guard places[Int(slot)].number < number else { continue }
             places[Int(slot)] = Place(
                 number: number,
-                tag: Requester.tag(of: peer.life),
+                tag: Requester.tag(of: peer.nodeGeneration),
                 isReachable: peer.isReachable,
                 isStopping: peer.isStopping,
                 isLate: peer.isLate

@@ -6,7 +6,7 @@ import ClusterCore
 /// of a shard's latest writes, in which each entry links to the previous one of its slice. Where it does not reach back far
 /// enough, the answer is yes.
 ///
-/// Times are milliseconds of the monotonic clock. If that stands still in a pause, writes seem more recent, which is safe.
+/// Times are milliseconds of the monotonic clock. If that stops in a pause, writes seem more recent, which is safe.
 struct RecentWrites: ~Copyable {
     private struct Entry {
         /// The low bits of the key's hash.

@@ -7,7 +7,7 @@ package enum ReplicationCommand: Sendable {
     /// The arguments of `ShardPlane.setPeer`.
     package struct Peer: Sendable {
         var number: PeerNumber
-        var life: Life
+        var nodeGeneration: NodeGeneration
         var slot: NodeSlot?
         var isReachable: Bool
         var isStopping: Bool
@@ -15,14 +15,14 @@ package enum ReplicationCommand: Sendable {
 
         package init(
             number: PeerNumber,
-            life: Life,
+            nodeGeneration: NodeGeneration,
             slot: NodeSlot?,
             isReachable: Bool,
             isStopping: Bool,
             readsReplicas: Bool
         ) {
             self.number = number
-            self.life = life
+            self.nodeGeneration = nodeGeneration
             self.slot = slot
             self.isReachable = isReachable
             self.isStopping = isStopping
@@ -31,7 +31,7 @@ package enum ReplicationCommand: Sendable {
     }
 
     /// This node has a new generation.
-    case begin(Life)
+    case begin(NodeGeneration)
     case peer(Peer)
     /// That generation of a member has ended.
     case forget(PeerNumber)

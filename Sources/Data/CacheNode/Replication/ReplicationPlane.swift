@@ -21,7 +21,7 @@ package struct ReplicationPlane: ~Copyable {
 
     private let shards: ShardTable
     private let configuration: ReplicationConfiguration
-    private var life: Life
+    private var nodeGeneration: NodeGeneration
     private var ring: Topology
     /// How far the shards have applied the log, and on which fork.
     private var applied: (index: UInt64, branch: UInt64) = (0, 0)
@@ -42,16 +42,21 @@ package struct ReplicationPlane: ~Copyable {
         latency: Instant(nanoseconds: 0), summary: Instant(nanoseconds: 0), reads: Instant(nanoseconds: 0)
     )
 
-    package init(shards: ShardTable, life: Life, topology: Topology, configuration: ReplicationConfiguration) {
+    package init(
+        shards: ShardTable,
+        nodeGeneration: NodeGeneration,
+        topology: Topology,
+        configuration: ReplicationConfiguration
+    ) {
         self.shards = shards
-        self.life = life
+        self.nodeGeneration = nodeGeneration
         self.configuration = configuration
         ring = topology
         pacer = ResyncPacer(windowBytes: configuration.resyncWindowBytes)
         // When kept items were written is unknown, so the first sample gives them the latest possible index.
         if configuration.clusterRules.checkpointCountsAsWritten { writes.advance(to: shards.restoredIndex) }
         shards.withEach {
-            $0.begin(life)
+            $0.begin(nodeGeneration)
             $0.adopt(topology.clusterVersion)
         }
     }
@@ -64,14 +69,14 @@ package struct ReplicationPlane: ~Copyable {
     package mutating func carryOut(_ command: ReplicationCommand, _ turn: inout Turn) {
         let now = turn.now.instant
         switch command {
-        case .begin(let life):
-            self.life = life
-            shards.withEach { $0.begin(life) }
+        case .begin(let nodeGeneration):
+            self.nodeGeneration = nodeGeneration
+            shards.withEach { $0.begin(nodeGeneration) }
         case .peer(let peer):
             shards.withEach {
                 $0.setPeer(
                     peer.number,
-                    peer.life,
+                    peer.nodeGeneration,
                     slot: peer.slot,
                     isReachable: peer.isReachable,
                     isStopping: peer.isStopping,
@@ -95,7 +100,7 @@ package struct ReplicationPlane: ~Copyable {
         case .checkpoint:
             hasCheckpoint = true
             let origin = StoreCheckpoint.Origin(
-                life: life,
+                nodeGeneration: nodeGeneration,
                 branch: applied.branch,
                 appliedIndex: applied.index,
                 clusterMilliseconds: turn.now.unixMilliseconds
@@ -133,7 +138,7 @@ package struct ReplicationPlane: ~Copyable {
         writes.advance(to: table.appliedIndex)
         applied = (table.appliedIndex, table.branches.mark)
         tableCount += 1
-        let own = table.slot(of: life)
+        let own = table.slot(of: nodeGeneration)
         var rest = (changed ?? Array(0..<Slice.count))[...]
         // The primaries of slices of which this node was a replica.
         var left: Set<NodeSlot> = []

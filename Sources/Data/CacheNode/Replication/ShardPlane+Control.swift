@@ -8,10 +8,10 @@ package import SliceTable
 extension ShardPlane {
     // MARK: - Members
 
-    /// Tells where the log's table has a member's life, whether anything reaches it, and whether it is about to stop.
+    /// Tells where the log's table has a member's generation, whether anything reaches it, and whether it is about to stop.
     package mutating func setPeer(
         _ peer: PeerNumber,
-        _ life: Life,
+        _ nodeGeneration: NodeGeneration,
         slot: NodeSlot?,
         isReachable: Bool,
         isStopping: Bool = false,
@@ -21,12 +21,19 @@ extension ShardPlane {
         // Of one that has ended it counts what it was.
         if let slot { readers.note(slot, isReader: readsReplicas && !isStopping) }
         let isNamed = slot != nil || peers.slot(of: peer) != nil
-        let isChanged = peers.update(peer, life, slot: slot, isReachable: isReachable, isStopping: isStopping, now: now)
+        let isChanged = peers.update(
+            peer,
+            nodeGeneration,
+            slot: slot,
+            isReachable: isReachable,
+            isStopping: isStopping,
+            now: now
+        )
         if isChanged, isStopping { notePlannedStop(now: now) }
         if isChanged, isNamed || leadsUnownedSlices { schedule.markAllDue() }
     }
 
-    /// A member's life is over: nothing can come from it.
+    /// A member's generation is over: nothing can come from it.
     package mutating func forgetPeer(_ peer: PeerNumber, _ turn: inout Turn) {
         peers.markUnreachable(peer)
         interrupt(peer, &turn)
@@ -34,12 +41,12 @@ extension ShardPlane {
         peers.remove(peer)
     }
 
-    /// What passed between this shard and a member; nothing once its life has ended.
+    /// What passed between this shard and a member; nothing once its generation has ended.
     package func figures(of peer: PeerNumber) -> PeerFigures { peers.figures(of: peer) }
 
     /// A connection with a member ended: what was on its way to it or from it may be lost, so all streams begin anew.
     package mutating func interrupt(_ peer: PeerNumber, _ turn: inout Turn) {
-        guard let node = peers[peer]?.life.node else { return }
+        guard let node = peers[peer]?.nodeGeneration.node else { return }
         let mayHaveStreams = peers.takeStreams(to: peer)
         for local in 0..<slices.count where (mayHaveStreams && roles.leads(local)) || accesses.source(local) == peer {
             let state = states + local

@@ -59,7 +59,7 @@ extension ShardPlane {
         let view = state.pointee.view
         guard placement.keepsReplica(view), let primary = view.row.primary,
             let source = state.pointee.source, source.resync == nil, peers[slot: primary].number == source.peer,
-            state.pointee.follows(source.id, of: source.peer, peers.life(of: source.peer))
+            state.pointee.follows(source.id, of: source.peer, peers.nodeGeneration(of: source.peer))
         else {
             reading.follow(local, nil, stream: 0)
             return .none

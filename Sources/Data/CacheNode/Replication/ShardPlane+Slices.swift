@@ -84,7 +84,7 @@ extension ShardPlane {
                 waiting = .time
             }
         } else if store.row(slice).pointee.count > 0, view.own != nil, state.pointee.source == nil, !isWanted(slice) {
-            state.pointee.keeper.stopCounting(as: life)
+            state.pointee.keeper.stopCounting(as: nodeGeneration)
             dropItems(of: slice)
         }
         refreshService(local)
@@ -201,7 +201,7 @@ extension ShardPlane {
                     $0.replica == follower.replica && $0.id == follower.stream
                 })
             else { return }
-            // Its life may have ended: the log's table has nobody there any more.
+            // Its generation may have ended: the log's table has nobody there any more.
             let stream = state.pointee.streams.remove(at: index)
             turn.send(to: .peer(stream.peer)) {
                 SliceMessage.end(slice: slice, stream: stream.id).append(to: &$0)
@@ -302,7 +302,7 @@ extension ShardPlane {
         let answer = state.pointee.keeper.offer(
             offer.stream,
             of: offer.epoch,
-            by: peer.life,
+            by: peer.nodeGeneration,
             in: peer.slot,
             at: offer.mark,
             state.pointee.view

@@ -129,7 +129,7 @@ extension ShardPlane {
     ) throws(MalformedBytes) {
         let slice = entry.slice
         let state = states + (slice - slices.lowerBound)
-        guard state.pointee.follows(entry.stream, of: peer, peers.life(of: peer)) else {
+        guard state.pointee.follows(entry.stream, of: peer, peers.nodeGeneration(of: peer)) else {
             counters.refusals += 1
             refuse(slice, entry.stream, target, &turn)
             return
@@ -297,7 +297,7 @@ extension ShardPlane {
     /// the primary again.
     private func answer(_ requester: Requester, _ request: CarriedOut, _ turn: inout Turn) {
         let place = peers[slot: requester.slot]
-        let isOwn = requester.tag == Requester.tag(of: life)
+        let isOwn = requester.tag == Requester.tag(of: nodeGeneration)
         guard isOwn || place.tag == requester.tag else { return }
         let head = ReplyHead(request.status, number: request.number, unique: request.unique)
         let peer = isOwn ? PeerNumber.none : place.number

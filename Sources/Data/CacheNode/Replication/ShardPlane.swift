@@ -48,8 +48,8 @@ package struct ShardPlane: ~Copyable {
     var readers: ReaderWatch
     private(set) var rounds = ConfirmationRounds()
     private(set) var stamps = VersionStamps()
-    /// This node's present life.
-    private(set) var life = Life(node: NodeID(high: 0, low: 0), generation: 0)
+    /// This node's present generation.
+    private(set) var nodeGeneration = NodeGeneration(node: NodeID(high: 0, low: 0), generation: 0)
     private(set) var applied = AppliedLog()
     /// Whether the cluster version has pulled resyncs, changed keys and shared evictions.
     private(set) var pullsResyncs = false
@@ -154,8 +154,8 @@ package struct ShardPlane: ~Copyable {
 
     // MARK: - This node
 
-    /// This node has another life from now on.
-    package mutating func begin(_ life: Life) { self.life = life }
+    /// This node has another generation from now on.
+    package mutating func begin(_ nodeGeneration: NodeGeneration) { self.nodeGeneration = nodeGeneration }
 
     /// The ring has changed.
     package mutating func follow(_ topology: Topology) {
@@ -253,7 +253,13 @@ package struct ShardPlane: ~Copyable {
     mutating func refreshService(_ local: Int) {
         let state = states + local
         let expectsReplicas = pullsResyncs && placement.wantsReplicas
-        if services.refresh(local, &state.pointee, peers, life: life, expectsReplicas: expectsReplicas) {
+        if services.refresh(
+            local,
+            &state.pointee,
+            peers,
+            nodeGeneration: nodeGeneration,
+            expectsReplicas: expectsReplicas
+        ) {
             invalidateCensus()
             lastFlushes.reset(local)
         }

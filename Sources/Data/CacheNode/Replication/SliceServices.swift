@@ -53,7 +53,7 @@ struct SliceServices: ~Copyable {
         _ local: Int,
         _ state: inout SliceState,
         _ peers: PeerDirectory,
-        life: Life,
+        nodeGeneration: NodeGeneration,
         expectsReplicas: Bool = false
     ) -> Bool {
         let epoch = state.servingEpoch
@@ -71,7 +71,7 @@ struct SliceServices: ~Copyable {
             }
         }
         answerers[local] = level == .replicated ? Self.answerer(state, awaited, peers) : 0
-        if level == .alone, levels[local] != .alone { state.keeper.stopCounting(as: life) }
+        if level == .alone, levels[local] != .alone { state.keeper.stopCounting(as: nodeGeneration) }
         // At these levels the mark changes without a recorded write.
         if level == .alone || level == .none { state.changes = ChangedKeys.Head() }
         let isChanged = level != levels[local] || epoch != epochs[local]

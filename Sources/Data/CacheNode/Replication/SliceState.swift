@@ -77,8 +77,8 @@ struct SliceState {
 
     /// Whether that is the stream that this node follows.
     @inline(never)
-    mutating func follows(_ stream: UInt64, of peer: PeerNumber, _ life: Life?) -> Bool {
-        guard source?.id == stream, source?.peer == peer, let life else { return false }
-        return keeper.follows(stream, of: life, view)
+    mutating func follows(_ stream: UInt64, of peer: PeerNumber, _ nodeGeneration: NodeGeneration?) -> Bool {
+        guard source?.id == stream, source?.peer == peer, let nodeGeneration else { return false }
+        return keeper.follows(stream, of: nodeGeneration, view)
     }
 }

@@ -5,26 +5,27 @@ package import ClusterCore
 package struct StoreCheckpoint: Sendable {
     /// Where in the cluster's history the checkpoint was made.
     package struct Origin: Hashable, Sendable {
-        package var life: Life
+        package var nodeGeneration: NodeGeneration
         package var branch: UInt64
         package var appliedIndex: UInt64
         package var clusterMilliseconds: UInt64
 
-        package init(life: Life, branch: UInt64, appliedIndex: UInt64, clusterMilliseconds: UInt64) {
-            self.life = life
+        package init(nodeGeneration: NodeGeneration, branch: UInt64, appliedIndex: UInt64, clusterMilliseconds: UInt64)
+        {
+            self.nodeGeneration = nodeGeneration
             self.branch = branch
             self.appliedIndex = appliedIndex
             self.clusterMilliseconds = clusterMilliseconds
         }
 
         package init(_ reader: inout ByteReader) throws(MalformedBytes) {
-            life = try reader.life()
+            nodeGeneration = try reader.nodeGeneration()
             (branch, appliedIndex) = (try reader.integer(), try reader.integer())
             clusterMilliseconds = try reader.integer()
         }
 
         package func append(to buffer: inout ByteBuffer) {
-            buffer.append(life)
+            buffer.append(nodeGeneration)
             for number in [branch, appliedIndex, clusterMilliseconds] { buffer.appendInteger(number) }
         }
     }

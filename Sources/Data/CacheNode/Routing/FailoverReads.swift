@@ -98,7 +98,7 @@ struct FailoverReads {
         guard response.head.status == .unverified, let check = try? ReplicaCheck(&reader) else {
             return restart(response.id, now: now)
         }
-        let next = (try? reader.life()).map { topology.number(of: $0) ?? .none }
+        let next = (try? reader.nodeGeneration()).map { topology.number(of: $0) ?? .none }
         proceed(response.id, to: next, check, now: now)
     }
 

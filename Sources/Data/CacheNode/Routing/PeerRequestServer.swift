@@ -133,11 +133,11 @@ struct PeerRequestServer {
         switch answer {
         case .done(let outcome): return respond(to: frame, with: outcome, link, &turn)
         case .ask(let next, let check):
-            let life = next.flatMap { routes.topology.peer($0)?.life }
-            guard next == nil || life != nil else { break }
+            let nodeGeneration = next.flatMap { routes.topology.peer($0)?.nodeGeneration }
+            guard next == nil || nodeGeneration != nil else { break }
             head = ReplyHead(.unverified)
             check.append(to: &value)
-            if let life { value.append(life) }
+            if let nodeGeneration { value.append(nodeGeneration) }
         case .unavailable: break
         }
         turn.send(to: .link(link)) { ResponseFrame(id: frame.id, head, value: value.bytes).append(to: &$0) }
@@ -208,7 +208,7 @@ struct PeerRequestServer {
         _ turn: inout Turn
     ) {
         var name = ByteBuffer(capacity: 32)
-        if peer != .none, let peer = routes.topology.peer(peer) { name.append(peer.life) }
+        if peer != .none, let peer = routes.topology.peer(peer) { name.append(peer.nodeGeneration) }
         turn.send(to: .link(link)) {
             let head = ReplyHead(.notPrimary, number: UInt64(epoch))
             ResponseFrame(id: id, head, value: name.bytes).append(to: &$0)

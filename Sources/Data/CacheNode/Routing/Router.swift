@@ -115,9 +115,12 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     /// Request ids must differ between the workers of all nodes and gateways, and between their generations.
     private mutating func restartRequestIDs(_ topology: Topology) {
-        guard let life = topology.ownLife else { return }
+        guard let nodeGeneration = topology.ownNodeGeneration else { return }
         // Far enough below `GatewayAccess.requestIDBit` never to reach it.
-        lastRequestID = KeyHash.mix(life.node.low ^ KeyHash.mix(life.generation ^ KeyHash.mix(UInt64(worker) + 1))) >> 2
+        lastRequestID =
+            KeyHash.mix(
+                nodeGeneration.node.low ^ KeyHash.mix(nodeGeneration.generation ^ KeyHash.mix(UInt64(worker) + 1))
+            ) >> 2
         lastWriter = lastRequestID
     }
 
@@ -130,7 +133,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     /// A new topology: whoever waits for a node that is no longer the primary is sent on.
     mutating func adopt(_ topology: Topology, _ delegate: inout Delegate, _ turn: inout Turn) {
-        if routes.topology.ownLife != topology.ownLife { restartRequestIDs(topology) }
+        if routes.topology.ownNodeGeneration != topology.ownNodeGeneration { restartRequestIDs(topology) }
         routes.adopt(topology)
         retry(&delegate, &turn)
         for id in requests.identifiers {
@@ -821,8 +824,8 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     private func primary(namedIn value: UnsafeRawBufferPointer) -> PeerNumber {
         var reader = ByteReader(value)
-        guard let life = try? reader.life() else { return .none }
-        return routes.topology.number(of: life) ?? .none
+        guard let nodeGeneration = try? reader.nodeGeneration() else { return .none }
+        return routes.topology.number(of: nodeGeneration) ?? .none
     }
 
     /// Answers a request of the table and forgets it.

@@ -55,7 +55,7 @@ package struct AbandonmentWatch {
     private var suspectUntil = Instant(nanoseconds: 0)
     /// Every socket that has had no event since was empty then, or later.
     private var emptyAt = Instant(nanoseconds: 0)
-    /// The monotonic clock has stood still before this, so it understates the age of earlier moments.
+    /// The monotonic clock has paused before this, so it understates the age of earlier moments.
     private var thawedAt = Instant(nanoseconds: 0)
     /// Nil where there are no sockets. It outlives the data plane.
     unowned(unsafe) var probe: (any ClosureProbe)?
@@ -83,7 +83,7 @@ package struct AbandonmentWatch {
 
     /// See `DataPlane.noteConnected`.
     func noteConnected(_ storage: UnsafeMutablePointer<ClientSession.Storage>, at instant: Instant?, now: Instant) {
-        // The kernel's clock may have stood still in the worker's stall.
+        // The kernel's clock may have paused in the worker's stall.
         storage.pointee.state.sentAfter = instant.map { now < suspectUntil ? min($0, emptyAt) : $0 } ?? emptyAt
     }
 

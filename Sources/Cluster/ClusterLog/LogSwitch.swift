@@ -1,7 +1,7 @@
 package import ClusterCore
 
 /// Why and how a node leaves its log for another one.
-package struct Departure: Hashable, Sendable {
+package struct LogSwitch: Hashable, Sendable {
     package enum Cause: Hashable, Sendable {
         /// The other side of a split continues.
         case split

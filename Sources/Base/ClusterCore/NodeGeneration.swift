@@ -1,7 +1,7 @@
 /// A node from one start to its end. It lasts or it is over, for all that the node has.
-public struct Life: Hashable, Comparable, Sendable {
+public struct NodeGeneration: Hashable, Comparable, Sendable {
     public var node: NodeID
-    /// Rises with each life of the node; above 0.
+    /// Rises with each start or fencing of the node; above 0.
     public var generation: UInt64
 
     public init(node: NodeID, generation: UInt64) {
@@ -9,7 +9,7 @@ public struct Life: Hashable, Comparable, Sendable {
         self.generation = generation
     }
 
-    public static func < (left: Life, right: Life) -> Bool {
+    public static func < (left: NodeGeneration, right: NodeGeneration) -> Bool {
         (left.node, left.generation) < (right.node, right.generation)
     }
 }
@@ -20,9 +20,9 @@ extension ByteBuffer {
         appendInteger(node.low)
     }
 
-    public mutating func append(_ life: Life) {
-        append(life.node)
-        appendInteger(life.generation)
+    public mutating func append(_ nodeGeneration: NodeGeneration) {
+        append(nodeGeneration.node)
+        appendInteger(nodeGeneration.generation)
     }
 }
 
@@ -39,8 +39,8 @@ extension ByteReader {
         return generation
     }
 
-    public mutating func life() throws(MalformedBytes) -> Life {
+    public mutating func nodeGeneration() throws(MalformedBytes) -> NodeGeneration {
         let node = try nodeID()
-        return Life(node: node, generation: try generation())
+        return NodeGeneration(node: node, generation: try generation())
     }
 }

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Membership
 
-@Suite struct `Trials of UDP` {
+@Suite struct `Checks of UDP` {
     private func formed() throws -> GossipSimulator {
         var simulator = GossipSimulator.cluster(3, seed: 81)
         try #require(simulator.run(limitMilliseconds: 10_000) { $0.agrees(up: 3) } != nil)
@@ -12,7 +12,7 @@ import Testing
     }
 
     /// Both ends of the way between the first two nodes begin; what each sees half a second later.
-    private func tried(_ simulator: inout GossipSimulator, _ number: UInt64) -> [DatagramTrialResult] {
+    private func tried(_ simulator: inout GossipSimulator, _ number: UInt64) -> [UDPCheckResult] {
         for (index, other) in [(0, 1), (1, 0)] {
             let id = simulator.nodes[other].record.id
             simulator.call(index) { $0.tryDatagrams(to: id, number: number, now: $1, effects: &$2) }
@@ -20,7 +20,7 @@ import Testing
         simulator.run(milliseconds: 500)
         return [(0, 1), (1, 0)].map { index, other in
             let id = simulator.nodes[other].record.id
-            return simulator.nodes[index].membership?.datagramTrial(with: id, number: number) ?? DatagramTrialResult()
+            return simulator.nodes[index].membership?.udpCheckResult(with: id, number: number) ?? UDPCheckResult()
         }
     }
 
@@ -39,29 +39,29 @@ import Testing
         #expect(!results[1].isHeard && !results[1].isAnswered)
         simulator.end(linkFault: cut)
         for result in tried(&simulator, 9) { #expect(result.isHeard && result.isAnswered) }
-        // What the earlier trial showed is not mixed up with the later one.
+        // What the earlier check showed is not mixed up with the later one.
         let id = simulator.nodes[0].record.id
-        #expect(simulator.nodes[1].membership?.datagramTrial(with: id, number: 10).isHeard == false)
+        #expect(simulator.nodes[1].membership?.udpCheckResult(with: id, number: 10).isHeard == false)
     }
 
-    @Test func `trials end by themselves, and the pings of each are few`() throws {
+    @Test func `checks end by themselves, and the pings of each are few`() throws {
         var simulator = try formed()
         let id = simulator.nodes[1].record.id
         for _ in 0..<20 { simulator.call(0) { $0.tryDatagrams(to: id, number: 3, now: $1, effects: &$2) } }
-        #expect(simulator.nodes[0].membership?.trials.map(\.sequences.count) == [Membership.trialPingsMax])
-        simulator.run(milliseconds: Membership.trialMilliseconds + 5000)
-        #expect(simulator.nodes[0].membership?.trials.isEmpty == true)
+        #expect(simulator.nodes[0].membership?.udpChecks.map(\.sequences.count) == [Membership.udpCheckPingsMax])
+        simulator.run(milliseconds: Membership.udpCheckMilliseconds + 5000)
+        #expect(simulator.nodes[0].membership?.udpChecks.isEmpty == true)
     }
 
-    @Test func `of more trials than there is room for the oldest gives way`() throws {
+    @Test func `of more checks than there is room for the oldest gives way`() throws {
         var simulator = try formed()
         let id = simulator.nodes[1].record.id
         simulator.call(0) { membership, now, effects in
-            for number in 0...UInt64(Membership.trialsMax) {
+            for number in 0...UInt64(Membership.udpChecksMax) {
                 membership.tryDatagrams(to: id, number: number, now: now, effects: &effects)
             }
         }
-        #expect(simulator.nodes[0].membership?.trials.count == Membership.trialsMax)
-        #expect(simulator.nodes[0].membership?.trials.first?.number == 1)
+        #expect(simulator.nodes[0].membership?.udpChecks.count == Membership.udpChecksMax)
+        #expect(simulator.nodes[0].membership?.udpChecks.first?.number == 1)
     }
 }

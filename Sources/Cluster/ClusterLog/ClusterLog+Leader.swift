@@ -4,7 +4,7 @@ import Raft
 import SliceTable
 
 /// What a leader knows in its term, beside the log.
-struct Office: Sendable {
+struct LeaderState: Sendable {
     private struct Report: Sendable {
         var voter: NodeID
         var received: Instant
@@ -40,57 +40,65 @@ struct Office: Sendable {
         reports.removeAll { $0.voter == voter }
         reports.append(Report(voter: voter, received: now, silences: report.silences))
         for silence in report.silences where silence.isEnding {
-            watch.note(silence.life, silenceMilliseconds: UInt64(silence.milliseconds), at: voter, now: now)
+            watch.note(silence.nodeGeneration, silenceMilliseconds: UInt64(silence.milliseconds), at: voter, now: now)
         }
     }
 
-    /// Whether a majority of the voters has not reached a life for `milliseconds`.
-    func isSilent(_ life: Life, for milliseconds: UInt64, _ voters: VoterLists, now: Instant) -> Bool {
+    /// Whether a quorum has not reached a generation for `milliseconds`.
+    func isSilent(
+        _ nodeGeneration: NodeGeneration,
+        for milliseconds: UInt64,
+        _ voters: VoterLists,
+        now: Instant
+    ) -> Bool {
         voters.isQuorum { voter in
             guard let report = reports.first(where: { $0.voter == voter }),
                 now.milliseconds(since: report.received) <= configuration.lookMilliseconds * 4,
-                let silence = report.silences.first(where: { $0.life == life })
+                let silence = report.silences.first(where: { $0.nodeGeneration == nodeGeneration })
             else { return false }
             return UInt64(silence.milliseconds) >= milliseconds
         }
     }
 }
 
-// What the leader has recorded by itself: lives that end, lives that are over, slices that nobody has, and who votes.
+// What the leader has recorded by itself: generations that end, generations that are over, slices that nobody has, and
+// who votes.
 
 extension ClusterLog {
-    /// Takes or leaves office with the lead.
-    mutating func refreshOffice(_ now: Instant) {
+    /// Creates or drops `leaderState` with the lead.
+    mutating func refreshLeaderState(_ now: Instant) {
         guard raft.isLeader else {
-            office = nil
+            leaderState = nil
             return
         }
-        guard office?.term != raft.term else { return }
-        var office = Office(term: raft.term, configuration)
+        guard leaderState?.term != raft.term else { return }
+        var leaderState = LeaderState(term: raft.term, configuration)
         // When an earlier leader saw these committed is not known here.
-        for life in table.unfinishedEnds { office.watch.noteCommitted(life, now: now) }
-        self.office = office
-        retryOwnLife(now)
+        for nodeGeneration in table.unfinishedEnds { leaderState.watch.noteCommitted(nodeGeneration, now: now) }
+        self.leaderState = leaderState
+        retryOwnGeneration(now)
     }
 
     /// Has recorded what is due.
     mutating func lead(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
-        guard let office, raft.isSettledLeader, !members.isEmpty, branching.inquiry == nil else { return }
+        guard let leaderState, raft.isSettledLeader, !members.isEmpty, branching.inquiry == nil else { return }
         lookAfterVoters(now, &effects)
-        guard appliedIndex >= office.awaitedIndex, !mayOverlapEarlierLeases(now) else { return }
+        guard appliedIndex >= leaderState.awaitedIndex, !mayOverlapEarlierLeases(now) else { return }
         // Each is a command of its own, since together they could be longer than a message. They are committed together,
         // which matters on slow disks.
         var entries: [TableEntry] = []
-        for life in table.unfinishedEnds {
-            if let over = office.watch.isOver(life, raft.newestVoters), over <= now { entries.append(.over(life)) }
+        for nodeGeneration in table.unfinishedEnds {
+            if let over = leaderState.watch.isOver(nodeGeneration, raft.newestVoters), over <= now {
+                entries.append(.over(nodeGeneration))
+            }
         }
-        for life in table.lastingLives where entries.count < Self.endsMax {
-            let latest = members.last { $0.life.node == life.node }?.life
-            if let latest, latest.generation > life.generation {
-                // Nobody hears of a life before the one before it has ended.
-                entries.append(.end(life, isOver: true, reassignments: reassignments(of: life)))
-            } else if office.isSilent(life, for: fenceDelayMilliseconds, raft.newestVoters, now: now) {
-                entries.append(.end(life, isOver: false, reassignments: reassignments(of: life)))
+        for nodeGeneration in table.activeGenerations where entries.count < Self.endsMax {
+            let latest = members.last { $0.nodeGeneration.node == nodeGeneration.node }?.nodeGeneration
+            if let latest, latest.generation > nodeGeneration.generation {
+                // Nobody hears of a generation before the one before it has ended.
+                entries.append(.end(nodeGeneration, isOver: true, reassignments: reassignments(of: nodeGeneration)))
+            } else if leaderState.isSilent(nodeGeneration, for: fenceDelayMilliseconds, raft.newestVoters, now: now) {
+                entries.append(.end(nodeGeneration, isOver: false, reassignments: reassignments(of: nodeGeneration)))
             }
         }
         if entries.isEmpty, mayHaveLostSlices {
@@ -101,7 +109,7 @@ extension ClusterLog {
             }
         }
         for entry in entries {
-            if let index = record([entry], now, &effects) { self.office?.awaitedIndex = index }
+            if let index = record([entry], now, &effects) { self.leaderState?.awaitedIndex = index }
         }
     }
 
@@ -128,7 +136,7 @@ extension ClusterLog {
     // MARK: Slices
 
     /// Joins neighbours that the same owners get.
-    private func assignments(max countMax: Int, _ owners: (Int) -> [Life]) -> [SliceAssignment] {
+    private func assignments(max countMax: Int, _ owners: (Int) -> [NodeGeneration]) -> [SliceAssignment] {
         var assignments: [SliceAssignment] = []
         for slice in 0..<table.sliceCount {
             let owners = owners(slice)
@@ -144,9 +152,9 @@ extension ClusterLog {
         return assignments
     }
 
-    /// Who is to serve what a life serves, as the ring assigns it. Where one replica is left there is no choice.
-    private func reassignments(of life: Life) -> [SliceAssignment] {
-        guard let slot = table.slot(of: life) else { return [] }
+    /// Who is to serve what a generation serves, as the ring assigns it. Where one replica is left there is no choice.
+    private func reassignments(of nodeGeneration: NodeGeneration) -> [SliceAssignment] {
+        guard let slot = table.slot(of: nodeGeneration) else { return [] }
         return assignments(max: configuration.assignmentsMax) { slice in
             let row = table[slice]
             guard row.primary == slot, row.inSync.count > 2 else { return [] }
@@ -161,7 +169,7 @@ extension ClusterLog {
     private func emptyStarts() -> [SliceAssignment] {
         if desired.width == 0 { return [] }
         let live = desired.owners.filter { owner in
-            !table.hasEnded(owner) && members.contains { $0.life == owner && !$0.isDown && !$0.isGone }
+            !table.hasEnded(owner) && members.contains { $0.nodeGeneration == owner && !$0.isDown && !$0.isGone }
         }
         let isLive = Set(live)
         return assignments(max: configuration.assignmentsMax * emptyStartsMax) { slice in
@@ -180,9 +188,9 @@ extension ClusterLog {
 
     /// Whether what only this node had is gone: it is down, or no member any more.
     private func isLost(_ slot: NodeSlot) -> Bool {
-        let life = table.life(in: slot)
-        if savedSlices.awaits(life.node) { return false }
-        return members.last { $0.life.node == life.node }?.isDown ?? true
+        let nodeGeneration = table.nodeGeneration(in: slot)
+        if savedSlices.awaits(nodeGeneration.node) { return false }
+        return members.last { $0.nodeGeneration.node == nodeGeneration.node }?.isDown ?? true
     }
 
     // MARK: Voters
@@ -197,7 +205,7 @@ extension ClusterLog {
             }
         } else {
             let wanted = VoterChoice.next(after: present.current, among: candidates)
-            let followers = VoterLists(wanted + (office?.followers ?? [])).current
+            let followers = VoterLists(wanted + (leaderState?.followers ?? [])).current
             if followers != raft.learners { raft.updateLearners(followers, now: now) }
             if wanted != present.current {
                 withRaft(now, &effects) { _ = $0.changeVoters(to: wanted, now: now, effects: &$1) }

@@ -1,0 +1,85 @@
+package import ClusterCore
+
+// Whether UDP passes, each way, now.
+//
+// What probes show is slow and mixed: a probe that UDP loses goes over TCP, and an answer that does not come says
+// nothing about which way failed. A check sends pings by UDP alone and listens: an answer to one of them proves both
+// ways, any other datagram by UDP the way back. The other side, told over another way, does the same, so that each way
+// is seen from its end. A check accuses nobody.
+
+/// A question whether UDP passes between this node and one member.
+struct UDPCheck: Sendable {
+    let subject: NodeID
+    let number: UInt64
+    let endsAt: Instant
+    /// The pings' sequences, as many as were sent.
+    var sequences: [UInt32] = []
+    var isHeard = false
+    var isAnswered = false
+}
+
+/// What a check has shown so far.
+package struct UDPCheckResult: Hashable, Sendable {
+    /// Something came from the member by UDP since the check began.
+    package var isHeard = false
+    /// The member answered by UDP what this node sent by UDP: both ways pass.
+    package var isAnswered = false
+
+    package init() {}
+}
+
+extension Membership {
+    /// Checks at most, of all members together; beyond it the oldest is dropped, and shows nothing any more.
+    static let udpChecksMax = 4096
+    /// Pings of one check at most.
+    static let udpCheckPingsMax = 8
+    /// How long a check listens.
+    static let udpCheckMilliseconds: UInt64 = 5000
+
+    /// Sends the member a ping by UDP and listens from now on. `number` tells one check from another with the same
+    /// member: another call with the same number goes on with it. Nothing happens for whom this node does not know.
+    package mutating func tryDatagrams(
+        to id: NodeID,
+        number: UInt64,
+        now: Instant,
+        effects: inout [MembershipEffect]
+    ) {
+        guard stage == .joined, let record = table[id]?.record, !record.isTombstone else { return }
+        let index: Int
+        if let running = udpChecks.firstIndex(where: { $0.subject == id && $0.number == number }) {
+            index = running
+        } else {
+            udpChecks.removeAll { $0.endsAt <= now }
+            if udpChecks.count == Self.udpChecksMax { udpChecks.removeFirst() }
+            let endsAt = now.advanced(byMilliseconds: Self.udpCheckMilliseconds)
+            udpChecks.append(UDPCheck(subject: id, number: number, endsAt: endsAt))
+            index = udpChecks.count - 1
+        }
+        guard udpChecks[index].sequences.count < Self.udpCheckPingsMax else { return }
+        let sequence = makeSequence()
+        udpChecks[index].sequences.append(sequence)
+        sendByDatagram(.ping(GossipProbe(sequence: sequence, hash: gossipedHash)), to: record, effects: &effects)
+        finish(now, effects: &effects)
+    }
+
+    /// What the check has shown; nothing for one that does not run.
+    package func udpCheckResult(with id: NodeID, number: UInt64) -> UDPCheckResult {
+        var result = UDPCheckResult()
+        if let udpCheck = udpChecks.first(where: { $0.subject == id && $0.number == number }) {
+            result.isHeard = udpCheck.isHeard
+            result.isAnswered = udpCheck.isAnswered
+        }
+        return result
+    }
+
+    /// A datagram came by UDP.
+    mutating func noteUDPChecks(of datagram: GossipDatagram, now: Instant) {
+        udpChecks.removeAll { $0.endsAt <= now }
+        for index in udpChecks.indices where udpChecks[index].subject == datagram.sender {
+            udpChecks[index].isHeard = true
+            if case .ack(let probe) = datagram.message, udpChecks[index].sequences.contains(probe.sequence) {
+                udpChecks[index].isAnswered = true
+            }
+        }
+    }
+}

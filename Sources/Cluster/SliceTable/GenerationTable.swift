@@ -1,0 +1,92 @@
+import ClusterCore
+
+/// Which generations last, which have ended, and which of these may still have a lease.
+struct GenerationTable: Hashable, Sendable {
+    struct Node: Hashable, Sendable {
+        var id: NodeID
+        /// The generation that lasts; 0 where none does.
+        var generation: UInt64 = 0
+        /// The latest generation that ended. It and all before it get no lease, ever.
+        var endedGeneration: UInt64 = 0
+    }
+
+    /// A generation that has ended, while its last lease may run.
+    struct End: Hashable, Sendable {
+        var number: UInt32
+        var nodeGeneration: NodeGeneration
+    }
+
+    /// By slot, in the order in which entries first named them. None is ever forgotten, or an old generation could return.
+    private(set) var nodes: [Node] = []
+    /// By number.
+    private(set) var ends: [End] = []
+    private(set) var endCount: UInt32 = 0
+
+    init() {}
+
+    /// What a snapshot says.
+    init(nodes: [Node], ends: [End], endCount: UInt32) {
+        self.nodes = nodes
+        self.ends = ends
+        self.endCount = endCount
+    }
+
+    /// Looks at all nodes; fine below some thousands.
+    func slot(of id: NodeID) -> NodeSlot? {
+        nodes.firstIndex { $0.id == id }.map { NodeSlot($0) }
+    }
+
+    /// The slot of a generation that lasts.
+    func slot(of nodeGeneration: NodeGeneration) -> NodeSlot? {
+        guard nodeGeneration.generation > 0, let slot = slot(of: nodeGeneration.node) else { return nil }
+        return nodes[Int(slot)].generation == nodeGeneration.generation ? slot : nil
+    }
+
+    func hasEnded(_ nodeGeneration: NodeGeneration) -> Bool {
+        guard let slot = slot(of: nodeGeneration.node) else { return false }
+        return nodeGeneration.generation <= nodes[Int(slot)].endedGeneration
+    }
+
+    /// The slot of a generation that an entry names to take part; nil where it has ended or an earlier one has not.
+    ///
+    /// That a generation is there proves that the earlier ones of its node are over.
+    mutating func admit(_ nodeGeneration: NodeGeneration) -> NodeSlot? {
+        if let slot = slot(of: nodeGeneration) { return slot }
+        guard nodeGeneration.generation > 0, !hasEnded(nodeGeneration) else { return nil }
+        let slot = slot(of: nodeGeneration.node) ?? NodeSlot(nodes.count)
+        if Int(slot) == nodes.count {
+            guard slot < .max - 1 else { return nil }
+            nodes.append(Node(id: nodeGeneration.node))
+        }
+        guard nodes[Int(slot)].generation == 0 else { return nil }
+        nodes[Int(slot)].generation = nodeGeneration.generation
+        ends.removeAll { $0.nodeGeneration.node == nodeGeneration.node }
+        return slot
+    }
+
+    /// Ends a generation and all before it.
+    ///
+    /// - Returns: the slot of the generation that lasted until now, and the number of its end; nil where none did.
+    mutating func end(_ nodeGeneration: NodeGeneration, isOver: Bool) -> (slot: NodeSlot, number: UInt32)? {
+        guard nodeGeneration.generation > 0, !hasEnded(nodeGeneration) else { return nil }
+        // One that held nothing is remembered too.
+        guard let slot = slot(of: nodeGeneration.node) ?? admit(nodeGeneration) else { return nil }
+        let last = nodes[Int(slot)].generation
+        nodes[Int(slot)].endedGeneration = nodeGeneration.generation
+        guard last > 0, last <= nodeGeneration.generation else { return nil }
+        nodes[Int(slot)].generation = 0
+        endCount += 1
+        if !isOver { ends.append(End(number: endCount, nodeGeneration: nodeGeneration)) }
+        return (slot, endCount)
+    }
+
+    /// The last lease of a generation and of all before it has run out.
+    mutating func finish(_ nodeGeneration: NodeGeneration) {
+        ends.removeAll {
+            $0.nodeGeneration.node == nodeGeneration.node && $0.nodeGeneration.generation <= nodeGeneration.generation
+        }
+    }
+
+    /// Whether all generations are over that ended up to a number.
+    func areOver(through number: UInt32) -> Bool { ends.first.map { $0.number > number } ?? true }
+}
