@@ -105,12 +105,12 @@ let package = Package(
         pure("Cluster/Raft", ["ClusterCore"]),
         library("Base/CSodium", pkgConfig: "libsodium", apt: "libsodium-dev"),
         library("Base/CGcrypt", pkgConfig: "libgcrypt", apt: "libgcrypt20-dev"),
-        pure("Protocols/Sealing", ["CGcrypt", "CSodium", "ClusterCore", "Membership"]),
+        pure("Protocols/Encryption", ["CGcrypt", "CSodium", "ClusterCore", "Membership"]),
         pure("Base/Accounts", ["CSodium", "ClusterCore", deque]),
         pure("Cluster/SliceTable", ["ClusterCore"]),
         pure("Cluster/Leases", ["ClusterCore", "Raft", "SliceTable"]),
         pure("Cluster/ClusterLog", ["ClusterCore", "Leases", "Raft", "SliceTable"]),
-        pure("Protocols/PeerProtocol", ["ClusterCore", "Sealing", "SliceTable"]),
+        pure("Protocols/PeerProtocol", ["ClusterCore", "Encryption", "SliceTable"]),
         pure(
             "Data/CacheNode",
             [
@@ -122,7 +122,7 @@ let package = Package(
             "Control/ClusterControl",
             [
                 "CacheNode", "CacheStore", "ClusterCore", "ClusterLog", "HashRing", "Membership", "PeerProtocol",
-                "Raft", "Sealing", "SliceTable",
+                "Raft", "Encryption", "SliceTable",
             ]
         ),
         pure("Tools/SimulationSupport", [heap]),
@@ -158,11 +158,11 @@ let package = Package(
             "Node/NodeRuntime",
             [
                 "Accounts", "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "Membership",
-                "MemcacheProtocol", "PeerProtocol", "Raft", "Reactor", "Sealing", "TLS", deque,
+                "MemcacheProtocol", "PeerProtocol", "Raft", "Reactor", "Encryption", "TLS", deque,
             ]
         ),
         shell("Node/SystemdSupport", ["CSystemd", logging]),
-        shell("Admin/Settings", ["ClusterCore", "Sealing", toml]),
+        shell("Admin/Settings", ["ClusterCore", "Encryption", toml]),
         .target(
             name: "CDashboard",
             path: "Sources/Admin/CDashboard",
@@ -178,7 +178,7 @@ let package = Package(
         shell(
             "Admin/HengeCommands",
             [
-                "Accounts", "AdminServer", "ClusterCore", "Reactor", "Sealing", "Settings", "TLS", argumentParser,
+                "Accounts", "AdminServer", "ClusterCore", "Reactor", "Encryption", "Settings", "TLS", argumentParser,
                 nioCore,
                 nioHTTP, nioPosix,
             ]
@@ -187,14 +187,14 @@ let package = Package(
             "Node/Persistence",
             [
                 "AdminServer", "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "ClusterLog",
-                "HengeCommands", "NodeRuntime", "PeerProtocol", "Raft", "Reactor", "Sealing", "Settings", logging,
+                "HengeCommands", "NodeRuntime", "PeerProtocol", "Raft", "Reactor", "Encryption", "Settings", logging,
             ]
         ),
         shell(
             "Node/Startup",
             [
                 "Accounts", "AdminServer", "CacheNode", "ClusterControl", "ClusterCore", "HengeCommands", "Membership",
-                "NodeRuntime", "PeerProtocol", "Persistence", "Reactor", "Release", "Sealing", "Settings",
+                "NodeRuntime", "PeerProtocol", "Persistence", "Reactor", "Release", "Encryption", "Settings",
                 "SystemdSupport", "TLS", logging,
             ]
         ),
@@ -210,7 +210,7 @@ let package = Package(
             "Node/NodeAdmin",
             [
                 "Accounts", "AdminServer", "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "Membership",
-                "MemcacheProtocol", "NodeRuntime", "PeerProtocol", "Reactor", "Release", "Restarts", "Sealing",
+                "MemcacheProtocol", "NodeRuntime", "PeerProtocol", "Reactor", "Release", "Restarts", "Encryption",
                 "Settings", "Startup", "SystemdSupport", logging,
             ]
         ),
@@ -262,7 +262,7 @@ let package = Package(
             "ClusterControlTests",
             [
                 "CacheNode", "ClusterControl", "ClusterCore", "ClusterLog", "HashRing", "Membership", "PeerProtocol",
-                "Raft", "Sealing",
+                "Raft", "Encryption",
             ]
         ),
         tests("ClusterCoreTests", ["ClusterCore"]),
@@ -280,18 +280,18 @@ let package = Package(
             "NodeRuntimeTests",
             [
                 "Accounts", "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "Membership", "NodeRuntime",
-                "PeerProtocol", "Reactor", "Sealing",
+                "PeerProtocol", "Reactor", "Encryption",
             ]
         ),
-        tests("PeerProtocolTests", ["ClusterCore", "PeerProtocol", "Sealing", "SliceTable"]),
+        tests("PeerProtocolTests", ["ClusterCore", "PeerProtocol", "Encryption", "SliceTable"]),
         tests("RaftTests", ["ClusterCore", "Raft", "RaftSimulation"]),
         tests("ReactorTests", ["ClusterCore", "Reactor"]),
-        tests("SealingTests", ["ClusterCore", "Membership", "Sealing"]),
+        tests("EncryptionTests", ["ClusterCore", "Membership", "Encryption"]),
         tests(
             "ServerTests",
             [
                 "AdminServer", "CacheNode", "ClusterControl", "ClusterCore", "HengeCommands", "Membership", "NodeAdmin",
-                "NodeRuntime", "Persistence", "Reactor", "Restarts", "Sealing", "Settings", "Startup", logging,
+                "NodeRuntime", "Persistence", "Reactor", "Restarts", "Encryption", "Settings", "Startup", logging,
             ]
         ),
         tests("SettingsTests", ["ClusterCore", "Settings"]),

@@ -1,5 +1,5 @@
 import ClusterCore
-import Sealing
+import Encryption
 import Testing
 
 @testable import ClusterControl
@@ -45,7 +45,7 @@ import Testing
         #expect(ring[second.id] != nil && ring[third.id] != nil)
     }
 
-    @Test mutating func `a key that a living member lacks is not sealed with, but by force`() throws {
+    @Test mutating func `a key that a living member lacks is not encrypted with, but by force`() throws {
         let installed = try #require(try node.change(.install(second), view(nil)))
         _ = node.stored(installed)
         let use = KeyRingChange.use(second.id, isForced: false)

@@ -1,6 +1,6 @@
 import ClusterCore
+import Encryption
 import Reactor
-import Sealing
 import Testing
 
 @testable import NodeRuntime
@@ -30,7 +30,7 @@ import Testing
         a.gossip.flush()
         try b.node.run {
             b.gossip.publishStatistics()
-            return b.node.shared.sealingFigures?.gossip.refused.isEmpty == false
+            return b.node.shared.encryptionMetrics?.gossip.refused.isEmpty == false
         }
         #expect(b.datagrams.isEmpty)
     }

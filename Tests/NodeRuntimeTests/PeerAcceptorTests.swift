@@ -1,8 +1,8 @@
 import Accounts
 import ClusterCore
+import Encryption
 import PeerProtocol
 import Reactor
-import Sealing
 import Testing
 
 @testable import NodeRuntime
@@ -76,21 +76,21 @@ import Testing
         let key = try GatewayKey(name: "web", tenants: "*", rights: "read,write,flush,list", material: material)
         shared.gateways.adopt(try GatewayKeys(key.line))
         let ring = KeyRing(try #require(ClusterKey(material: material)))
-        var sealer = LinkSealer(.caller, ring: ring, clusterName: TestNode.clusterName, secret: material)
+        var encryptor = LinkEncryptor(.caller, ring: ring, clusterName: TestNode.clusterName, secret: material)
         let connection = try TestConnection(to: peer.endpoint)
-        try connection.send(to: peer.node) { $0.append(sealer.greeting) }
+        try connection.send(to: peer.node) { $0.append(encryptor.greeting) }
         try peer.node.run { !connection.isClosed() && !connection.received.isEmpty }
         try connection.send(to: peer.node) { buffer in
             var input = ByteBuffer()
             var plain = ByteBuffer()
             var hello = ByteBuffer()
             input.append(connection.received)
-            try? sealer.open(&input, into: &plain, answer: &buffer)
+            try? encryptor.decrypt(&input, into: &plain, answer: &buffer)
             let node = NodeID(high: 2, low: 2)
             Hello(clusterName: TestNode.clusterName, node: node, generation: 1, lane: lane, worker: 0).append(
                 to: &hello
             )
-            sealer.seal(hello.bytes, into: &buffer)
+            encryptor.encrypt(hello.bytes, into: &buffer)
         }
         try peer.node.run { connection.isClosed() || !shared.workers[0].mailbox.isEmpty }
         var admitted: [GatewayKey?] = []
@@ -108,7 +108,7 @@ import Testing
         let connection = try call(peer, lane: .control, then: Array(repeating: 0, count: 200))
         try peer.node.run { connection.isClosed() }
         #expect(peer.links.isEmpty)
-        #expect(peer.node.shared.sealingFigures?.connectionsRefused.values.reduce(0, +) == 1)
+        #expect(peer.node.shared.encryptionMetrics?.connectionsRefused.values.reduce(0, +) == 1)
     }
 
     @Test func `a silent caller is disconnected when its handshake times out`() throws {

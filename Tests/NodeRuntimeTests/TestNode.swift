@@ -2,10 +2,10 @@ import CacheNode
 import CacheStore
 import ClusterControl
 import ClusterCore
+import Encryption
 import Membership
 import PeerProtocol
 import Reactor
-import Sealing
 import Testing
 
 @testable import NodeRuntime

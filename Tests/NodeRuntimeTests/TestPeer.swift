@@ -1,7 +1,7 @@
 import ClusterCore
+import Encryption
 import PeerProtocol
 import Reactor
-import Sealing
 
 @testable import NodeRuntime
 
@@ -68,14 +68,14 @@ final class TestPeer: PeerAcceptorOwner, GossipOwner {
         peer: PeerNumber,
         hello: Hello,
         bytes: [UInt8],
-        seal: SealedConnection.Handed?
+        encryption: EncryptedConnection.Handed?
     ) {
         links.append((peer, bytes))
         Socket.close(descriptor)
     }
 
-    func acceptGossip(_ descriptor: Int32, bytes: [UInt8], seal: SealedConnection?) {
-        gossip.accept(descriptor, bytes: bytes, seal: seal)
+    func acceptGossip(_ descriptor: Int32, bytes: [UInt8], encryption: EncryptedConnection?) {
+        gossip.accept(descriptor, bytes: bytes, encryption: encryption)
     }
 
     func receive(datagram: UnsafeRawBufferPointer, from source: Endpoint, isStreamed: Bool, ageNanoseconds: UInt64) {

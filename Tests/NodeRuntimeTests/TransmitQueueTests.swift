@@ -1,7 +1,7 @@
 import ClusterCore
+import Encryption
 import Glibc
 import Reactor
-import Sealing
 import Testing
 
 @testable import NodeRuntime
@@ -13,9 +13,10 @@ import Testing
         try #require(socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue), 0, &ends) == 0)
         defer { ends.forEach(Socket.close) }
         let ring = randomKeyRing()
-        func connection(_ role: LinkSealer.Role, secret: UInt8) -> SealedConnection? {
+        func connection(_ role: LinkEncryptor.Role, secret: UInt8) -> EncryptedConnection? {
             let secret = Array(repeating: secret, count: 32)
-            return isEncrypted ? SealedConnection(LinkSealer(role, ring: ring, clusterName: "c", secret: secret)) : nil
+            return isEncrypted
+                ? EncryptedConnection(LinkEncryptor(role, ring: ring, clusterName: "c", secret: secret)) : nil
         }
         let (caller, called) = (connection(.caller, secret: 1), connection(.called, secret: 2))
         var queue = TransmitQueue()

@@ -1,6 +1,6 @@
 import ClusterCore
+import Encryption
 import Glibc
-import Sealing
 import SliceTable
 import Testing
 

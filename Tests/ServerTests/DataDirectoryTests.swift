@@ -1,8 +1,8 @@
 import ClusterControl
 import ClusterCore
+import Encryption
 import Glibc
 import Reactor
-import Sealing
 import Testing
 
 @testable import Persistence

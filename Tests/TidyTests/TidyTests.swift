@@ -7,7 +7,7 @@ import Testing
     private static let pureTargets = [
         "Base/Accounts", "Base/ClusterCore", "Cluster/ClusterLog", "Cluster/HashRing",
         "Cluster/Leases", "Cluster/Membership", "Cluster/Raft", "Cluster/SliceTable", "Control/ClusterControl",
-        "Data/CacheNode", "Protocols/MemcacheProtocol", "Protocols/PeerProtocol", "Protocols/Sealing",
+        "Data/CacheNode", "Protocols/MemcacheProtocol", "Protocols/PeerProtocol", "Protocols/Encryption",
         "Store/CacheStore", "Tools/ClusterLogSimulation", "Tools/MembershipSimulation", "Tools/RaftSimulation",
         "Tools/Simulation", "Tools/SimulationSupport",
     ]

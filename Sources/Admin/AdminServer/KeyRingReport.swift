@@ -4,7 +4,7 @@ package struct KeyRingReport: Codable, Hashable, Sendable {
         package var name: String
         /// Alive or suspect; what is down cannot be told anything.
         package var living: Bool
-        /// The keys that it has, the one that it seals with first; nil where it has not said so since this node started.
+        /// The keys that it has, the one that it encrypts with first; nil where it has not said so since this node started.
         package var keys: [String]?
 
         package init(name: String, living: Bool, keys: [String]?) {
@@ -16,7 +16,7 @@ package struct KeyRingReport: Codable, Hashable, Sendable {
 
     /// The name of the node that answers.
     package var node: String
-    /// The ids of its keys, the one that it seals with first.
+    /// The ids of its keys, the one that it encrypts with first.
     package var keys: [String]
     /// By name, the answering node included.
     package var members: [Member]
@@ -32,8 +32,8 @@ package struct KeyRingReport: Codable, Hashable, Sendable {
         members.filter { $0.keys?.contains(key) != true && ($0.living || !livingOnly) }.map(\.name)
     }
 
-    /// The names of members that do not seal with a key as far as is known.
-    package func sealingOtherwise(than key: String, livingOnly: Bool) -> [String] {
+    /// The names of members that do not encrypt with a key as far as is known.
+    package func encryptingOtherwise(than key: String, livingOnly: Bool) -> [String] {
         members.filter { $0.keys?.first != key && ($0.living || !livingOnly) }.map(\.name)
     }
 }

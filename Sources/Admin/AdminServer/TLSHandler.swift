@@ -1,7 +1,7 @@
 package import NIOCore
 package import TLS
 
-/// Opens what comes through a channel by TLS, and seals what goes: between the socket and HTTP.
+/// Decrypts what comes through a channel by TLS, and encrypts what goes: between the socket and HTTP.
 package final class TLSHandler: ChannelDuplexHandler {
     package typealias InboundIn = ByteBuffer
     package typealias InboundOut = ByteBuffer
@@ -34,12 +34,12 @@ package final class TLSHandler: ChannelDuplexHandler {
 
     package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         do {
-            let plain = try connection.open(Array(unwrapInboundIn(data).readableBytesView))
+            let plain = try connection.decrypt(Array(unwrapInboundIn(data).readableBytesView))
             send(context, nil)
             if connection.isEstablished {
                 let written = waiting
                 waiting = []
-                for (bytes, promise) in written { seal(bytes, promise, context) }
+                for (bytes, promise) in written { encrypt(bytes, promise, context) }
             }
             guard let plain else {
                 context.close(promise: nil)
@@ -57,7 +57,7 @@ package final class TLSHandler: ChannelDuplexHandler {
     package func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
         let bytes = unwrapOutboundIn(data)
         if connection.isEstablished {
-            seal(bytes, promise, context)
+            encrypt(bytes, promise, context)
         } else {
             waiting.append((bytes, promise))
         }
@@ -71,8 +71,8 @@ package final class TLSHandler: ChannelDuplexHandler {
         context.close(mode: mode, promise: promise)
     }
 
-    private func seal(_ bytes: ByteBuffer, _ promise: EventLoopPromise<Void>?, _ context: ChannelHandlerContext) {
-        guard connection.seal(Array(bytes.readableBytesView)) else {
+    private func encrypt(_ bytes: ByteBuffer, _ promise: EventLoopPromise<Void>?, _ context: ChannelHandlerContext) {
+        guard connection.encrypt(Array(bytes.readableBytesView)) else {
             promise?.fail(ChannelError.ioOnClosedChannel)
             return
         }

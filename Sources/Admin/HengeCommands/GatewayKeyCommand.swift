@@ -1,6 +1,6 @@
 import Accounts
 import ArgumentParser
-import Sealing
+import Encryption
 import Settings
 
 /// Edits the gateways file.

@@ -1,6 +1,6 @@
 import AdminServer
 import ArgumentParser
-import Sealing
+import Encryption
 import Settings
 
 /// Shows and changes the cluster's keys.
@@ -166,8 +166,8 @@ struct KeyRingCommand: ParsableCommand {
             _ = try await asked.changeKeys("use", id: new)
             say("encrypting with key \(new)")
             KeyRingCommand.warnOfNewNodes(needing: new, context)
-            report = try await wait(asked, context) { $0.sealingOtherwise(than: new, livingOnly: true) }
-            let away = report.sealingOtherwise(than: new, livingOnly: false)
+            report = try await wait(asked, context) { $0.encryptingOtherwise(than: new, livingOnly: true) }
+            let away = report.encryptingOtherwise(than: new, livingOnly: false)
             if away.isEmpty {
                 _ = try await asked.changeKeys("remove", id: old)
                 say("removing key \(old)")

@@ -1,5 +1,5 @@
+package import Encryption
 private import FoundationEssentials
-package import Sealing
 
 /// A cluster key as people and files write it: its 32 bytes in base64.
 package enum ClusterKeyText {

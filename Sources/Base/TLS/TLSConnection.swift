@@ -2,16 +2,16 @@ internal import COpenSSL
 package import ClusterCore
 package import Reactor
 
-/// A connection that speaks TLS: what is read and written is opened and sealed on the way.
+/// A connection that speaks TLS: what is read and written is decrypted and encrypted on the way.
 ///
 /// One thread's at a time, as its socket.
 package final class TLSConnection {
-    /// Bytes that are sealed before they are sent, at most; a long answer goes in parts.
-    private static let sealedBytesMax = 256 * 1024
+    /// Bytes that are encrypted before they are sent, at most; a long answer goes in parts.
+    private static let encryptedBytesMax = 256 * 1024
     /// The longest text of a record, in bytes (RFC 8446, 5.1).
     private static let recordBytesMax = 16 * 1024
-    /// What to read at once where what is opened must fit `roomBytes`: beside it, a record may be complete that came in part
-    /// before, and there must be room for another.
+    /// What to read at once where what is decrypted must fit `roomBytes`: beside it, a record may be complete that came
+    /// in part before, and there must be room for another.
     package static func readBytesMax(roomBytes: Int) -> Int { roomBytes - 2 * recordBytesMax }
 
     /// What OpenSSL reads and writes in the place of a socket; in memory of its own, since OpenSSL calls back.
@@ -63,7 +63,7 @@ package final class TLSConnection {
         wire.deallocate()
     }
 
-    /// Whether something waits to be sent that is sealed already: parts of a handshake among it.
+    /// Whether something waits to be sent that is encrypted already: parts of a handshake among it.
     package var hasOutput: Bool { !wire.pointee.output.isEmpty }
 
     /// The common name of the certificate that the client has shown, and that was found valid; nil where there is none.
@@ -86,7 +86,7 @@ package final class TLSConnection {
     /// Begins as the side that connects.
     package func greet() { advance { SSL_do_handshake($0) } }
 
-    /// Reads at most `max` bytes with one system call, by way of `room`, and opens what is complete into `plain`.
+    /// Reads at most `max` bytes with one system call, by way of `room`, and decrypts what is complete into `plain`.
     ///
     /// `wouldBlock` is also where something came that holds no text: there may be output then. `failed` with code 0 is a
     /// connection that does not speak TLS, or whose certificate is refused; it may have output too, which says why.
@@ -108,7 +108,7 @@ package final class TLSConnection {
         return open(into: &plain)
     }
 
-    /// Opens what has come, to its end.
+    /// Decrypts what has come, to its end.
     private func open(into plain: inout ByteBuffer) -> Received {
         let before = plain.count
         ERR_clear_error()
@@ -133,12 +133,12 @@ package final class TLSConnection {
         if !isEstablished { isEstablished = SSL_is_init_finished(connection) == 1 }
     }
 
-    /// Seals what waits in `plain`, once the handshake is done, and writes what is sealed, with one system call where all of it
-    /// fits. `all`: the kernel has taken everything that could be sent so far.
+    /// Encrypts what waits in `plain`, once the handshake is done, and writes what is encrypted, with one system call
+    /// where all of it fits. `all`: the kernel has taken everything that could be sent so far.
     package func send(_ descriptor: Int32, from plain: inout TransmitBuffer) -> Sent {
         while true {
             if isEstablished, !plain.isEmpty, !hasOutput {
-                let count = min(plain.unsentBytes, Self.sealedBytesMax)
+                let count = min(plain.unsentBytes, Self.encryptedBytesMax)
                 ERR_clear_error()
                 guard SSL_write(connection, plain.unsent.baseAddress, Int32(count)) == Int32(count) else {
                     return .failed(0)
@@ -163,8 +163,8 @@ package final class TLSConnection {
 
     // MARK: - For who has another kind of socket
 
-    /// Opens what has come. Nil: the other side has said goodbye.
-    package func open(_ bytes: [UInt8]) throws(TLSError) -> [UInt8]? {
+    /// Decrypts what has come. Nil: the other side has said goodbye.
+    package func decrypt(_ bytes: [UInt8]) throws(TLSError) -> [UInt8]? {
         var plain = ByteBuffer(capacity: bytes.count)
         let received = bytes.withUnsafeBytes { bytes in
             wire.pointee.input = bytes
@@ -178,8 +178,8 @@ package final class TLSConnection {
         }
     }
 
-    /// Seals bytes, once the handshake is done; false where that is not possible any more.
-    package func seal(_ bytes: [UInt8]) -> Bool {
+    /// Encrypts bytes, once the handshake is done; false where that is not possible any more.
+    package func encrypt(_ bytes: [UInt8]) -> Bool {
         if bytes.isEmpty { return true }
         ERR_clear_error()
         return SSL_write(connection, bytes, Int32(bytes.count)) == Int32(bytes.count)

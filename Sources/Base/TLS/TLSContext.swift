@@ -4,7 +4,7 @@ private import Glibc
 // TLS for clients, by OpenSSL.
 //
 // OpenSSL would like to have the socket. Here the event loop has it, and reads and writes once a turn, so what OpenSSL gets is
-// bytes: `TLSConnection` stands between a socket and a session as `SealedConnection` does between nodes.
+// bytes: `TLSConnection` stands between a socket and a session as `EncryptedConnection` does between nodes.
 
 /// Why a certificate or a key cannot be used.
 package struct TLSError: Error, Hashable, CustomStringConvertible {

@@ -55,7 +55,7 @@ package enum MembershipEvent: Hashable, Sendable {
     case brakeEnded(RingBrake.End)
     /// The own process paused for so long.
     case stalled(milliseconds: UInt64)
-    /// This node has other cluster keys than before: these, the one that seals first.
+    /// This node has other cluster keys than before: these, the one that encrypts first.
     case keysChanged(ids: String)
     /// A member is there in a new generation.
     case restarted(MemberRecord)

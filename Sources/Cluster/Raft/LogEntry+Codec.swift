@@ -1,7 +1,7 @@
 package import ClusterCore
 
 // How entries and what is made of them travel and lie on disk. Integers are little-endian. Who reads checks every length
-// before it is used; what does not fit is an error. Framing, checksums and seals are the carrier's.
+// before it is used; what does not fit is an error. Framing, checksums and encryption are the carrier's.
 
 /// Indices and terms above this come from no honest node: counting on from here overflows nowhere.
 let countedMax = UInt64.max >> 2

@@ -1,6 +1,6 @@
 package import ClusterCore
+package import Encryption
 package import Membership
-package import Sealing
 
 /// What came of an operator's order.
 package enum OrderOutcome: Hashable, Sendable {

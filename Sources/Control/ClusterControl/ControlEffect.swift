@@ -1,7 +1,7 @@
 package import CacheNode
 package import ClusterCore
+package import Encryption
 package import Raft
-package import Sealing
 
 /// What the shell has to do after a call.
 package enum ControlEffect {
@@ -45,7 +45,7 @@ package enum ControlEffect {
     case finished
     /// Keep these cluster keys for the next start, and answer with `stored` once they are on disk.
     case storeKeys(KeyRing)
-    /// Seal with these cluster keys from now on.
+    /// Encrypt with these cluster keys from now on.
     case useKeys(KeyRing)
     /// Bring this to the disk of the cluster log, sync it, and answer with `logStored` and the number.
     case storeLog(LogWrite, number: Int)

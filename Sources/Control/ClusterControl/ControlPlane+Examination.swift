@@ -1,8 +1,8 @@
 import CacheNode
 import ClusterCore
+import Encryption
 import Membership
 import PeerProtocol
-import Sealing
 
 // What this node does for examinations: its own (`Examiner`), and those of others.
 

@@ -1,8 +1,8 @@
 import CacheNode
 import ClusterCore
+package import Encryption
 import Membership
 import PeerProtocol
-package import Sealing
 
 // The cluster's keys: an operator's changes, and what members tell each other of them (`KeyExchange`).
 

@@ -1,5 +1,5 @@
 import ClusterCore
-package import Sealing
+package import Encryption
 
 // The key ring of the cluster, as this node has it.
 //
@@ -21,11 +21,11 @@ package struct KeyRingView: Hashable, Sendable {
     package struct Member: Hashable, Sendable {
         package var name: String
         package var isLiving: Bool
-        /// The keys that it said it has, the one that it seals with first; nil where it has not said so far.
+        /// The keys that it said it has, the one that it encrypts with first; nil where it has not said so far.
         package var keys: [ClusterKeyID]?
     }
 
-    /// This node's keys, the one that it seals with first.
+    /// This node's keys, the one that it encrypts with first.
     package var keys: [ClusterKeyID]
     /// By name, this node included.
     package var members: [Member]
@@ -51,7 +51,7 @@ struct KeyExchange: Sendable {
         self.ring = ring
     }
 
-    /// The keys that a member said it has, the one that it seals with first; nil where it has not said so far.
+    /// The keys that a member said it has, the one that it encrypts with first; nil where it has not said so far.
     func keys(of peer: PeerNumber) -> [ClusterKeyID]? { told[peer] }
 
     /// That generation of a member is over.

@@ -2,6 +2,7 @@ package import AdminServer
 import CacheNode
 import ClusterControl
 import ClusterCore
+import Encryption
 import Glibc
 import Membership
 package import NodeRuntime
@@ -9,7 +10,6 @@ import PeerProtocol
 package import Reactor
 import Release
 package import Restarts
-import Sealing
 package import Settings
 package import Startup
 import Synchronization
@@ -317,9 +317,9 @@ package final class Administration: NodeAdministration {
 
     /// For a node that finds no cluster: what it refused since its start because keys, or names of clusters, differ.
     private func refusals() -> String? {
-        var counts: [(cause: SealingRefusal, count: UInt64)] = []
-        for cause in [SealingRefusal.unknownKey, .plain, .foreignCluster] {
-            let figures = node.shared.sealingFigures
+        var counts: [(cause: EncryptionRefusal, count: UInt64)] = []
+        for cause in [EncryptionRefusal.unknownKey, .plain, .foreignCluster] {
+            let figures = node.shared.encryptionMetrics
             let count = (figures?.gossip.refused[cause] ?? 0) + (figures?.connectionsRefused[cause] ?? 0)
             if count > 0 { counts.append((cause, count)) }
         }

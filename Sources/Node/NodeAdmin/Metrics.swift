@@ -3,12 +3,12 @@ import CacheNode
 import CacheStore
 import ClusterControl
 import ClusterCore
+import Encryption
 import Membership
 import NodeRuntime
 import PeerProtocol
 import Reactor
 import Release
-import Sealing
 
 /// `/metrics` in Prometheus' text format: what memcached's exporter would make of `stats`, under its names, so that
 /// existing dashboards work; and Henge's own with the prefix `henge_`.
@@ -53,7 +53,7 @@ enum Metrics {
         memcached(facts, &page)
         page.addExporterMetrics(facts, unixSeconds: SystemClock.read().unixSeconds)
         let counters = shared.shardCounters()
-        cluster(snapshot, facts, counters, shared.sealingFigures, &page)
+        cluster(snapshot, facts, counters, shared.encryptionMetrics, &page)
         upgrade(snapshot.upgrade, &page)
         aliases(snapshot, facts, counters, &page)
         peers(snapshot.members.filter { !$0.isOwn }, shared, &page)
@@ -334,7 +334,7 @@ enum Metrics {
         _ snapshot: ClusterSnapshot,
         _ facts: NodeFigures,
         _ counters: ShardPlane.Counters,
-        _ sealing: SealingFigures?,
+        _ encryption: EncryptionMetrics?,
         _ page: inout Page
     ) {
         page.family("henge_members", "gauge", "Cluster members known to this node, by lifecycle state and liveness.")
@@ -591,23 +591,23 @@ enum Metrics {
         page.sample("henge_gossip_rejected_total", [("reason", "malformed")], gossip.malformed)
         page.sample("henge_gossip_rejected_total", [("reason", "foreign")], gossip.foreignCluster)
         page.sample("henge_gossip_rejected_total", [("reason", "target")], gossip.wrongTarget)
-        if let sealing { Self.sealing(sealing, snapshot.keyRing, &page) }
+        if let encryption { Self.encryption(encryption, snapshot.keyRing, &page) }
     }
 
-    private static func sealing(_ figures: SealingFigures, _ keyRing: KeyRingView?, _ page: inout Page) {
+    private static func encryption(_ figures: EncryptionMetrics, _ keyRing: KeyRingView?, _ page: inout Page) {
         page.family(
             "henge_sealing_packets_total",
             "counter",
             "Encrypted gossip packets received and sent, by direction. Present only with a cluster key."
         )
-        page.sample("henge_sealing_packets_total", [("direction", "in")], figures.gossip.opened)
-        page.sample("henge_sealing_packets_total", [("direction", "out")], figures.gossip.sealed)
+        page.sample("henge_sealing_packets_total", [("direction", "in")], figures.gossip.decrypted)
+        page.sample("henge_sealing_packets_total", [("direction", "out")], figures.gossip.encrypted)
         page.family(
             "henge_sealing_refused_total",
             "counter",
             "Gossip packets and peer connections rejected by the encryption layer. Present only with a cluster key."
         )
-        for cause in SealingRefusal.allCases where cause != .sealed {
+        for cause in EncryptionRefusal.allCases where cause != .sealed {
             page.sample(
                 "henge_sealing_refused_total",
                 [("kind", "packet"), ("cause", cause.rawValue)],
@@ -627,7 +627,7 @@ enum Metrics {
         page.gauge(
             "henge_sealing_sessions",
             """
-            Gossip encryption sessions with peers, at most \(GossipSealer.sessionsMax). Present only \
+            Gossip encryption sessions with peers, at most \(GossipEncryptor.sessionsMax). Present only \
             with a cluster key.
             """,
             UInt64(figures.sessions)

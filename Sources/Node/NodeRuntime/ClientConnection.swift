@@ -200,7 +200,7 @@ final class ClientConnection: EventHandler {
         let wasEstablished = tls.isEstablished
         let received = tls.receive(
             descriptor,
-            through: &worker.sealedInput.pointee,
+            through: &worker.encryptedInput.pointee,
             into: &buffer.pointee,
             max: TLSConnection.readBytesMax(roomBytes: Self.readBytesMax)
         )

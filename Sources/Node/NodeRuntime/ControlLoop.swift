@@ -2,10 +2,10 @@ import Accounts
 import CacheNode
 import ClusterControl
 import ClusterCore
+import Encryption
 import Membership
 import PeerProtocol
 import Reactor
-import Sealing
 import Synchronization
 
 /// The control thread: runs the control plane, and connects it with gossip, the acceptors, the links of the control lane
@@ -360,8 +360,8 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
         tell { $0.exchange(with: bytes, &$1) }
     }
 
-    func acceptGossip(_ descriptor: Int32, bytes: [UInt8], seal: SealedConnection?) {
-        gossip.accept(descriptor, bytes: bytes, seal: seal)
+    func acceptGossip(_ descriptor: Int32, bytes: [UInt8], encryption: EncryptedConnection?) {
+        gossip.accept(descriptor, bytes: bytes, encryption: encryption)
     }
 
     // MARK: - Members' connections
@@ -373,9 +373,9 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
         peer: PeerNumber,
         hello: Hello,
         bytes: [UInt8],
-        seal: SealedConnection.Handed?
+        encryption: EncryptedConnection.Handed?
     ) {
-        linkTable.accept(descriptor, peer: peer, hello: hello, bytes: bytes, seal: seal)
+        linkTable.accept(descriptor, peer: peer, hello: hello, bytes: bytes, encryption: encryption)
     }
 
     /// Frames between control threads are few.

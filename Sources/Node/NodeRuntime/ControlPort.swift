@@ -1,9 +1,9 @@
 import CacheNode
 import ClusterControl
 import ClusterCore
+import Encryption
 import PeerProtocol
 import Reactor
-import Sealing
 
 /// How other threads reach the control loop.
 final class ControlPort: Sendable {

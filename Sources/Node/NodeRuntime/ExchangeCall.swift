@@ -1,7 +1,7 @@
 import ClusterCore
+import Encryption
 import PeerProtocol
 import Reactor
-import Sealing
 
 /// A membership exchange that this node began.
 final class ExchangeCall: EventHandler {
@@ -14,13 +14,13 @@ final class ExchangeCall: EventHandler {
     private var isConnecting = true
     private var output = TransmitBuffer()
     private var input = ByteBuffer(capacity: 4096)
-    private let seal: SealedConnection?
+    private let encryption: EncryptedConnection?
 
     init(to endpoint: Endpoint, gossip: GossipIO) throws(SystemError) {
         self.endpoint = endpoint
         self.gossip = gossip
         descriptor = try MemberSocket.connect(to: endpoint)
-        seal = gossip.shared.sealer(.caller).map { SealedConnection($0) }
+        encryption = gossip.shared.encryptor(.caller).map { EncryptedConnection($0) }
         super.init()
         do throws(SystemError) {
             registration = try gossip.loop.add(descriptor, interest: [.readable, .writable], handler: self)
@@ -50,16 +50,16 @@ final class ExchangeCall: EventHandler {
         guard flush(registration) else { return }
         guard events.contains(.readable) || events.contains(.hangup) else { return }
         let received: Received
-        do throws(LinkSealingError) {
+        do throws(LinkEncryptionError) {
             received =
-                try seal?.receive(descriptor, into: &input, max: 64 * 1024)
+                try encryption?.receive(descriptor, into: &input, max: 64 * 1024)
                 ?? Socket.receive(descriptor, into: &input, max: 64 * 1024)
         } catch {
             gossip.shared.refused(error.cause, at: endpoint)
             end()
             return
         }
-        // The request could not be sealed before the handshake was done.
+        // The request could not be encrypted before the handshake was done.
         guard flush(registration) else { return }
         if let found = try? Frame.next(in: input.bytes), found.kind == .exchangeReply {
             if var reader = try? ByteReader(behindFieldsOf: found.body), let answer = try? reader.rest() {
@@ -77,7 +77,7 @@ final class ExchangeCall: EventHandler {
 
     /// Sends what can be sent; returns whether the connection lives.
     private func flush(_ registration: Registration) -> Bool {
-        let sent = seal?.send(descriptor, from: &output) ?? Socket.send(descriptor, from: &output)
+        let sent = encryption?.send(descriptor, from: &output) ?? Socket.send(descriptor, from: &output)
         if case .failed = sent {
             end()
             return false

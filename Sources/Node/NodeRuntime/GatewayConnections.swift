@@ -14,7 +14,7 @@ struct ArrivingGateway: Sendable {
     var key: GatewayKey?
     /// What came behind the hello.
     var bytes: [UInt8]
-    var seal: SealedConnection.Handed?
+    var encryption: EncryptedConnection.Handed?
 }
 
 /// The socket of a `GatewayLink`.
@@ -32,7 +32,7 @@ private final class GatewayConnection: EventHandler {
     var isDirty = false
     /// Requests may wait in `input` until there is room for their responses.
     var isThrottled = false
-    private let seal: SealedConnection?
+    private let encryption: EncryptedConnection?
     /// Outlives its connections.
     private unowned(unsafe) let table: GatewayConnections
 
@@ -40,11 +40,11 @@ private final class GatewayConnection: EventHandler {
         (descriptor, key) = (arriving.descriptor, arriving.key)
         self.link = link
         self.table = table
-        seal = arriving.seal.map { SealedConnection($0) }
+        encryption = arriving.encryption.map { EncryptedConnection($0) }
         input.append(arriving.bytes)
     }
 
-    var unsentBytes: Int { output.unsentBytes + (seal?.unsentBytes ?? 0) }
+    var unsentBytes: Int { output.unsentBytes + (encryption?.unsentBytes ?? 0) }
 
     override func ready(_ events: Ready) {
         guard registration != nil else { return }
@@ -52,8 +52,8 @@ private final class GatewayConnection: EventHandler {
         if events.contains(.writable) { table.touch(self) }
         guard events.contains(.readable), !isThrottled else { return }
         let received =
-            if let seal {
-                try? seal.receive(descriptor, into: &input, max: Self.readBytesMax)
+            if let encryption {
+                try? encryption.receive(descriptor, into: &input, max: Self.readBytesMax)
             } else {
                 Socket.receive(descriptor, into: &input, max: Self.readBytesMax)
             }
@@ -64,7 +64,7 @@ private final class GatewayConnection: EventHandler {
         }
     }
 
-    func send() -> Sent { output.send(to: descriptor, through: seal) }
+    func send() -> Sent { output.send(to: descriptor, through: encryption) }
 }
 
 /// The connections from gateways that one of a node's workers serves.

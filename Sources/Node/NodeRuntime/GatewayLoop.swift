@@ -1,9 +1,9 @@
 import CacheNode
 import ClusterControl
 import ClusterCore
+import Encryption
 import PeerProtocol
 import Reactor
-import Sealing
 import Synchronization
 
 /// A gateway's control thread: it runs the `TopologyFollower` and the `GatewayLifecycle`, and accepts clients.

@@ -1,8 +1,8 @@
 import Accounts
 package import CacheNode
 import ClusterCore
+import Encryption
 import PeerProtocol
-import Sealing
 import Synchronization
 
 /// Which gateways a node admits, and how many it serves. Any thread may use it.

@@ -1,8 +1,8 @@
 import ClusterCore
+import Encryption
 import Membership
 import PeerProtocol
 import Reactor
-import Sealing
 
 /// Takes the gossip that arrives, and supplies what membership exchanges send.
 protocol GossipOwner: AnyObject {
@@ -29,7 +29,7 @@ final class GossipIO: GossipStreamOwner {
     private let datagrams: Int32?
     private lazy var streams = GossipStreams(owner: self, ownEndpoint: shared.configuration.own.cluster)
     /// Nil where the node has no cluster key.
-    private var sealer: GossipSealer?
+    private var encryptor: GossipEncryptor?
     private var packets: [GossipPacket] = []
     private let receiver = DatagramReceiver()
     private let sender = DatagramSender()
@@ -44,8 +44,8 @@ final class GossipIO: GossipStreamOwner {
         let configuration = shared.configuration
         var random = SystemRandomNumberGenerator()
         let startBits: UInt64 = random.next()
-        sealer = configuration.keyRing.map {
-            GossipSealer(
+        encryptor = configuration.keyRing.map {
+            GossipEncryptor(
                 ring: $0,
                 clusterName: configuration.clusterName,
                 own: GossipDatagram.Origin(
@@ -78,12 +78,12 @@ final class GossipIO: GossipStreamOwner {
 
     /// Publishes the counts of encrypted packets.
     func publishStatistics() {
-        if let sealer { shared.note(sealer.statistics, sessions: sealer.sessionCount) }
+        if let encryptor { shared.note(encryptor.statistics, sessions: encryptor.sessionCount) }
     }
 
     /// Uses these cluster keys from now on.
     func adopt(_ ring: KeyRing) {
-        sealer?.adopt(ring)
+        encryptor?.adopt(ring)
         streams.adopt(ring)
     }
 
@@ -93,10 +93,10 @@ final class GossipIO: GossipStreamOwner {
     func send(datagram bytes: [UInt8], to endpoint: Endpoint) {
         if datagrams == nil {
             streams.send(bytes, to: endpoint)
-        } else if sealer == nil {
+        } else if encryptor == nil {
             send(bytes, to: endpoint)
         } else {
-            sealer?.seal(bytes, to: endpoint, now: loop.now.instant, packets: &packets)
+            encryptor?.encrypt(bytes, to: endpoint, now: loop.now.instant, packets: &packets)
             sendPackets()
         }
     }
@@ -122,8 +122,8 @@ final class GossipIO: GossipStreamOwner {
     // MARK: - Receiving
 
     /// Takes a connection of the gossip lane that another node opened; `bytes` came behind its first frame.
-    func accept(_ descriptor: Int32, bytes: [UInt8], seal: SealedConnection?) {
-        streams.accept(descriptor, bytes: bytes, seal: seal)
+    func accept(_ descriptor: Int32, bytes: [UInt8], encryption: EncryptedConnection?) {
+        streams.accept(descriptor, bytes: bytes, encryption: encryption)
     }
 
     private func receiveDatagrams(_ datagrams: Int32) {
@@ -138,14 +138,14 @@ final class GossipIO: GossipStreamOwner {
     }
 
     private func receive(_ bytes: UnsafeRawBufferPointer, from source: Endpoint, ageNanoseconds: UInt64) {
-        guard sealer != nil else {
-            if GossipSealer.isSealed(bytes) { shared.refused(.sealed, at: source, isDatagram: true) }
+        guard encryptor != nil else {
+            if GossipEncryptor.isEncrypted(bytes) { shared.refused(.sealed, at: source, isDatagram: true) }
             owner.receive(datagram: bytes, from: source, isStreamed: false, ageNanoseconds: ageNanoseconds)
             return
         }
-        let opened = sealer?.open(bytes, from: source, now: loop.now.instant, packets: &packets)
+        let decrypted = encryptor?.decrypt(bytes, from: source, now: loop.now.instant, packets: &packets)
         sendPackets()
-        switch opened {
+        switch decrypted {
         case .datagram(let datagram):
             datagram.withUnsafeBytes { datagram in
                 owner.receive(datagram: datagram, from: source, isStreamed: false, ageNanoseconds: ageNanoseconds)

@@ -1,7 +1,7 @@
 import ClusterCore
+import Encryption
 import PeerProtocol
 import Reactor
-import Sealing
 
 // Gossip over TCP.
 //
@@ -30,7 +30,7 @@ final class GossipStream: EventHandler {
     private(set) var endpoint: Endpoint?
     fileprivate(set) var usedAt: Instant
     private unowned let streams: GossipStreams
-    private let seal: SealedConnection?
+    private let encryption: EncryptedConnection?
     fileprivate var registration: Registration?
     private var isConnecting: Bool
     private var input = ByteBuffer(capacity: 1024)
@@ -39,12 +39,12 @@ final class GossipStream: EventHandler {
     fileprivate init(
         _ descriptor: Int32,
         endpoint: Endpoint?,
-        seal: SealedConnection?,
+        encryption: EncryptedConnection?,
         streams: GossipStreams
     ) {
         self.descriptor = descriptor
         self.endpoint = endpoint
-        self.seal = seal
+        self.encryption = encryption
         self.streams = streams
         isConnecting = endpoint != nil
         usedAt = streams.now
@@ -80,9 +80,9 @@ final class GossipStream: EventHandler {
 
     private func read() {
         let received: Received
-        do throws(LinkSealingError) {
+        do throws(LinkEncryptionError) {
             received =
-                try seal?.receive(descriptor, into: &input, max: Self.readBytesMax)
+                try encryption?.receive(descriptor, into: &input, max: Self.readBytesMax)
                 ?? Socket.receive(descriptor, into: &input, max: Self.readBytesMax)
         } catch {
             if let endpoint { streams.owner.shared.refused(error.cause, at: endpoint) }
@@ -126,7 +126,7 @@ final class GossipStream: EventHandler {
 
     /// Puts a datagram on its way; one for which there is no room is dropped.
     func send(_ datagram: [UInt8]) {
-        guard registration != nil, output.unsentBytes + (seal?.unsentBytes ?? 0) < Self.outputBytesMax else {
+        guard registration != nil, output.unsentBytes + (encryption?.unsentBytes ?? 0) < Self.outputBytesMax else {
             streams.dropped += 1
             return
         }
@@ -141,7 +141,7 @@ final class GossipStream: EventHandler {
 
     private func flush() {
         guard !isConnecting, let registration else { return }
-        let sent = seal?.send(descriptor, from: &output) ?? Socket.send(descriptor, from: &output)
+        let sent = encryption?.send(descriptor, from: &output) ?? Socket.send(descriptor, from: &output)
         switch sent {
         case .all: streams.owner.loop.change(registration, interest: .readable)
         case .wouldBlock: streams.owner.loop.change(registration, interest: [.readable, .writable])
@@ -158,9 +158,9 @@ final class GossipStream: EventHandler {
 
     /// Whether the stream rests on a key that is not trusted any more, after it went over to the one in use.
     fileprivate func isOutdated(by ring: KeyRing) -> Bool {
-        guard let seal else { return false }
-        if let id = seal.keyID, ring[id] == nil { return true }
-        seal.adopt(ring)
+        guard let encryption else { return false }
+        if let id = encryption.keyID, ring[id] == nil { return true }
+        encryption.adopt(ring)
         flush()
         return false
     }
@@ -204,8 +204,8 @@ final class GossipStreams {
 
     private func open(_ endpoint: Endpoint) {
         guard let descriptor = try? MemberSocket.connect(to: endpoint) else { return }
-        let seal = owner.shared.sealer(.caller).map { SealedConnection($0) }
-        let stream = GossipStream(descriptor, endpoint: endpoint, seal: seal, streams: self)
+        let encryption = owner.shared.encryptor(.caller).map { EncryptedConnection($0) }
+        let stream = GossipStream(descriptor, endpoint: endpoint, encryption: encryption, streams: self)
         guard add(stream, descriptor, interest: [.readable, .writable]) else { return }
         byEndpoint[endpoint] = stream
         stream.begin()
@@ -217,8 +217,8 @@ final class GossipStreams {
     }
 
     /// Takes a connection that another node opened; `bytes` came behind its first frame.
-    func accept(_ descriptor: Int32, bytes: [UInt8], seal: SealedConnection?) {
-        let stream = GossipStream(descriptor, endpoint: nil, seal: seal, streams: self)
+    func accept(_ descriptor: Int32, bytes: [UInt8], encryption: EncryptedConnection?) {
+        let stream = GossipStream(descriptor, endpoint: nil, encryption: encryption, streams: self)
         if add(stream, descriptor, interest: .readable) { stream.accept(bytes) }
     }
 

@@ -1,8 +1,8 @@
 import CacheNode
 import ClusterCore
+import Encryption
 import PeerProtocol
 import Reactor
-import Sealing
 import Synchronization
 
 /// Who handles what a thread's links bring.
@@ -58,7 +58,7 @@ final class Link: EventHandler {
     private var isAwaitingHello: Bool
     private let endpoint: Endpoint
     /// Nil where the cluster has no key.
-    fileprivate let seal: SealedConnection?
+    fileprivate let encryption: EncryptedConnection?
 
     init(
         number: UInt32,
@@ -66,10 +66,10 @@ final class Link: EventHandler {
         isOutgoing: Bool,
         descriptor: Int32,
         endpoint: Endpoint,
-        seal: SealedConnection?,
+        encryption: EncryptedConnection?,
         table: LinkTable
     ) {
-        self.seal = seal
+        self.encryption = encryption
         self.number = number
         self.peer = peer
         self.descriptor = descriptor
@@ -116,7 +116,7 @@ final class Link: EventHandler {
         let shared = table.input
         shared.pointee.plain.removeAll()
         // The middle of a large frame is read in place. A read may complete an encrypted record that began before it.
-        let inPlaceBytes = partial.pointee.missingBytes - LinkSealer.recordBytesMax - 1
+        let inPlaceBytes = partial.pointee.missingBytes - LinkEncryptor.recordBytesMax - 1
         let received =
             if inPlaceBytes >= Self.readBytesMax {
                 receive(into: &partial.pointee.buffer, max: min(inPlaceBytes, Self.frameReadBytesMax))
@@ -135,10 +135,10 @@ final class Link: EventHandler {
     }
 
     private func receive(into buffer: inout ByteBuffer, max: Int) -> Received {
-        guard let seal else { return Socket.receive(descriptor, into: &buffer, max: max) }
-        do throws(LinkSealingError) {
+        guard let encryption else { return Socket.receive(descriptor, into: &buffer, max: max) }
+        do throws(LinkEncryptionError) {
             let room = table.input
-            return try seal.receive(descriptor, through: &room.pointee.sealed, into: &buffer, max: max)
+            return try encryption.receive(descriptor, through: &room.pointee.encrypted, into: &buffer, max: max)
         } catch {
             table.owner.shared.refused(error.cause, at: endpoint)
             return .closed
@@ -146,7 +146,7 @@ final class Link: EventHandler {
     }
 
     /// Bytes that the kernel has not taken.
-    private var unsentBytes: Int { output.pointee.unsentBytes + (seal?.unsentBytes ?? 0) }
+    private var unsentBytes: Int { output.pointee.unsentBytes + (encryption?.unsentBytes ?? 0) }
 
     fileprivate func reportBacklog() {
         let bytes = isClosed ? 0 : unsentBytes
@@ -196,7 +196,7 @@ final class Link: EventHandler {
     func flush() {
         guard !isClosed, !isConnecting, let registration else { return }
         let before = output.pointee.unsentBytes
-        let sent = output.pointee.send(to: descriptor, through: seal)
+        let sent = output.pointee.send(to: descriptor, through: encryption)
         if leavesZone {
             let bytes = UInt64(before - output.pointee.unsentBytes)
             table.owner.shared.counters.crossZoneBytes.add(bytes, ordering: .relaxed)
@@ -243,7 +243,7 @@ final class LinkTable {
 
     fileprivate struct Input: ~Copyable {
         var plain = ByteBuffer(capacity: 0)
-        var sealed = ByteBuffer(capacity: 0)
+        var encrypted = ByteBuffer(capacity: 0)
     }
 
     init(owner: any LinkOwner) {
@@ -279,8 +279,14 @@ final class LinkTable {
         close(rules.overdue(now))
         for peer in rules.due(now) {
             guard let descriptor = try? MemberSocket.connect(to: peer.cluster) else { continue }
-            let seal = owner.shared.sealer(.caller).map { SealedConnection($0) }
-            let link = add(descriptor, peer: peer.number, isOutgoing: true, endpoint: peer.cluster, seal: seal)
+            let encryption = owner.shared.encryptor(.caller).map { EncryptedConnection($0) }
+            let link = add(
+                descriptor,
+                peer: peer.number,
+                isOutgoing: true,
+                endpoint: peer.cluster,
+                encryption: encryption
+            )
             if !link.isClosed { rules.called(peer, as: link.number, now: now) }
         }
     }
@@ -303,15 +309,21 @@ final class LinkTable {
     }
 
     /// Takes a connection that a member opened; `bytes` came behind its `hello`.
-    func accept(_ descriptor: Int32, peer: PeerNumber, hello: Hello, bytes: [UInt8], seal: SealedConnection.Handed?) {
+    func accept(
+        _ descriptor: Int32,
+        peer: PeerNumber,
+        hello: Hello,
+        bytes: [UInt8],
+        encryption: EncryptedConnection.Handed?
+    ) {
         guard let endpoint = try? Socket.peerEndpoint(of: descriptor),
             let earlier = rules.displaced(by: hello, from: peer, own: owner.hello)
         else {
             Socket.close(descriptor)
             return
         }
-        let sealed = seal.map { SealedConnection($0) }
-        let link = add(descriptor, peer: peer, isOutgoing: false, endpoint: endpoint, seal: sealed)
+        let encrypted = encryption.map { EncryptedConnection($0) }
+        let link = add(descriptor, peer: peer, isOutgoing: false, endpoint: endpoint, encryption: encrypted)
         if link.isClosed { return }
         close(earlier)
         let (greeting, changes) = rules.accepted(hello, from: peer, as: link.number, own: owner.hello)
@@ -326,7 +338,7 @@ final class LinkTable {
         peer: PeerNumber,
         isOutgoing: Bool,
         endpoint: Endpoint,
-        seal: SealedConnection?
+        encryption: EncryptedConnection?
     ) -> Link {
         // Higher numbers are those of `GatewayConnections`.
         counter = counter % (GatewayLink.peerBit - 1) + 1
@@ -336,7 +348,7 @@ final class LinkTable {
             isOutgoing: isOutgoing,
             descriptor: descriptor,
             endpoint: endpoint,
-            seal: seal,
+            encryption: encryption,
             table: self
         )
         links[counter] = link
@@ -486,11 +498,11 @@ final class LinkTable {
     /// Goes over to the key in use, and ends connections whose other side shows only one that is not trusted any more.
     func adopt(_ ring: KeyRing) {
         for link in Array(links.values) {
-            guard let seal = link.seal else { continue }
-            if let id = seal.keyID, ring[id] == nil {
+            guard let encryption = link.encryption else { continue }
+            if let id = encryption.keyID, ring[id] == nil {
                 close(link)
             } else {
-                seal.adopt(ring)
+                encryption.adopt(ring)
                 touch(link)
             }
         }

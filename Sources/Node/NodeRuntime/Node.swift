@@ -2,11 +2,11 @@ package import CacheNode
 import CacheStore
 package import ClusterControl
 import ClusterCore
+import Encryption
 import Glibc
 import Membership
 package import PeerProtocol
 package import Reactor
-import Sealing
 import Synchronization
 
 /// Whoever runs a node hears of it here, from the control thread.

@@ -1,8 +1,8 @@
 import Accounts
 import ClusterCore
+import Encryption
 import PeerProtocol
 import Reactor
-import Sealing
 import Synchronization
 
 /// Decides which peers are admitted, and takes the connections that stay on the control thread.
@@ -12,9 +12,15 @@ protocol PeerAcceptorOwner: AnyObject {
     /// Takes another node's membership state, and returns the reply.
     func exchange(_ bytes: UnsafeRawBufferPointer) -> [UInt8]
     /// Takes a connection of the control lane; `bytes` came behind its `hello`.
-    func acceptLink(_ descriptor: Int32, peer: PeerNumber, hello: Hello, bytes: [UInt8], seal: SealedConnection.Handed?)
+    func acceptLink(
+        _ descriptor: Int32,
+        peer: PeerNumber,
+        hello: Hello,
+        bytes: [UInt8],
+        encryption: EncryptedConnection.Handed?
+    )
     /// Takes a connection of the gossip lane; `bytes` came behind its `hello`.
-    func acceptGossip(_ descriptor: Int32, bytes: [UInt8], seal: SealedConnection?)
+    func acceptGossip(_ descriptor: Int32, bytes: [UInt8], encryption: EncryptedConnection?)
 }
 
 /// Accepts connections on the cluster port, completes their handshake, and passes each on by its lane.
@@ -89,18 +95,24 @@ final class PeerAcceptor {
         _ greeting: Greeting,
         _ caller: Hello,
         rest: [UInt8],
-        seal: SealedConnection?
+        encryption: EncryptedConnection?
     ) {
         guard caller.clusterName == shared.configuration.clusterName else {
             refuse(greeting)
             return
         }
         // Before all other lanes: a gateway's key opens none of them.
-        if caller.lane == .gateway || seal?.gatewayKey != nil { return greetedByGateway(greeting, caller, rest, seal) }
+        if caller.lane == .gateway || encryption?.gatewayKey != nil {
+            return greetedByGateway(greeting, caller, rest, encryption)
+        }
         if caller.lane == .exchange { return }
         if caller.lane == .gossip {
             release(greeting)
-            owner.acceptGossip(greeting.descriptor, bytes: rest, seal: seal.map { SealedConnection($0.handOff()) })
+            owner.acceptGossip(
+                greeting.descriptor,
+                bytes: rest,
+                encryption: encryption.map { EncryptedConnection($0.handOff()) }
+            )
             return
         }
         let peer = owner.admit(caller)
@@ -111,19 +123,30 @@ final class PeerAcceptor {
         release(greeting)
         switch caller.lane {
         case .control:
-            owner.acceptLink(greeting.descriptor, peer: peer, hello: caller, bytes: rest, seal: seal?.handOff())
+            owner.acceptLink(
+                greeting.descriptor,
+                peer: peer,
+                hello: caller,
+                bytes: rest,
+                encryption: encryption?.handOff()
+            )
         case .data where caller.worker == Hello.replicationWorker:
-            shared.replication.post(.link(greeting.descriptor, peer, caller, rest, seal?.handOff()))
+            shared.replication.post(.link(greeting.descriptor, peer, caller, rest, encryption?.handOff()))
         case .data:
             let worker = shared.workers[Int(caller.worker) % shared.workers.count]
-            worker.post(.link(greeting.descriptor, peer, caller, rest, seal?.handOff()))
+            worker.post(.link(greeting.descriptor, peer, caller, rest, encryption?.handOff()))
         case .exchange, .gossip, .gateway: break
         }
     }
 
-    private func greetedByGateway(_ greeting: Greeting, _ caller: Hello, _ rest: [UInt8], _ seal: SealedConnection?) {
-        let key = seal?.gatewayKey.flatMap(shared.gateways.key(with:))
-        guard caller.lane == .gateway, seal == nil || key != nil else {
+    private func greetedByGateway(
+        _ greeting: Greeting,
+        _ caller: Hello,
+        _ rest: [UInt8],
+        _ encryption: EncryptedConnection?
+    ) {
+        let key = encryption?.gatewayKey.flatMap(shared.gateways.key(with:))
+        guard caller.lane == .gateway, encryption == nil || key != nil else {
             shared.gateways.refusedCount.add(1, ordering: .relaxed)
             return refuse(greeting)
         }
@@ -134,7 +157,7 @@ final class PeerAcceptor {
             hello: caller,
             key: key,
             bytes: rest,
-            seal: seal?.handOff()
+            encryption: encryption?.handOff()
         )
         shared.workers[caller.gatewayWorker(of: shared.workers.count)].post(.gateway(arriving))
     }
@@ -151,21 +174,21 @@ private final class Greeting: EventHandler {
     private var input = ByteBuffer(capacity: 512)
     private var isExchange = false
     private var output = TransmitBuffer()
-    private let seal: SealedConnection?
+    private let encryption: EncryptedConnection?
 
     init(descriptor: Int32, acceptor: PeerAcceptor, since: Instant) {
         self.descriptor = descriptor
         self.acceptor = acceptor
         self.since = since
-        seal = acceptor.shared.sealer(.called).map { SealedConnection($0) }
+        encryption = acceptor.shared.encryptor(.called).map { EncryptedConnection($0) }
     }
 
     override func ready(_ events: Ready) {
         guard registration != nil else { return }
         let received: Received
-        do throws(LinkSealingError) {
+        do throws(LinkEncryptionError) {
             received =
-                try seal?.receive(descriptor, into: &input, max: 64 * 1024)
+                try encryption?.receive(descriptor, into: &input, max: 64 * 1024)
                 ?? Socket.receive(descriptor, into: &input, max: 64 * 1024)
         } catch {
             refuse(error.cause)
@@ -175,12 +198,12 @@ private final class Greeting: EventHandler {
             acceptor.refuse(self)
             return
         }
-        if seal == nil, LinkSealer.isSealed(input.bytes) {
+        if encryption == nil, LinkEncryptor.isEncrypted(input.bytes) {
             refuse(.sealed)
             return
         }
         // The handshake's answer; a fresh socket takes it at once.
-        _ = seal?.send(descriptor, from: &output)
+        _ = encryption?.send(descriptor, from: &output)
         do throws(MalformedBytes) {
             try take()
         } catch {
@@ -188,7 +211,7 @@ private final class Greeting: EventHandler {
         }
     }
 
-    private func refuse(_ cause: SealingRefusal) {
+    private func refuse(_ cause: EncryptionRefusal) {
         if let endpoint = try? Socket.peerEndpoint(of: descriptor) { acceptor.shared.refused(cause, at: endpoint) }
         acceptor.refuse(self)
     }
@@ -200,13 +223,13 @@ private final class Greeting: EventHandler {
                 let hello = try Hello(body)
                 isExchange = hello.lane == .exchange
                 let rest = Array(input.bytes[consumed...])
-                acceptor.greeted(self, hello, rest: rest, seal: seal)
+                acceptor.greeted(self, hello, rest: rest, encryption: encryption)
             case .exchange where isExchange:
                 var reader = try ByteReader(behindFieldsOf: body)
                 let answer = acceptor.owner.exchange(try reader.rest())
                 Frame.append(.exchangeReply, to: &output.buffer) { $0.append(answer) }
                 // A state is a few hundred kilobytes at most, which a fresh socket takes at once.
-                _ = seal?.send(descriptor, from: &output) ?? Socket.send(descriptor, from: &output)
+                _ = encryption?.send(descriptor, from: &output) ?? Socket.send(descriptor, from: &output)
                 acceptor.refuse(self)
             default:
                 throw MalformedBytes()

@@ -91,10 +91,10 @@ final class ReplicationLoop: LinkOwner {
                 hello.generation = nodeGeneration.generation
                 links.callAgain()
             }
-        case .link(let descriptor, let peer, let caller, let bytes, let seal):
+        case .link(let descriptor, let peer, let caller, let bytes, let encryption):
             // What is meant for a connection that this one displaces is lost with that.
             deliver()
-            links.accept(descriptor, peer: peer, hello: caller, bytes: bytes, seal: seal)
+            links.accept(descriptor, peer: peer, hello: caller, bytes: bytes, encryption: encryption)
         case .keys(let ring): links.adopt(ring)
         case .topology(let topology): links.adopt(topology)
         case .stop: loop.stop()

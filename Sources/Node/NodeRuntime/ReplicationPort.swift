@@ -1,8 +1,8 @@
 import CacheNode
 import ClusterCore
+import Encryption
 import PeerProtocol
 import Reactor
-import Sealing
 import Synchronization
 
 /// How other threads reach the replication thread, and what they can read of it.
@@ -10,7 +10,7 @@ final class ReplicationPort: Sendable {
     enum Message: Sendable {
         case command(ReplicationCommand)
         /// A connection that a member's replication thread opened; the bytes came behind its first frame.
-        case link(Int32, PeerNumber, Hello, [UInt8], SealedConnection.Handed?)
+        case link(Int32, PeerNumber, Hello, [UInt8], EncryptedConnection.Handed?)
         case keys(KeyRing)
         /// Connections follow these members.
         case topology(Topology)

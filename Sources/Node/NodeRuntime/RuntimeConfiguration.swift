@@ -3,9 +3,9 @@ package import CacheNode
 package import CacheStore
 package import ClusterControl
 package import ClusterCore
+package import Encryption
 package import Membership
 package import Raft
-package import Sealing
 package import TLS
 
 /// What may change while a node runs.

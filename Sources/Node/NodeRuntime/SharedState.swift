@@ -2,9 +2,9 @@ package import Accounts
 package import CacheNode
 import ClusterControl
 package import ClusterCore
+package import Encryption
 import PeerProtocol
 import Reactor
-package import Sealing
 import Synchronization
 package import TLS
 
@@ -33,7 +33,7 @@ package final class SharedState: Sendable {
     let counters = RuntimeCounters()
     let watchers: WatchHub
     package let startedAt: Instant
-    private let sealing: Mutex<Sealing>
+    private let encryption: Mutex<EncryptionState>
     /// Nil where there is no users file.
     let logins: Logins?
     private let access: Mutex<Access>
@@ -55,9 +55,9 @@ package final class SharedState: Sendable {
         var address: IPAddress?
     }
 
-    private struct Sealing {
+    private struct EncryptionState {
         var ring: KeyRing?
-        var figures = SealingFigures()
+        var figures = EncryptionMetrics()
         /// What a log line was written about.
         var said: Set<Refusal> = []
         /// Refusals that the control loop has to tell of.
@@ -66,7 +66,7 @@ package final class SharedState: Sendable {
 
     /// Who was refused, and why.
     struct Refusal: Hashable {
-        var cause: SealingRefusal
+        var cause: EncryptionRefusal
         var address: IPAddress
     }
 
@@ -96,7 +96,7 @@ package final class SharedState: Sendable {
         self.control = control
         self.replication = replication
         self.startedAt = SystemClock.monotonic()
-        sealing = Mutex(Sealing(ring: configuration.keyRing))
+        encryption = Mutex(EncryptionState(ring: configuration.keyRing))
         gateways.adopt(configuration.live.gatewayKeys)
     }
 
@@ -199,14 +199,14 @@ package final class SharedState: Sendable {
     // MARK: - Keys
 
     /// The key that this node encrypts with; nil if the cluster has none.
-    package var activeKey: ClusterKey? { sealing.withLock { $0.ring?.activeKey } }
+    package var activeKey: ClusterKey? { encryption.withLock { $0.ring?.activeKey } }
 
-    /// One side of a new sealed connection; nil where the node has no key.
-    func sealer(_ role: LinkSealer.Role) -> LinkSealer? {
-        guard let ring = sealing.withLock({ $0.ring }) else { return nil }
+    /// One side of a new encrypted connection; nil where the node has no key.
+    func encryptor(_ role: LinkEncryptor.Role) -> LinkEncryptor? {
+        guard let ring = encryption.withLock({ $0.ring }) else { return nil }
         var random = SystemRandomNumberGenerator()
         let secret = (0..<32).map { _ in UInt8.random(in: 0...255, using: &random) }
-        return LinkSealer(
+        return LinkEncryptor(
             role,
             ring: ring,
             clusterName: configuration.clusterName,
@@ -217,14 +217,14 @@ package final class SharedState: Sendable {
 
     /// New connections rest on these keys, and old ones go over to them.
     func adopt(_ ring: KeyRing) {
-        sealing.withLock { $0.ring = ring }
+        encryption.withLock { $0.ring = ring }
         for worker in workers { worker.post(.keys(ring)) }
         if shards != nil { replication.post(.keys(ring)) }
     }
 
     /// Counts somebody who was refused; the log says it once.
-    func refused(_ cause: SealingRefusal, at endpoint: Endpoint, isDatagram: Bool = false) {
-        sealing.withLock { state in
+    func refused(_ cause: EncryptionRefusal, at endpoint: Endpoint, isDatagram: Bool = false) {
+        encryption.withLock { state in
             if !isDatagram { state.figures.connectionsRefused[cause, default: 0] += 1 }
             // These come about among members as well, when one has restarted or packets overtake each other.
             if cause == .replayed || cause == .outdated { return }
@@ -237,30 +237,30 @@ package final class SharedState: Sendable {
 
     /// What the log has not said yet.
     func takeUnsaid() -> [Refusal] {
-        sealing.withLock { state in
+        encryption.withLock { state in
             defer { state.unsaid = [] }
             return state.unsaid
         }
     }
 
-    func note(_ statistics: SealingStatistics, sessions: Int) {
-        sealing.withLock {
+    func note(_ statistics: EncryptionStatistics, sessions: Int) {
+        encryption.withLock {
             $0.figures.gossip = statistics
             $0.figures.sessions = sessions
         }
     }
 
-    /// Counts of sealing; nil where the node has no key.
-    package var sealingFigures: SealingFigures? { sealing.withLock { $0.ring == nil ? nil : $0.figures } }
+    /// Counts of encryption; nil where the node has no key.
+    package var encryptionMetrics: EncryptionMetrics? { encryption.withLock { $0.ring == nil ? nil : $0.figures } }
 }
 
-/// What became of sealed packets and connections.
-package struct SealingFigures: Sendable {
-    package var gossip = SealingStatistics()
+/// What became of encrypted packets and connections.
+package struct EncryptionMetrics: Sendable {
+    package var gossip = EncryptionStatistics()
     /// Starts of other nodes with which this one exchanges packets.
     package var sessions = 0
     /// Connections between nodes that were refused, by cause.
-    package var connectionsRefused: [SealingRefusal: UInt64] = [:]
+    package var connectionsRefused: [EncryptionRefusal: UInt64] = [:]
 }
 
 /// How other threads reach a worker.
@@ -274,7 +274,7 @@ final class WorkerPort: Sendable {
         case refreshed(UInt64, isDone: Bool)
         case users(Users)
         /// A connection of the data lane that a member's worker opened; the bytes came behind its first frame.
-        case link(Int32, PeerNumber, Hello, [UInt8], SealedConnection.Handed?)
+        case link(Int32, PeerNumber, Hello, [UInt8], EncryptedConnection.Handed?)
         /// Connections go over to these keys.
         case keys(KeyRing)
         case gateway(ArrivingGateway)

@@ -1,9 +1,9 @@
 import CacheNode
 import ClusterCore
+import Encryption
 import Membership
 import PeerProtocol
 import Reactor
-import Sealing
 
 /// A gateway's connection to the node whose topology it follows.
 final class TopologyCall: EventHandler {
@@ -21,7 +21,7 @@ final class TopologyCall: EventHandler {
     private let loop: EventLoop
     private let shared: SharedState
     private let report: (Event) -> Void
-    private let seal: SealedConnection?
+    private let encryption: EncryptedConnection?
     private var registration: Registration?
     private var isConnecting = true
     private var isGreeted = false
@@ -37,7 +37,7 @@ final class TopologyCall: EventHandler {
     ) throws(SystemError) {
         (self.endpoint, self.loop, self.shared, self.report) = (endpoint, loop, shared, report)
         descriptor = try MemberSocket.connect(to: endpoint)
-        seal = shared.sealer(.caller).map { SealedConnection($0) }
+        encryption = shared.encryptor(.caller).map { EncryptedConnection($0) }
         super.init()
         let own = shared.configuration.own
         Hello(
@@ -85,7 +85,7 @@ final class TopologyCall: EventHandler {
 
     private func read() throws {
         let received =
-            try seal?.receive(descriptor, into: &input, max: Self.readBytesMax)
+            try encryption?.receive(descriptor, into: &input, max: Self.readBytesMax)
             ?? Socket.receive(descriptor, into: &input, max: Self.readBytesMax)
         switch received {
         case .wouldBlock: return
@@ -105,7 +105,7 @@ final class TopologyCall: EventHandler {
 
     private func flush() {
         guard let registration else { return }
-        switch seal?.send(descriptor, from: &output) ?? Socket.send(descriptor, from: &output) {
+        switch encryption?.send(descriptor, from: &output) ?? Socket.send(descriptor, from: &output) {
         case .all: loop.change(registration, interest: .readable)
         case .wouldBlock: loop.change(registration, interest: [.readable, .writable])
         case .failed: fail("the connection to \(endpoint) failed")

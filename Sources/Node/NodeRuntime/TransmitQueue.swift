@@ -47,22 +47,27 @@ struct TransmitQueue: ~Copyable {
         last.buffer = bytes
     }
 
-    /// Sends as much as the kernel takes. `all` leaves frames behind only while the handshake of `seal` is not complete.
-    mutating func send(to descriptor: Int32, through seal: SealedConnection?) -> Sent {
+    /// Sends as much as the kernel takes. `all` leaves frames behind only while the handshake of `encryption` is not
+    /// complete.
+    mutating func send(to descriptor: Int32, through encryption: EncryptedConnection?) -> Sent {
         while fullBytes > 0, let block = full.first {
             let before = block.bytes.unsentBytes
-            let sent = Self.send(&block.bytes, descriptor, seal)
+            let sent = Self.send(&block.bytes, descriptor, encryption)
             fullBytes -= before - block.bytes.unsentBytes
             guard block.bytes.isEmpty else { return sent }
             full.removeFirst()
             guard sent == .all else { return sent }
         }
-        return Self.send(&last, descriptor, seal)
+        return Self.send(&last, descriptor, encryption)
     }
 
     @inline(__always)
-    private static func send(_ bytes: inout TransmitBuffer, _ descriptor: Int32, _ seal: SealedConnection?) -> Sent {
-        if let seal { return seal.send(descriptor, from: &bytes, compacts: false) }
+    private static func send(
+        _ bytes: inout TransmitBuffer,
+        _ descriptor: Int32,
+        _ encryption: EncryptedConnection?
+    ) -> Sent {
+        if let encryption { return encryption.send(descriptor, from: &bytes, compacts: false) }
         let sent = Socket.send(descriptor, from: &bytes, compacts: false)
         if case .all = sent { bytes.removeAll() }
         return sent

@@ -38,7 +38,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     /// gathered.
     let input: UnsafeMutablePointer<ByteBuffer>
     /// What TLS clients sent, on its way to be opened.
-    let sealedInput: UnsafeMutablePointer<ByteBuffer>
+    let encryptedInput: UnsafeMutablePointer<ByteBuffer>
     /// Steps of handshakes that this turn still has time for.
     var handshakesLeft = Worker.handshakesPerTurnMax
     private var links: LinkTable { linkTable }
@@ -112,16 +112,16 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         clock.initialize(to: WorkerClock(shared.clock.load()))
         input = .allocate(capacity: 1)
         input.initialize(to: ByteBuffer(capacity: Self.gatheredBytesMax + ClientConnection.readBytesMax))
-        sealedInput = .allocate(capacity: 1)
-        sealedInput.initialize(to: ByteBuffer(capacity: 0))
+        encryptedInput = .allocate(capacity: 1)
+        encryptedInput.initialize(to: ByteBuffer(capacity: 0))
         plane.pointee.valueSender = self
         plane.pointee.closureProbe = self
         plane.pointee.watchExchange = shared.watchers
     }
 
     deinit {
-        sealedInput.deinitialize(count: 1)
-        sealedInput.deallocate()
+        encryptedInput.deinitialize(count: 1)
+        encryptedInput.deallocate()
         input.deinitialize(count: 1)
         input.deallocate()
         clock.deallocate()
@@ -334,10 +334,10 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         case .login(let id, let credential): plane.pointee.finishLogin(id, credential)
         case .refreshed(let id, let isDone): plane.pointee.finishRefresh(id, isDone: isDone)
         case .users(let users): adopt(users)
-        case .link(let descriptor, let peer, let caller, let bytes, let seal):
+        case .link(let descriptor, let peer, let caller, let bytes, let encryption):
             // What is meant for a connection that this one displaces is lost with that.
             deliver()
-            links.accept(descriptor, peer: peer, hello: caller, bytes: bytes, seal: seal)
+            links.accept(descriptor, peer: peer, hello: caller, bytes: bytes, encryption: encryption)
         case .keys(let ring): links.adopt(ring)
         case .gateway(let arriving):
             if gateways == nil { gateways = GatewayConnections(worker: self) }

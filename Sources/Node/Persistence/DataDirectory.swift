@@ -1,9 +1,9 @@
 import ClusterControl
 import ClusterCore
+import Encryption
 import HengeCommands
 import Logging
 import Reactor
-import Sealing
 
 /// A node's data directory, locked and ready for use.
 ///

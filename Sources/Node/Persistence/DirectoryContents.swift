@@ -1,10 +1,10 @@
 import ClusterControl
 package import ClusterCore
+package import Encryption
 import Glibc
 package import HengeCommands
 import Raft
 import Reactor
-package import Sealing
 
 /// What a start finds in a data directory, and which node it would be. Reading changes no file.
 package struct DirectoryContents {

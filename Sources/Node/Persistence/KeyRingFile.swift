@@ -1,7 +1,7 @@
+import Encryption
 import Glibc
 import HengeCommands
 import Reactor
-import Sealing
 
 /// The cluster keys in a node's data directory; readable by its user only.
 enum KeyRingFile {

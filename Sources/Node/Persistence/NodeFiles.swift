@@ -1,12 +1,12 @@
 package import ClusterControl
 package import ClusterCore
 import Dispatch
+package import Encryption
 package import HengeCommands
 package import Logging
 import NodeRuntime
 package import Raft
 package import Reactor
-package import Sealing
 
 /// A node's files (identity, cluster log and keyring) and the queues that write them.
 package final class NodeFiles: NodeStorage {

@@ -1,7 +1,7 @@
 package import Accounts
+import Encryption
 import Glibc
 import HengeCommands
-import Sealing
 import Settings
 package import TLS
 

@@ -1,8 +1,8 @@
 import ClusterCore
+import Encryption
 import HengeCommands
 import Logging
 import Persistence
-import Sealing
 import Settings
 
 /// Which cluster keys a node starts with, and where it may listen if it has none.

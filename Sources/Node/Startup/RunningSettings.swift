@@ -3,11 +3,11 @@ package import AdminServer
 import ClusterControl
 import ClusterCore
 import Dispatch
+import Encryption
 package import HengeCommands
 package import Logging
 package import NodeRuntime
 import Release
-import Sealing
 package import Settings
 import Synchronization
 package import SystemdSupport

@@ -1,13 +1,13 @@
 import CacheNode
 import ClusterControl
 import ClusterCore
+import Encryption
 import HengeCommands
 import Membership
 import NodeRuntime
 import PeerProtocol
 import Persistence
 import Reactor
-import Sealing
 import Settings
 
 extension RuntimeConfiguration {
@@ -47,7 +47,7 @@ extension RuntimeConfiguration {
         dataPlane.writeMilliseconds = settings.writeTimeoutMilliseconds
         var membership = MembershipConfiguration()
         membership.clusterName = settings.clusterName
-        if keyRing != nil { membership.datagramBytesMax -= GossipSealer.overheadBytes }
+        if keyRing != nil { membership.datagramBytesMax -= GossipEncryptor.overheadBytes }
         membership.settings = "replicas=\(settings.replicas) partition=\(settings.partition.rawValue)"
 
         let own = MemberRecord(

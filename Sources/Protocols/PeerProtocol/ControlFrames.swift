@@ -1,5 +1,5 @@
 package import ClusterCore
-package import Sealing
+package import Encryption
 
 /// What the control planes of nodes say to each other.
 package enum ControlMessage: Hashable, Sendable {
@@ -13,7 +13,7 @@ package enum ControlMessage: Hashable, Sendable {
     case order(id: UInt64, NodeOrder, by: String = "")
     /// What came of it; an empty text is success.
     case orderReply(id: UInt64, refusal: String)
-    /// The sender's cluster keys. Travels on sealed connections only.
+    /// The sender's cluster keys. Travels on encrypted connections only.
     case keyRing(KeyRing)
     /// Asks for what an examination compares, and to try UDP towards the sender. `number` is the same in all rounds of
     /// an examination.

@@ -4,7 +4,7 @@ import Membership
 /// Real datagrams of a cluster, spoiled, for the members of that cluster: nothing may trap, and what a member keeps stays
 /// within its limits.
 ///
-/// Nothing is sealed here, so that much of what arrives is believed: it names members that never were. Tables fill to
+/// Nothing is encrypted here, so that much of what arrives is believed: it names members that never were. Tables fill to
 /// their limits, nodes are talked into stopping and start again.
 package struct GossipFuzzer {
     /// What came of it so far.

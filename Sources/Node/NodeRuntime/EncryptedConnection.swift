@@ -1,67 +1,67 @@
 import ClusterCore
+import Encryption
 import Reactor
-import Sealing
 
-/// A connection between nodes that share a cluster key: what is read and written is sealed on the way.
-final class SealedConnection {
+/// A connection between nodes that share a cluster key: what is read and written is encrypted on the way.
+final class EncryptedConnection {
     /// How much of a buffer is encrypted before it is written: about a third, from two to eight records.
     ///
     /// Larger pieces save system calls, but a blocked connection keeps one piece in addition to the buffer.
     static func pieceBytes(of bufferBytes: Int) -> Int {
-        min(max(bufferBytes / 3 / LinkSealer.recordBytesMax + 1, 2), 8) * LinkSealer.recordBytesMax
+        min(max(bufferBytes / 3 / LinkEncryptor.recordBytesMax + 1, 2), 8) * LinkEncryptor.recordBytesMax
     }
 
-    private var sealer: LinkSealer
-    /// The sealer's, which is copied whenever it is asked.
+    private var encryptor: LinkEncryptor
+    /// The encryptor's, which is copied whenever it is asked.
     private var isEstablished = false
     /// What has come and is not a whole record yet.
     private var input = ByteBuffer(capacity: 4096)
-    /// What is sealed and not sent yet.
+    /// What is encrypted and not sent yet.
     private var output = TransmitBuffer(capacity: 4096)
 
     /// A connection of which nothing was read so far.
-    init(_ sealer: LinkSealer) {
-        self.sealer = sealer
-        output.buffer.append(sealer.greeting)
+    init(_ encryptor: LinkEncryptor) {
+        self.encryptor = encryptor
+        output.buffer.append(encryptor.greeting)
     }
 
     /// Goes on with a connection that another thread began.
     init(_ handed: Handed) {
-        sealer = handed.sealer
+        encryptor = handed.encryptor
         input.append(handed.input)
         output.buffer.append(handed.output)
     }
 
     /// A connection on its way to another thread.
     struct Handed: Sendable {
-        fileprivate var sealer: LinkSealer
+        fileprivate var encryptor: LinkEncryptor
         fileprivate var input: [UInt8]
         fileprivate var output: [UInt8]
     }
 
-    func handOff() -> Handed { Handed(sealer: sealer, input: input.array(), output: output.array()) }
+    func handOff() -> Handed { Handed(encryptor: encryptor, input: input.array(), output: output.array()) }
 
     /// The cluster key that the other side has shown to have last; nil before the handshake is done.
-    var keyID: ClusterKeyID? { sealer.keyID }
+    var keyID: ClusterKeyID? { encryptor.keyID }
 
-    /// See `LinkSealer.gatewayKey`.
-    var gatewayKey: ClusterKey? { sealer.gatewayKey }
+    /// See `LinkEncryptor.gatewayKey`.
+    var gatewayKey: ClusterKey? { encryptor.gatewayKey }
 
     /// Follows the key ring; what there is to say of it leaves with the next `send`.
-    func adopt(_ ring: KeyRing) { sealer.adopt(ring, into: &output.buffer) }
+    func adopt(_ ring: KeyRing) { encryptor.adopt(ring, into: &output.buffer) }
 
-    /// Bytes that are sealed and that the kernel has not taken.
+    /// Bytes that are encrypted and that the kernel has not taken.
     var unsentBytes: Int { output.unsentBytes }
 
-    /// Reads at most `max` bytes and opens what is complete into `plain`. Throws where the other side is no member.
+    /// Reads at most `max` bytes and decrypts what is complete into `plain`. Throws where the other side is no member.
     func receive(
         _ descriptor: Int32,
         into plain: inout ByteBuffer,
         max: Int
-    ) throws(LinkSealingError) -> Received {
+    ) throws(LinkEncryptionError) -> Received {
         let received = Socket.receive(descriptor, into: &input, max: max)
         if case .bytes = received {
-            try sealer.open(&input, into: &plain, answer: &output.buffer)
+            try encryptor.decrypt(&input, into: &plain, answer: &output.buffer)
             if input.isEmpty { input.removeAll(shrinkingTo: 256 * 1024) }
         }
         return received
@@ -73,13 +73,13 @@ final class SealedConnection {
         through room: inout ByteBuffer,
         into plain: inout ByteBuffer,
         max: Int
-    ) throws(LinkSealingError) -> Received {
+    ) throws(LinkEncryptionError) -> Received {
         room.removeAll()
-        _ = room.reserve(max + 2 * LinkSealer.recordBytesMax)
+        _ = room.reserve(max + 2 * LinkEncryptor.recordBytesMax)
         room.append(input.bytes)
         let received = Socket.receive(descriptor, into: &room, max: max)
         guard case .bytes = received else { return received }
-        try sealer.open(&room, into: &plain, answer: &output.buffer)
+        try encryptor.decrypt(&room, into: &plain, answer: &output.buffer)
         input.removeAll()
         input.append(room.bytes)
         return received
@@ -88,7 +88,7 @@ final class SealedConnection {
     /// Encrypts and writes what waits in `plain`, once the handshake is done. What the kernel has no room for stays there,
     /// apart from one piece. `all`: the kernel has taken everything that could be sent so far.
     func send(_ descriptor: Int32, from plain: inout TransmitBuffer, compacts: Bool = true) -> Sent {
-        if !isEstablished { isEstablished = sealer.isEstablished }
+        if !isEstablished { isEstablished = encryptor.isEstablished }
         let waiting = plain.unsent.prefix(isEstablished ? .max : 0)
         let pieceBytes = Self.pieceBytes(of: plain.buffer.count)
         var taken = 0
@@ -96,7 +96,7 @@ final class SealedConnection {
         repeat {
             if output.isEmpty {
                 let piece = UnsafeRawBufferPointer(rebasing: waiting.dropFirst(taken).prefix(pieceBytes))
-                sealer.seal(piece, into: &output.buffer)
+                encryptor.encrypt(piece, into: &output.buffer)
                 taken += piece.count
             }
             sent = Socket.send(descriptor, from: &output)

@@ -1,34 +1,34 @@
 package import ClusterCore
 package import Membership
 
-// Sealing of gossip.
+// Encryption of gossip.
 //
 // The problem: whoever can send a datagram to a node could tell it that all others are gone. With a shared key in hand,
 // the usual way (one key, a random nonce for each packet) fails in three places: nonces repeat after some 2^32 packets
 // under a key; a captured packet can be sent again, hours later or to a node that has just restarted and remembers
 // nothing; and the extra bytes break the budget of an idle node.
 //
-// The idea: each start of a node draws 64 random *start bits*. A packet from one start to another is sealed under a key
-// that is derived from the cluster key and both sides' start bits, with a counter for a nonce. So it opens at one node,
+// The idea: each start of a node draws 64 random *start bits*. A packet from one start to another is encrypted under a key
+// that is derived from the cluster key and both sides' start bits, with a counter for a nonce. So it decrypts at one node,
 // in one run of it, and once: a replay window per sender's start sees to the last. A node that does not know the start
-// bits at an address asks for them with a *hello*, sealed under a key of its own start bits alone; nothing is learned
-// from a hello, since it may be old. The answer is sealed for the requester, and so proves that it is fresh. The first
-// packet that opens under the pair's key proves the other direction.
+// bits at an address asks for them with a *hello*, encrypted under a key of its own start bits alone; nothing is learned
+// from a hello, since it may be old. The answer is encrypted for the requester, and so proves that it is fresh. The first
+// packet that decrypts under the pair's key proves the other direction.
 //
 // Since a session knows who is at both ends, the part of a datagram that says so (48 bytes) need not travel: with all
-// its headers a sealed ping is shorter than a plain one.
+// its headers an encrypted ping is shorter than a plain one.
 //
 // On the wire, little-endian:
 //
 //     offset 0  "HS"   2  version   3  flags   4  cluster tag   8  key id   12  sender's start bits
-//     offset 20 start of the receiver's start bits, 0 in a hello   24  counter   32  sealed body   then the tag, 16 bytes
+//     offset 20 start of the receiver's start bits, 0 in a hello   24  counter   32  encrypted body   then the tag, 16 bytes
 //
 // The header and the cluster's name are authenticated with the body.
 
-/// Seals what a node's membership sends and opens what comes, with ChaCha20-Poly1305: there is no handshake in which two
-/// nodes could find out that both have instructions for AES.
-package struct GossipSealer: Sendable {
-    /// How many bytes sealing adds to a datagram, at most.
+/// Encrypts what a node's membership sends and decrypts what comes, with ChaCha20-Poly1305: there is no handshake in
+/// which two nodes could find out that both have instructions for AES.
+package struct GossipEncryptor: Sendable {
+    /// How many bytes encryption adds to a datagram, at most.
     package static let overheadBytes = headerBytes + tagBytes
     static let headerBytes = 32
     static let tagBytes = Sodium.tagBytes
@@ -46,7 +46,7 @@ package struct GossipSealer: Sendable {
     static let helloMilliseconds: UInt64 = 100
     /// Packets of unknown starts that are tried, a second.
     static let strangersPerSecond: UInt64 = 4000
-    /// Hellos to those whose packets this node could not open, a second.
+    /// Hellos to those whose packets this node could not decrypt, a second.
     static let challengesPerSecond: UInt64 = 50
 
     private struct Flags: OptionSet {
@@ -67,7 +67,7 @@ package struct GossipSealer: Sendable {
         let peer: GossipDatagram.Origin
         /// It has a session with this start too, and so needs no long headers.
         var knowsUs: Bool
-        /// It seals with this node's active key, or is about to.
+        /// It encrypts with this node's active key, or is about to.
         var hasActiveKey = true
         /// The key under which it said hello.
         var introducedWith: ClusterKeyID
@@ -107,7 +107,7 @@ package struct GossipSealer: Sendable {
     private var strangers: RateLimit
     private var challenges: RateLimit
     /// Counts since the start.
-    package private(set) var statistics = SealingStatistics()
+    package private(set) var statistics = EncryptionStatistics()
 
     /// - Parameters:
     ///   - own: the node, as its datagrams name it.
@@ -122,14 +122,14 @@ package struct GossipSealer: Sendable {
         challenges = RateLimit(perSecond: Self.challengesPerSecond, burst: Self.challengesPerSecond, now: now)
     }
 
-    /// Whether bytes look like a sealed packet, to whoever has no key.
-    package static func isSealed(_ bytes: UnsafeRawBufferPointer) -> Bool { Header(bytes) != nil }
+    /// Whether bytes look like an encrypted packet, to whoever has no key.
+    package static func isEncrypted(_ bytes: UnsafeRawBufferPointer) -> Bool { Header(bytes) != nil }
 
     /// Sessions and addresses without one, for metrics.
     package var sessionCount: Int { sessions.count }
     package var pendingCount: Int { pending.count }
 
-    /// Seals with the keys of another ring from now on.
+    /// Encrypts with the keys of another ring from now on.
     package mutating func adopt(_ ring: KeyRing) {
         let isRotated = ring.active != self.ring.active
         self.ring = ring
@@ -141,12 +141,16 @@ package struct GossipSealer: Sendable {
         }
     }
 
-    // MARK: - Sealing
+    // MARK: - Encryption
 
-    /// Seals a datagram for an address, and puts what is to be sent into `packets`: the packet, or a hello that asks
+    /// Encrypts a datagram for an address, and puts what is to be sent into `packets`: the packet, or a hello that asks
     /// who lives there, after whose answer the datagram follows.
-    package mutating func seal(_ datagram: [UInt8], to endpoint: Endpoint, now: Instant, packets: inout [GossipPacket])
-    {
+    package mutating func encrypt(
+        _ datagram: [UInt8],
+        to endpoint: Endpoint,
+        now: Instant,
+        packets: inout [GossipPacket]
+    ) {
         if let startBits = addresses[endpoint], sessions[startBits] != nil {
             packets.append(GossipPacket(bytes: packet(datagram, to: startBits), endpoint: endpoint))
             return
@@ -173,11 +177,11 @@ package struct GossipSealer: Sendable {
             flags = header.target == nil ? [.short, .untargeted] : .short
             body = GossipDatagram.withoutHeader(datagram)
         }
-        return sealed(body, flags, to: startBits)
+        return encrypted(body, flags, to: startBits)
     }
 
-    /// Seals a body under the pair's key.
-    private mutating func sealed(_ body: [UInt8], _ flags: Flags, to startBits: UInt64) -> [UInt8] {
+    /// Encrypts a body under the pair's key.
+    private mutating func encrypted(_ body: [UInt8], _ flags: Flags, to startBits: UInt64) -> [UInt8] {
         guard var session = sessions[startBits] else { preconditionFailure("no session with that start") }
         let keyID =
             session.hasActiveKey || ring[session.introducedWith] == nil ? ring.active : session.introducedWith
@@ -195,10 +199,10 @@ package struct GossipSealer: Sendable {
         }
         session.sent += 1
         sessions[startBits] = session
-        return seal(body, flags, key, receiver: startBits, counter: session.ordinal << 32 | session.sent)
+        return encrypt(body, flags, key, receiver: startBits, counter: session.ordinal << 32 | session.sent)
     }
 
-    private mutating func seal(
+    private mutating func encrypt(
         _ body: [UInt8],
         _ flags: Flags,
         _ key: DerivedKey,
@@ -218,10 +222,10 @@ package struct GossipSealer: Sendable {
         let context = buffer.array() + clusterName
         let room = buffer.reserve(body.count + Self.tagBytes).baseAddress.unsafelyUnwrapped
         body.withUnsafeBytes { body in
-            context.withUnsafeBytes { ChaChaPoly.seal(body, with: key.key, counter, authenticating: $0, to: room) }
+            context.withUnsafeBytes { ChaChaPoly.encrypt(body, with: key.key, counter, authenticating: $0, to: room) }
         }
         buffer.commit(body.count + Self.tagBytes)
-        statistics.sealed &+= 1
+        statistics.encrypted &+= 1
         return buffer.array()
     }
 
@@ -233,22 +237,22 @@ package struct GossipSealer: Sendable {
         return Sodium.derive(from: key.material, purpose: "henge gossip 2", salt.array() + clusterName)
     }
 
-    /// What is sealed in a packet; nil where it is not authentic.
-    private func unsealed(_ packet: UnsafeRawBufferPointer, with key: [UInt8], _ counter: UInt64) -> [UInt8]? {
-        let sealed = UnsafeRawBufferPointer(rebasing: packet[Self.headerBytes...])
+    /// What is encrypted in a packet; nil where it is not authentic.
+    private func plaintext(_ packet: UnsafeRawBufferPointer, with key: [UInt8], _ counter: UInt64) -> [UInt8]? {
+        let encrypted = UnsafeRawBufferPointer(rebasing: packet[Self.headerBytes...])
         let context = Array(packet[..<Self.headerBytes]) + clusterName
         var isAuthentic = false
-        let body = [UInt8](unsafeUninitializedCapacity: sealed.count) { body, count in
+        let body = [UInt8](unsafeUninitializedCapacity: encrypted.count) { body, count in
             isAuthentic = context.withUnsafeBytes {
-                ChaChaPoly.open(
-                    sealed,
+                ChaChaPoly.decrypt(
+                    encrypted,
                     with: key,
                     counter,
                     authenticating: $0,
                     to: UnsafeMutableRawPointer(body.baseAddress.unsafelyUnwrapped)
                 )
             }
-            count = isAuthentic ? sealed.count - Self.tagBytes : 0
+            count = isAuthentic ? encrypted.count - Self.tagBytes : 0
         }
         return isAuthentic ? body : nil
     }
@@ -291,7 +295,7 @@ package struct GossipSealer: Sendable {
             key = DerivedKey(id: id, key: derive(id, startBits, 0))
             helloKeys.append(key)
         }
-        let packet = seal([], .hello, key, receiver: 0, counter: hellosSent)
+        let packet = encrypt([], .hello, key, receiver: 0, counter: hellosSent)
         statistics.hellos &+= 1
         packets.append(GossipPacket(bytes: packet, endpoint: endpoint))
     }
@@ -302,22 +306,22 @@ package struct GossipSealer: Sendable {
         askIfDue(endpoint, now, packets: &packets)
     }
 
-    // MARK: - Opening
+    // MARK: - Decryption
 
-    /// Opens a packet. Returns the datagram in it, or why there is none; answers are put into `packets`.
-    package mutating func open(
+    /// Decrypts a packet. Returns the datagram in it, or why there is none; answers are put into `packets`.
+    package mutating func decrypt(
         _ bytes: UnsafeRawBufferPointer,
         from endpoint: Endpoint,
         now: Instant,
         packets: inout [GossipPacket]
-    ) -> OpenedPacket {
-        let opened = read(bytes, from: endpoint, now, packets: &packets)
-        switch opened {
-        case .datagram: statistics.opened &+= 1
+    ) -> DecryptedPacket {
+        let decrypted = read(bytes, from: endpoint, now, packets: &packets)
+        switch decrypted {
+        case .datagram: statistics.decrypted &+= 1
         case .nothing: break
         case .refused(let cause): statistics.refused[cause, default: 0] &+= 1
         }
-        return opened
+        return decrypted
     }
 
     private mutating func read(
@@ -325,7 +329,7 @@ package struct GossipSealer: Sendable {
         from endpoint: Endpoint,
         _ now: Instant,
         packets: inout [GossipPacket]
-    ) -> OpenedPacket {
+    ) -> DecryptedPacket {
         guard let header = Header(bytes) else {
             return .refused(GossipDatagram.Header(of: bytes) == nil ? .malformed : .plain)
         }
@@ -350,7 +354,7 @@ package struct GossipSealer: Sendable {
         }
         let known = sessions[header.sender]?.incoming.first { $0.id == keyID }
         let key = known ?? DerivedKey(id: keyID, key: derive(keyID, header.sender, startBits))
-        guard let body = unsealed(bytes, with: key.key, header.counter) else { return .refused(.forged) }
+        guard let body = plaintext(bytes, with: key.key, header.counter) else { return .refused(.forged) }
         if header.flags.contains(.reply) {
             return takeReply(header, keyID, body, from: endpoint, packets: &packets)
         }
@@ -378,7 +382,7 @@ package struct GossipSealer: Sendable {
         return GossipDatagram.withHeader(GossipDatagram.Header(origin: session.peer, target: target), body)
     }
 
-    /// Tells whoever asks this node's start bits, sealed for that requester.
+    /// Tells whoever asks this node's start bits, encrypted for that requester.
     private mutating func answerHello(
         _ header: Header,
         _ keyID: ClusterKeyID,
@@ -386,13 +390,13 @@ package struct GossipSealer: Sendable {
         from endpoint: Endpoint,
         _ now: Instant,
         packets: inout [GossipPacket]
-    ) -> OpenedPacket {
+    ) -> DecryptedPacket {
         // The own hello, to a seed that is this node itself, comes here as well: it is answered like any, so that
         // membership finds itself.
         if let session = sessions[header.sender], header.counter <= session.lastHello { return .refused(.replayed) }
         guard strangers.take(now) else { return .refused(.overLimit) }
         let key = derive(keyID, header.sender, 0)
-        guard unsealed(bytes, with: key, header.counter) != nil else { return .refused(.forged) }
+        guard plaintext(bytes, with: key, header.counter) != nil else { return .refused(.forged) }
         var body = ByteBuffer(capacity: 32)
         body.appendInteger(header.counter)
         body.append(own.encoded)
@@ -400,12 +404,12 @@ package struct GossipSealer: Sendable {
             sessions[header.sender]?.lastHello = header.counter
             sessions[header.sender]?.introducedWith = keyID
             if keyID != ring.active { sessions[header.sender]?.hasActiveKey = false }
-            let packet = sealed(body.array(), .reply, to: header.sender)
+            let packet = encrypted(body.array(), .reply, to: header.sender)
             packets.append(GossipPacket(bytes: packet, endpoint: endpoint))
         } else {
             ordinal += 1
             let reply = DerivedKey(id: keyID, key: derive(keyID, startBits, header.sender))
-            let packet = seal(body.array(), .reply, reply, receiver: header.sender, counter: ordinal << 32)
+            let packet = encrypt(body.array(), .reply, reply, receiver: header.sender, counter: ordinal << 32)
             packets.append(GossipPacket(bytes: packet, endpoint: endpoint))
         }
         // Another start answers at an address that this node knows: it has to be asked itself, a hello may be old.
@@ -419,7 +423,7 @@ package struct GossipSealer: Sendable {
         _ body: [UInt8],
         from endpoint: Endpoint,
         packets: inout [GossipPacket]
-    ) -> OpenedPacket {
+    ) -> DecryptedPacket {
         guard let (echo, origin) = Self.reply(body) else { return .refused(.malformed) }
         var asked = endpoint
         if pending[endpoint]?.hellos.contains(echo) != true {
@@ -496,8 +500,8 @@ package struct GossipSealer: Sendable {
         var counter: UInt64
 
         init?(_ bytes: UnsafeRawBufferPointer) {
-            guard bytes.count >= GossipSealer.headerBytes + GossipSealer.tagBytes,
-                bytes[0] == UInt8(ascii: "H"), bytes[1] == UInt8(ascii: "S"), bytes[2] == GossipSealer.version
+            guard bytes.count >= GossipEncryptor.headerBytes + GossipEncryptor.tagBytes,
+                bytes[0] == UInt8(ascii: "H"), bytes[1] == UInt8(ascii: "S"), bytes[2] == GossipEncryptor.version
             else { return nil }
             flags = Flags(rawValue: bytes[3])
             guard flags.subtracting(.known).isEmpty else { return nil }
@@ -520,27 +524,27 @@ package struct GossipPacket: Hashable, Sendable {
 }
 
 /// What was in a packet.
-package enum OpenedPacket: Hashable, Sendable {
+package enum DecryptedPacket: Hashable, Sendable {
     case datagram([UInt8])
     /// It was part of finding each other; there is nothing for membership in it.
     case nothing
     /// It changes nothing.
-    case refused(SealingRefusal)
+    case refused(EncryptionRefusal)
 }
 
 /// Why a packet or a connection was refused.
-package enum SealingRefusal: String, Hashable, Sendable, CaseIterable {
+package enum EncryptionRefusal: String, Hashable, Sendable, CaseIterable {
     /// Not in a form that this version knows.
     case malformed
-    /// Not sealed, where this node has a cluster key.
+    /// Not encrypted, where this node has a cluster key.
     case plain
-    /// Sealed, where this node has no cluster key.
+    /// Encrypted, where this node has no cluster key.
     case sealed
     /// Of another cluster's name.
     case foreignCluster = "foreign-cluster"
-    /// Sealed with a key that this node does not have.
+    /// Encrypted with a key that this node does not have.
     case unknownKey = "unknown-key"
-    /// Not sealed by who has the key, or changed on the way.
+    /// Not encrypted by who has the key, or changed on the way.
     case forged
     /// Seen before, or too late to tell.
     case replayed
@@ -551,13 +555,13 @@ package enum SealingRefusal: String, Hashable, Sendable, CaseIterable {
 }
 
 /// Counts since the start.
-package struct SealingStatistics: Hashable, Sendable {
-    package var sealed: UInt64 = 0
-    package var opened: UInt64 = 0
+package struct EncryptionStatistics: Hashable, Sendable {
+    package var encrypted: UInt64 = 0
+    package var decrypted: UInt64 = 0
     package var hellos: UInt64 = 0
     /// Datagrams that found no room while their receiver was asked for its start bits.
     package var unsent: UInt64 = 0
-    package var refused: [SealingRefusal: UInt64] = [:]
+    package var refused: [EncryptionRefusal: UInt64] = [:]
 
     package init() {}
 }

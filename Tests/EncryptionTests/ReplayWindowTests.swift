@@ -1,7 +1,7 @@
 import ClusterCore
 import Testing
 
-@testable import Sealing
+@testable import Encryption
 
 @Suite struct ReplayWindowTests {
     @Test(arguments: 1...200)

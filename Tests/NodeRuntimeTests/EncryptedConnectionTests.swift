@@ -1,21 +1,21 @@
 import ClusterCore
+import Encryption
 import Glibc
 import Reactor
-import Sealing
 import Testing
 
 @testable import NodeRuntime
 
-@Suite struct SealedConnectionTests {
+@Suite struct EncryptedConnectionTests {
     @Test(arguments: [(500_000, 200_000), (1_600_000, 530_000), (8_000_000, 530_000)])
     func `a backlog is encrypted piece by piece, and arrives whole`(bytes: Int, encryptedLimit: Int) throws {
         var ends: [Int32] = [0, 0]
         try #require(socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue), 0, &ends) == 0)
         defer { ends.forEach(Socket.close) }
         let ring = randomKeyRing()
-        func connection(_ role: LinkSealer.Role, secret: UInt8) -> SealedConnection {
-            SealedConnection(
-                LinkSealer(role, ring: ring, clusterName: "c", secret: Array(repeating: secret, count: 32))
+        func connection(_ role: LinkEncryptor.Role, secret: UInt8) -> EncryptedConnection {
+            EncryptedConnection(
+                LinkEncryptor(role, ring: ring, clusterName: "c", secret: Array(repeating: secret, count: 32))
             )
         }
         let (caller, called) = (connection(.caller, secret: 1), connection(.called, secret: 2))

@@ -1,10 +1,10 @@
 internal import CSodium
 
-/// What sealing takes from libsodium, but for the ciphers.
+/// What encryption takes from libsodium, but for the ciphers.
 enum Sodium {
     /// The length of keys, secret and public, in bytes.
     static let keyBytes = 32
-    /// How much longer a sealed text is than the plain one, in bytes.
+    /// How much longer an encrypted text is than the plain one, in bytes.
     static let tagBytes = 16
 
     /// Whether this processor has instructions for AES; without them it is slow, and its time tells of the key.

@@ -2,16 +2,16 @@ import ClusterCore
 import Membership
 import Testing
 
-@testable import Sealing
+@testable import Encryption
 
-/// Some nodes that send each other datagrams through their sealers, over a network that a test bends.
+/// Some nodes that send each other datagrams through their encryptors, over a network that a test bends.
 private struct Network {
     struct Node {
-        var sealer: GossipSealer
+        var encryptor: GossipEncryptor
         let id: NodeID
         let endpoint: Endpoint
         let generation: UInt64
-        /// Datagrams that were opened.
+        /// Datagrams that were decrypted.
         var received: [[UInt8]] = []
     }
 
@@ -44,7 +44,7 @@ private struct Network {
             generation: generation
         )
         return Node(
-            sealer: GossipSealer(
+            encryptor: GossipEncryptor(
                 ring: ring,
                 clusterName: name,
                 own: origin,
@@ -59,7 +59,7 @@ private struct Network {
 
     mutating func restart(_ index: Int, ring: KeyRing? = nil) {
         let old = nodes[index]
-        nodes[index] = Self.node(index, generation: old.generation + 1, ring ?? old.sealer.ring, name, now)
+        nodes[index] = Self.node(index, generation: old.generation + 1, ring ?? old.encryptor.ring, name, now)
     }
 
     /// A disk that was restored: the generation is the one before.
@@ -69,7 +69,7 @@ private struct Network {
             index,
             generation: old.generation,
             startBits: startBits,
-            old.sealer.ring,
+            old.encryptor.ring,
             name,
             now
         )
@@ -85,12 +85,12 @@ private struct Network {
         ).encoded()
     }
 
-    /// Returns the datagram that node `from` hands to its sealer.
+    /// Returns the datagram that node `from` hands to its encryptor.
     @discardableResult
     mutating func send(_ from: Int, to: Int, targeted: Bool = true, _ sequence: UInt32) -> [UInt8] {
         let datagram = datagram(from, to: targeted ? to : nil, sequence)
         var out: [GossipPacket] = []
-        nodes[from].sealer.seal(datagram, to: nodes[to].endpoint, now: now, packets: &out)
+        nodes[from].encryptor.encrypt(datagram, to: nodes[to].endpoint, now: now, packets: &out)
         post(out, from: nodes[from].endpoint)
         return datagram
     }
@@ -103,15 +103,15 @@ private struct Network {
     }
 
     @discardableResult
-    mutating func deliver(_ packet: GossipPacket, from: Endpoint) -> OpenedPacket {
+    mutating func deliver(_ packet: GossipPacket, from: Endpoint) -> DecryptedPacket {
         guard let index = nodes.firstIndex(where: { $0.endpoint == packet.endpoint }) else { return .nothing }
         var out: [GossipPacket] = []
-        let opened = packet.bytes.withUnsafeBytes {
-            nodes[index].sealer.open($0, from: from, now: now, packets: &out)
+        let decrypted = packet.bytes.withUnsafeBytes {
+            nodes[index].encryptor.decrypt($0, from: from, now: now, packets: &out)
         }
-        if case .datagram(let datagram) = opened { nodes[index].received.append(datagram) }
+        if case .datagram(let datagram) = decrypted { nodes[index].received.append(datagram) }
         post(out, from: nodes[index].endpoint)
-        return opened
+        return decrypted
     }
 
     mutating func run() {
@@ -125,7 +125,7 @@ private struct Network {
     }
 }
 
-@Suite struct GossipSealerTests {
+@Suite struct GossipEncryptorTests {
     @Test func `a first datagram arrives after three packets, later ones at once and shorter`() {
         var network = Network(2)
         let first = network.send(0, to: 1, 1)
@@ -142,13 +142,13 @@ private struct Network {
         let packet = network.captured[4].packet.bytes
         // 32 header, 1 kind, 4 sequence, 16 tag; 56 plain.
         #expect(packet.count == 53)
-        #expect(GossipSealer.overheadBytes == 48)
+        #expect(GossipEncryptor.overheadBytes == 48)
     }
 
     @Test func `a packet is as written down`() {
         var network = Network(2)
         var out: [GossipPacket] = []
-        network.nodes[0].sealer.seal([1, 2, 3], to: network.nodes[1].endpoint, now: network.now, packets: &out)
+        network.nodes[0].encryptor.encrypt([1, 2, 3], to: network.nodes[1].endpoint, now: network.now, packets: &out)
         network.post(out, from: network.nodes[0].endpoint)
         network.run()
         // By another program: the ChaCha20-Poly1305 of Python's `cryptography`, and its `hashlib`.
@@ -172,16 +172,16 @@ private struct Network {
         for (packet, from) in captured { network.deliver(packet, from: from) }
         network.run()
         #expect(network.nodes.map(\.received.count) == received)
-        let replayed = network.nodes.map { $0.sealer.statistics.refused[.replayed] ?? 0 }
+        let replayed = network.nodes.map { $0.encryptor.statistics.refused[.replayed] ?? 0 }
         #expect(replayed.allSatisfy { $0 >= 20 }, "\(replayed)")
         // From other addresses, to other nodes.
         for (packet, from) in captured {
             for target in 0..<3 where network.nodes[target].endpoint != packet.endpoint {
-                let opened = network.deliver(
+                let decrypted = network.deliver(
                     GossipPacket(bytes: packet.bytes, endpoint: network.nodes[target].endpoint),
                     from: from
                 )
-                if case .datagram = opened { Issue.record("a packet for another node opened") }
+                if case .datagram = decrypted { Issue.record("a packet for another node opened") }
             }
         }
         network.run()
@@ -201,7 +201,7 @@ private struct Network {
         for (packet, from) in captured { network.deliver(packet, from: from) }
         network.run()
         #expect(network.nodes[1].received.isEmpty)
-        #expect(network.nodes[1].sealer.statistics.refused[.outdated] ?? 0 >= 10)
+        #expect(network.nodes[1].encryptor.statistics.refused[.outdated] ?? 0 >= 10)
     }
 
     @Test func `sender and receiver find each other again after the restart of either`() {
@@ -248,7 +248,7 @@ private struct Network {
         for (index, node) in network.nodes.enumerated() {
             #expect(node.received.allSatisfy { sent.contains($0) }, "seed \(seed), node \(index)")
             #expect(Set(node.received).count == node.received.count, "seed \(seed), node \(index) received twice")
-            #expect(node.sealer.pendingCount <= GossipSealer.pendingMax)
+            #expect(node.encryptor.pendingCount <= GossipEncryptor.pendingMax)
         }
         #expect(network.nodes.contains { $0.received.count > 10 }, "seed \(seed)")
     }
@@ -313,14 +313,14 @@ private struct Network {
             }
             var out: [GossipPacket] = []
             let now = network.now.advanced(byMilliseconds: UInt64(index) * 200)
-            foreign.nodes[0].sealer.seal([], to: network.nodes[1].endpoint, now: now, packets: &out)
-            stranger.nodes[0].sealer.seal([], to: network.nodes[1].endpoint, now: now, packets: &out)
+            foreign.nodes[0].encryptor.encrypt([], to: network.nodes[1].endpoint, now: now, packets: &out)
+            stranger.nodes[0].encryptor.encrypt([], to: network.nodes[1].endpoint, now: now, packets: &out)
             #expect(out.count == 2)
             for packet in out { network.deliver(packet, from: Endpoint(.v4(0x7f00_0009), port: 9)) }
         }
         network.run()
         #expect(network.nodes[1].received.count == before)
-        let refused = network.nodes[1].sealer.statistics.refused
+        let refused = network.nodes[1].encryptor.statistics.refused
         #expect(refused[.plain] == 5 && refused[.malformed] == 5, "\(refused)")
         #expect(refused[.foreignCluster] == 5 && refused[.unknownKey] == 5, "\(refused)")
     }
@@ -331,15 +331,15 @@ private struct Network {
         for index in 0..<20_000 {
             var out: [GossipPacket] = []
             other.restart(0)
-            other.nodes[0].sealer.seal([], to: network.nodes[0].endpoint, now: network.now, packets: &out)
+            other.nodes[0].encryptor.encrypt([], to: network.nodes[0].endpoint, now: network.now, packets: &out)
             for packet in out {
                 network.deliver(packet, from: Endpoint(.v4(UInt32(index)), port: 9))
             }
             network.packets = []
         }
-        #expect(network.nodes[0].sealer.sessionCount == 0)
-        #expect(network.nodes[0].sealer.pendingCount == 0)
-        #expect(network.nodes[0].sealer.statistics.refused[.overLimit] ?? 0 > 0)
+        #expect(network.nodes[0].encryptor.sessionCount == 0)
+        #expect(network.nodes[0].encryptor.pendingCount == 0)
+        #expect(network.nodes[0].encryptor.statistics.refused[.overLimit] ?? 0 > 0)
     }
 
     @Test func `addresses that never answer are let go`() {
@@ -347,15 +347,15 @@ private struct Network {
         for index in 0..<5000 {
             var out: [GossipPacket] = []
             let endpoint = Endpoint(.v4(UInt32(index)), port: 9)
-            network.nodes[0].sealer.seal([1], to: endpoint, now: network.now, packets: &out)
-            #expect(network.nodes[0].sealer.pendingCount <= GossipSealer.pendingMax)
+            network.nodes[0].encryptor.encrypt([1], to: endpoint, now: network.now, packets: &out)
+            #expect(network.nodes[0].encryptor.pendingCount <= GossipEncryptor.pendingMax)
             network.now = network.now.advanced(byMilliseconds: 1)
         }
         network.now = network.now.advanced(byMilliseconds: 10_000)
         var out: [GossipPacket] = []
-        network.nodes[0].sealer.seal([1], to: Endpoint(.v4(77_777), port: 9), now: network.now, packets: &out)
+        network.nodes[0].encryptor.encrypt([1], to: Endpoint(.v4(77_777), port: 9), now: network.now, packets: &out)
         #expect(out.count == 1)
-        #expect(network.nodes[0].sealer.pendingCount == 1)
+        #expect(network.nodes[0].encryptor.pendingCount == 1)
     }
 
     @Test func `a rotation loses no datagram, whoever adopts first`() throws {
@@ -381,13 +381,13 @@ private struct Network {
         exchange("before")
         for ring in [both, used, removed] {
             for index in [2, 0, 1] {
-                network.nodes[index].sealer.adopt(ring)
+                network.nodes[index].encryptor.adopt(ring)
                 exchange("\(ring.ids), node \(index)")
             }
         }
         let keys = Set(network.captured.suffix(6).map { Array($0.packet.bytes[8..<12]) })
         #expect(keys.count == 1)
-        #expect(network.nodes.allSatisfy { $0.sealer.statistics.refused.isEmpty })
+        #expect(network.nodes.allSatisfy { $0.encryptor.statistics.refused.isEmpty })
     }
 
     @Test func `a node that was away while the key changed is found under the old one`() throws {
@@ -396,7 +396,7 @@ private struct Network {
         try used.install(KeyRingTests.key(2))
         try used.use(KeyRingTests.key(2).id)
         var network = Network(2, ring: old)
-        network.nodes[0].sealer.adopt(used)
+        network.nodes[0].encryptor.adopt(used)
         // Both ways: the one that is ahead asks first, and the one that is behind does.
         for order in [[0, 1], [1, 0]] {
             network.restart(1)
@@ -409,7 +409,7 @@ private struct Network {
                 #expect(network.nodes[1 - from].received.last == network.datagram(from, to: 1 - from, 3), "\(order)")
             }
         }
-        network.nodes[1].sealer.adopt(used)
+        network.nodes[1].encryptor.adopt(used)
         network.send(1, to: 0, 50)
         network.run()
         network.send(0, to: 1, 51)

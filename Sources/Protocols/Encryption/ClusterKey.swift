@@ -1,6 +1,6 @@
 /// A secret that the nodes of a cluster share: whoever has it is one of them.
 ///
-/// It seals nothing itself. The keys of packets and connections are derived from it.
+/// It encrypts nothing itself. The keys of packets and connections are derived from it.
 package struct ClusterKey: Hashable, Sendable {
     /// The length of a key.
     package static let bytes = 32

@@ -2,8 +2,8 @@ internal import CSodium
 
 /// ChaCha20-Poly1305 (RFC 8439): as fast on every processor, with nothing to make ready before.
 enum ChaChaPoly {
-    /// Writes `plain`, sealed, and its tag to `output`, which may begin where `plain` does.
-    static func seal(
+    /// Writes `plain`, encrypted, and its tag to `output`, which may begin where `plain` does.
+    static func encrypt(
         _ plain: UnsafeRawBufferPointer,
         with key: [UInt8],
         _ counter: UInt64,
@@ -25,9 +25,9 @@ enum ChaChaPoly {
         }
     }
 
-    /// Writes what was sealed to `output`; false where it is not authentic.
-    static func open(
-        _ sealed: UnsafeRawBufferPointer,
+    /// Writes what was encrypted to `output`; false where it is not authentic.
+    static func decrypt(
+        _ encrypted: UnsafeRawBufferPointer,
         with key: [UInt8],
         _ counter: UInt64,
         authenticating context: UnsafeRawBufferPointer,
@@ -38,8 +38,8 @@ enum ChaChaPoly {
                 output,
                 nil,
                 nil,
-                sealed.baseAddress.unsafelyUnwrapped,
-                UInt64(sealed.count),
+                encrypted.baseAddress.unsafelyUnwrapped,
+                UInt64(encrypted.count),
                 context.baseAddress,
                 UInt64(context.count),
                 nonce.baseAddress.unsafelyUnwrapped,

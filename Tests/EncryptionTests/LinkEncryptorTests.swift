@@ -1,36 +1,36 @@
 import ClusterCore
-import Sealing
+import Encryption
 import Testing
 
-@Suite struct LinkSealerTests {
+@Suite struct LinkEncryptorTests {
     private static func secret(_ number: UInt8) -> [UInt8] { [UInt8](repeating: number, count: 32) }
 
-    private static func sealer(
-        _ role: LinkSealer.Role,
+    private static func encryptor(
+        _ role: LinkEncryptor.Role,
         _ ring: KeyRing = KeyRing(KeyRingTests.key(1)),
         name: String = "henge",
         hasAES: Bool? = nil
-    ) -> LinkSealer {
-        LinkSealer(role, ring: ring, clusterName: name, secret: secret(role == .caller ? 11 : 12), hasAES: hasAES)
+    ) -> LinkEncryptor {
+        LinkEncryptor(role, ring: ring, clusterName: name, secret: secret(role == .caller ? 11 : 12), hasAES: hasAES)
     }
 
-    private struct Opened {
+    private struct Decrypted {
         var plain: [UInt8]
         var answer: [UInt8]
     }
 
-    private static func open(_ sealer: inout LinkSealer, _ bytes: [UInt8]) throws -> Opened {
+    private static func decrypt(_ encryptor: inout LinkEncryptor, _ bytes: [UInt8]) throws -> Decrypted {
         var input = ByteBuffer()
         input.append(bytes)
         var plain = ByteBuffer()
         var answer = ByteBuffer()
-        try sealer.open(&input, into: &plain, answer: &answer)
-        return Opened(plain: plain.array(), answer: answer.array())
+        try encryptor.decrypt(&input, into: &plain, answer: &answer)
+        return Decrypted(plain: plain.array(), answer: answer.array())
     }
 
-    private static func seal(_ sealer: inout LinkSealer, _ bytes: [UInt8]) -> [UInt8] {
+    private static func encrypt(_ encryptor: inout LinkEncryptor, _ bytes: [UInt8]) -> [UInt8] {
         var output = ByteBuffer()
-        bytes.withUnsafeBytes { sealer.seal($0, into: &output) }
+        bytes.withUnsafeBytes { encryptor.encrypt($0, into: &output) }
         return output.array()
     }
 
@@ -38,11 +38,11 @@ import Testing
     private static func pair(
         callerHasAES: Bool? = nil,
         calledHasAES: Bool? = nil
-    ) throws -> (caller: LinkSealer, called: LinkSealer) {
-        var caller = sealer(.caller, hasAES: callerHasAES)
-        var called = sealer(.called, hasAES: calledHasAES)
-        let answer = try open(&called, caller.greeting).answer
-        _ = try open(&caller, answer)
+    ) throws -> (caller: LinkEncryptor, called: LinkEncryptor) {
+        var caller = encryptor(.caller, hasAES: callerHasAES)
+        var called = encryptor(.called, hasAES: calledHasAES)
+        let answer = try decrypt(&called, caller.greeting).answer
+        _ = try decrypt(&caller, answer)
         return (caller, called)
     }
 
@@ -57,17 +57,17 @@ import Testing
             Self.hexadecimal(caller.greeting) == "484c020" + (hasAES ? "2" : "0")
                 + "f5978f5773b2d8b76aa9b53660032bc8f5d8bee3a3ae4e3b3a7fd49ade81f7347a34aa68018fc562e8"
         )
-        let sealed = Self.seal(&caller, [1, 2, 3])
-        #expect(Self.hexadecimal(sealed) == record)
-        #expect(try Self.open(&called, sealed).plain == [1, 2, 3])
+        let encrypted = Self.encrypt(&caller, [1, 2, 3])
+        #expect(Self.hexadecimal(encrypted) == record)
+        #expect(try Self.decrypt(&called, encrypted).plain == [1, 2, 3])
     }
 
-    @Test func `the copy of a sealer goes on by itself`() throws {
+    @Test func `the copy of an encryptor goes on by itself`() throws {
         var (caller, called) = try Self.pair(callerHasAES: true, calledHasAES: true)
         var copy = caller
-        let sealed = Self.seal(&caller, [1, 2, 3])
-        #expect(Self.seal(&copy, [1, 2, 3]) == sealed)
-        #expect(try Self.open(&called, sealed + Self.seal(&copy, [4])).plain == [1, 2, 3, 4])
+        let encrypted = Self.encrypt(&caller, [1, 2, 3])
+        #expect(Self.encrypt(&copy, [1, 2, 3]) == encrypted)
+        #expect(try Self.decrypt(&called, encrypted + Self.encrypt(&copy, [4])).plain == [1, 2, 3, 4])
     }
 
     private static func hexadecimal(_ bytes: [UInt8]) -> String {
@@ -77,82 +77,84 @@ import Testing
     @Test(arguments: [(true, false), (false, true)])
     func `a node without instructions for AES and one with them agree`(_ caller: Bool, _ called: Bool) throws {
         var (caller, called) = try Self.pair(callerHasAES: caller, calledHasAES: called)
-        #expect(try Self.open(&called, Self.seal(&caller, [1, 2, 3])).plain == [1, 2, 3])
-        #expect(try Self.open(&caller, Self.seal(&called, [4])).plain == [4])
+        #expect(try Self.decrypt(&called, Self.encrypt(&caller, [1, 2, 3])).plain == [1, 2, 3])
+        #expect(try Self.decrypt(&caller, Self.encrypt(&called, [4])).plain == [4])
     }
 
     @Test func `a record of a tag alone is refused like any other forgery`() throws {
         var called = try Self.pair(callerHasAES: true, calledHasAES: true).called
-        #expect(throws: LinkSealingError(.forged)) { try Self.open(&called, [16] + Array(repeating: 0, count: 19)) }
+        #expect(throws: LinkEncryptionError(.forged)) {
+            try Self.decrypt(&called, [16] + Array(repeating: 0, count: 19))
+        }
     }
 
     @Test func `both sides read each other, in pieces of any size`() throws {
         var (caller, called) = try Self.pair()
         #expect(caller.keyID == KeyRingTests.key(1).id && called.keyID == KeyRingTests.key(1).id)
         let text = (0..<200_000).map { UInt8(truncatingIfNeeded: $0 * 7) }
-        let sealed = Self.seal(&caller, text)
-        #expect(sealed.count > text.count)
+        let encrypted = Self.encrypt(&caller, text)
+        #expect(encrypted.count > text.count)
         var random = Xoshiro256(seed: 3)
         var input = ByteBuffer()
         var plain = ByteBuffer()
         var answer = ByteBuffer()
         var offset = 0
-        while offset < sealed.count {
-            let end = min(sealed.count, offset + Int.random(in: 1...9000, using: &random))
-            input.append(Array(sealed[offset..<end]))
-            try called.open(&input, into: &plain, answer: &answer)
+        while offset < encrypted.count {
+            let end = min(encrypted.count, offset + Int.random(in: 1...9000, using: &random))
+            input.append(Array(encrypted[offset..<end]))
+            try called.decrypt(&input, into: &plain, answer: &answer)
             offset = end
         }
         #expect(plain.array() == text)
-        #expect(try Self.open(&caller, Self.seal(&called, [1, 2, 3])).plain == [1, 2, 3])
+        #expect(try Self.decrypt(&caller, Self.encrypt(&called, [1, 2, 3])).plain == [1, 2, 3])
     }
 
     @Test func `a record that is changed, repeated or left out is refused`() throws {
         let (caller, called) = try Self.pair()
         var sending = caller
-        let first = Self.seal(&sending, [1, 2, 3])
-        let second = Self.seal(&sending, [4, 5, 6])
+        let first = Self.encrypt(&sending, [1, 2, 3])
+        let second = Self.encrypt(&sending, [4, 5, 6])
         for index in 0..<first.count {
             var changed = first
             changed[index] ^= 0x10
             var receiving = called
             // A length that grew waits for more; nothing else than an error, or nothing, may come of it.
-            let opened = try? Self.open(&receiving, changed)
-            #expect(opened == nil || opened?.plain == [], "byte \(index)")
+            let decrypted = try? Self.decrypt(&receiving, changed)
+            #expect(decrypted == nil || decrypted?.plain == [], "byte \(index)")
         }
         var receiving = called
-        #expect(try Self.open(&receiving, first).plain == [1, 2, 3])
-        #expect(throws: LinkSealingError(.forged)) { try Self.open(&receiving, first) }
+        #expect(try Self.decrypt(&receiving, first).plain == [1, 2, 3])
+        #expect(throws: LinkEncryptionError(.forged)) { try Self.decrypt(&receiving, first) }
         receiving = called
-        #expect(throws: LinkSealingError(.forged)) { try Self.open(&receiving, second) }
+        #expect(throws: LinkEncryptionError(.forged)) { try Self.decrypt(&receiving, second) }
     }
 
     @Test func `who lacks the key, or has it for another cluster, is refused by cause`() throws {
-        var called = Self.sealer(.called)
-        let stranger = Self.sealer(.caller, KeyRing(KeyRingTests.key(9)))
-        #expect(throws: LinkSealingError(.unknownKey)) { try Self.open(&called, stranger.greeting) }
-        let foreign = Self.sealer(.caller, name: "other")
-        #expect(throws: LinkSealingError(.foreignCluster)) { try Self.open(&called, foreign.greeting) }
-        #expect(throws: LinkSealingError(.plain)) { try Self.open(&called, [5, 0, 0, 0, 1]) }
+        var called = Self.encryptor(.called)
+        let stranger = Self.encryptor(.caller, KeyRing(KeyRingTests.key(9)))
+        #expect(throws: LinkEncryptionError(.unknownKey)) { try Self.decrypt(&called, stranger.greeting) }
+        let foreign = Self.encryptor(.caller, name: "other")
+        #expect(throws: LinkEncryptionError(.foreignCluster)) { try Self.decrypt(&called, foreign.greeting) }
+        #expect(throws: LinkEncryptionError(.plain)) { try Self.decrypt(&called, [5, 0, 0, 0, 1]) }
         // One who names the key without having it gets through the handshake and not through the first record.
-        var liar = Self.sealer(.caller, KeyRing(KeyRingTests.key(9)))
+        var liar = Self.encryptor(.caller, KeyRing(KeyRingTests.key(9)))
         var greeting = liar.greeting
-        greeting.replaceSubrange(41..<45, with: Self.sealer(.caller).greeting[41..<45])
-        let answer = try Self.open(&called, greeting).answer
-        #expect(throws: LinkSealingError(.unknownKey)) { try Self.open(&liar, answer) }
+        greeting.replaceSubrange(41..<45, with: Self.encryptor(.caller).greeting[41..<45])
+        let answer = try Self.decrypt(&called, greeting).answer
+        #expect(throws: LinkEncryptionError(.unknownKey)) { try Self.decrypt(&liar, answer) }
     }
 
     @Test func `the newest key that both have is taken`() throws {
         var newer = KeyRing(KeyRingTests.key(1))
         try newer.install(KeyRingTests.key(2))
         try newer.use(KeyRingTests.key(2).id)
-        var caller = Self.sealer(.caller, newer)
-        var called = Self.sealer(.called)
-        _ = try Self.open(&caller, try Self.open(&called, caller.greeting).answer)
+        var caller = Self.encryptor(.caller, newer)
+        var called = Self.encryptor(.called)
+        _ = try Self.decrypt(&caller, try Self.decrypt(&called, caller.greeting).answer)
         #expect(caller.keyID == KeyRingTests.key(1).id)
-        caller = Self.sealer(.caller, newer)
-        called = Self.sealer(.called, newer)
-        _ = try Self.open(&caller, try Self.open(&called, caller.greeting).answer)
+        caller = Self.encryptor(.caller, newer)
+        called = Self.encryptor(.called, newer)
+        _ = try Self.decrypt(&caller, try Self.decrypt(&called, caller.greeting).answer)
         #expect(called.keyID == KeyRingTests.key(2).id)
     }
 
@@ -164,18 +166,18 @@ import Testing
         called.adopt(ring, into: &output)
         caller.adopt(ring, into: &output)
         #expect(output.array() == [], "installing a key changes no connection")
-        let before = Self.seal(&caller, [1])
+        let before = Self.encrypt(&caller, [1])
         try ring.use(KeyRingTests.key(2).id)
         caller.adopt(ring, into: &output)
         let change = output.array()
-        let after = Self.seal(&caller, [2])
-        #expect(try Self.open(&called, before + change + after).plain == [1, 2])
+        let after = Self.encrypt(&caller, [2])
+        #expect(try Self.decrypt(&called, before + change + after).plain == [1, 2])
         #expect(called.keyID == KeyRingTests.key(2).id)
         #expect(caller.keyID == KeyRingTests.key(1).id)
-        #expect(try Self.open(&caller, Self.seal(&called, [3])).plain == [3])
+        #expect(try Self.decrypt(&caller, Self.encrypt(&called, [3])).plain == [3])
         output.removeAll()
         called.adopt(ring, into: &output)
-        #expect(try Self.open(&caller, output.array() + Self.seal(&called, [4])).plain == [4])
+        #expect(try Self.decrypt(&caller, output.array() + Self.encrypt(&called, [4])).plain == [4])
         #expect(caller.keyID == KeyRingTests.key(2).id)
     }
 
@@ -186,19 +188,19 @@ import Testing
         try ring.use(KeyRingTests.key(2).id)
         var output = ByteBuffer()
         caller.adopt(ring, into: &output)
-        #expect(throws: LinkSealingError(.unknownKey)) { try Self.open(&called, output.array()) }
+        #expect(throws: LinkEncryptionError(.unknownKey)) { try Self.decrypt(&called, output.array()) }
     }
 
     @Test func `a replayed connection proves nothing`() throws {
         var (caller, _) = try Self.pair()
-        let recorded = Self.sealer(.caller).greeting
-        let record = Self.seal(&caller, [1, 2, 3])
-        var later = LinkSealer(
+        let recorded = Self.encryptor(.caller).greeting
+        let record = Self.encrypt(&caller, [1, 2, 3])
+        var later = LinkEncryptor(
             .called,
             ring: KeyRing(KeyRingTests.key(1)),
             clusterName: "henge",
             secret: Self.secret(99)
         )
-        #expect(throws: LinkSealingError(.forged)) { try Self.open(&later, recorded + record) }
+        #expect(throws: LinkEncryptionError(.forged)) { try Self.decrypt(&later, recorded + record) }
     }
 }

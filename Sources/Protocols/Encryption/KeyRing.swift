@@ -6,12 +6,12 @@ package import ClusterCore
 // All nodes cannot change at the same instant, so for a while there are two keys, and a node that is away for that
 // while must find back.
 //
-// The idea: three steps, each spread to all before the next. *Install* a key: every node opens what is sealed with it.
-// *Use* it: every node seals with it. *Remove* the old one. The ring is a value that merges without regard to order
+// The idea: three steps, each spread to all before the next. *Install* a key: every node decrypts what is encrypted with it.
+// *Use* it: every node encrypts with it. *Remove* the old one. The ring is a value that merges without regard to order
 // (keys by union, removals over keys, the key in use by the highest stamp), so nodes pass on whole rings whenever they
 // meet and end up with the same, also when two operators act on both sides of a split.
 
-/// The keys of a node: which it opens with, and the one that it seals with.
+/// The keys of a node: which it decrypts with, and the one that it encrypts with.
 package struct KeyRing: Hashable, Sendable {
     /// The most keys at a time; more are not installed.
     package static let keysMax = 8
@@ -20,7 +20,7 @@ package struct KeyRing: Hashable, Sendable {
 
     /// By id. Never empty, at most `keysMax`.
     package private(set) var keys: [ClusterKey]
-    /// The key that seals. It is one of `keys`.
+    /// The key that encrypts. It is one of `keys`.
     package private(set) var active: ClusterKeyID
     /// When the active key was chosen, in steps of this ring.
     private(set) var activeStamp: UInt64
@@ -44,13 +44,13 @@ package struct KeyRing: Hashable, Sendable {
 
     package subscript(id: ClusterKeyID) -> ClusterKey? { keys.first { $0.id == id } }
 
-    /// The key that seals.
+    /// The key that encrypts.
     package var activeKey: ClusterKey {
         guard let key = self[active] else { preconditionFailure("the primary key is not in the ring") }
         return key
     }
 
-    /// The names of the keys, the one that seals first, the others by id.
+    /// The names of the keys, the one that encrypts first, the others by id.
     package var ids: [ClusterKeyID] { [active] + keys.map(\.id).filter { $0 != active } }
 
     /// Whether that key was here once and was removed.
@@ -58,7 +58,7 @@ package struct KeyRing: Hashable, Sendable {
 
     // MARK: - What an operator does
 
-    /// Adds a key to open with. Installing a key that is there changes nothing.
+    /// Adds a key to decrypt with. Installing a key that is there changes nothing.
     package mutating func install(_ key: ClusterKey) throws(KeyRingError) {
         if self[key.id] != nil { return }
         guard !wasRemoved(key.id) else { throw .wasRemoved(key.id) }
@@ -67,7 +67,7 @@ package struct KeyRing: Hashable, Sendable {
         keys.sort { $0.id < $1.id }
     }
 
-    /// Seals with that key from now on.
+    /// Encrypts with that key from now on.
     package mutating func use(_ id: ClusterKeyID) throws(KeyRingError) {
         guard self[id] != nil else { throw .isUnknown(id) }
         guard active != id else { return }

@@ -1,7 +1,7 @@
 package import ClusterCore
 internal import Membership
 
-// Sealing of connections between nodes.
+// Encryption of connections between nodes.
 //
 // Each side draws a key pair for the connection (X25519, RFC 7748) and sends its public half in the clear, with the
 // ids of the cluster keys that it has; whoever was called chooses one of them. What both then derive from the shared
@@ -9,18 +9,18 @@ internal import Membership
 // nobody, since the key pairs are gone with the connection. The first record of either side proves that it could.
 //
 // In the clear, little-endian: "HL", version, bit 1: the processor has instructions for AES (1 byte), cluster tag (4),
-// public key (32), number of key ids (1), key ids. Then records: length of what follows (4 bytes), sealed bytes, tag (16).
-// The length is authenticated; the nonce is a counter of the direction. They are sealed with AES-256-OCB where both
+// public key (32), number of key ids (1), key ids. Then records: length of what follows (4 bytes), encrypted bytes, tag
+// (16). The length is authenticated; the nonce is a counter of the direction. They are encrypted with AES-256-OCB where both
 // sides have instructions for it, else with ChaCha20-Poly1305, which takes several times as long.
 //
 // When another cluster key comes into use, a connection goes over to it without a pause: a record with the highest bit
-// of its length set names the key, and what follows in that direction is sealed under a key that derives from the one
+// of its length set names the key, and what follows in that direction is encrypted under a key that derives from the one
 // before and that cluster key. So by the time an old key is removed no connection rests on it any more.
 //
 // A gateway uses the same handshake with a key from outside the ring. Such a connection never goes over to another key.
 
-/// One side of a sealed connection: takes what came, gives what is to be sent.
-package struct LinkSealer: Sendable {
+/// One side of an encrypted connection: takes what came, gives what is to be sent.
+package struct LinkEncryptor: Sendable {
     /// Who called whom.
     package enum Role: Hashable, Sendable {
         case caller
@@ -30,7 +30,7 @@ package struct LinkSealer: Sendable {
     /// The most plain bytes of a record.
     package static let recordBytesMax = 64 * 1024
     private static let version: UInt8 = 2
-    /// Bit 0 is not free: earlier builds offer AES-256-GCM by it. With those, records are sealed with ChaCha20-Poly1305.
+    /// Bit 0 is not free: earlier builds offer AES-256-GCM by it. With those, records are encrypted with ChaCha20-Poly1305.
     private static let aesBit: UInt8 = 1 << 1
     private static let prefaceBytes = 41
     private static let tagBytes = Sodium.tagBytes
@@ -66,19 +66,19 @@ package struct LinkSealer: Sendable {
             records = 0
         }
 
-        /// Seals the next record behind its length, which is written already.
-        mutating func seal(_ plain: UnsafeRawBufferPointer, to record: UnsafeMutableRawPointer) {
+        /// Encrypts the next record behind its length, which is written already.
+        mutating func encrypt(_ plain: UnsafeRawBufferPointer, to record: UnsafeMutableRawPointer) {
             records += 1
             let length = UnsafeRawBufferPointer(start: record, count: 4)
-            cipher.seal(plain, records, authenticating: length, to: record + 4)
+            cipher.encrypt(plain, records, authenticating: length, to: record + 4)
         }
 
-        /// Opens the next record; false where it is not authentic.
-        mutating func open(_ record: UnsafeRawBufferPointer, to plain: UnsafeMutableRawPointer) -> Bool {
+        /// Decrypts the next record; false where it is not authentic.
+        mutating func decrypt(_ record: UnsafeRawBufferPointer, to plain: UnsafeMutableRawPointer) -> Bool {
             records += 1
             let length = UnsafeRawBufferPointer(rebasing: record[..<4])
-            let sealed = UnsafeRawBufferPointer(rebasing: record[4...])
-            return cipher.open(sealed, records, authenticating: length, to: plain)
+            let encrypted = UnsafeRawBufferPointer(rebasing: record[4...])
+            return cipher.decrypt(encrypted, records, authenticating: length, to: plain)
         }
     }
 
@@ -107,15 +107,15 @@ package struct LinkSealer: Sendable {
         if role == .caller { preface = makePreface(ring.ids) }
     }
 
-    /// Whether bytes look like the start of a sealed connection, to whoever has no key.
-    package static func isSealed(_ bytes: UnsafeRawBufferPointer) -> Bool {
+    /// Whether bytes look like the start of an encrypted connection, to whoever has no key.
+    package static func isEncrypted(_ bytes: UnsafeRawBufferPointer) -> Bool {
         bytes.count >= 3 && bytes[0] == UInt8(ascii: "H") && bytes[1] == UInt8(ascii: "L") && bytes[2] == version
     }
 
     /// What a caller sends first.
     package var greeting: [UInt8] { role == .caller ? preface : [] }
 
-    /// Whether the other side's handshake is in, so that `seal` may be called.
+    /// Whether the other side's handshake is in, so that `encrypt` may be called.
     package var isEstablished: Bool { keys != nil }
 
     /// The cluster key that the other side has shown to have last; nil before the connection is established.
@@ -145,13 +145,13 @@ package struct LinkSealer: Sendable {
 
     // MARK: - What comes in
 
-    /// Takes what is complete at the start of `input`: opens records into `plain`; a handshake's answer goes to
+    /// Takes what is complete at the start of `input`: decrypts records into `plain`; a handshake's answer goes to
     /// `output`. Throws where the other side is no member of the cluster; the connection is then of no use.
-    package mutating func open(
+    package mutating func decrypt(
         _ input: inout ByteBuffer,
         into plain: inout ByteBuffer,
         answer output: inout ByteBuffer
-    ) throws(LinkSealingError) {
+    ) throws(LinkEncryptionError) {
         var consumed = 0
         defer { input.removeFirst(consumed) }
         if keys == nil {
@@ -167,17 +167,17 @@ package struct LinkSealer: Sendable {
     private mutating func shakeHands(
         _ bytes: UnsafeRawBufferPointer,
         answer output: inout ByteBuffer
-    ) throws(LinkSealingError) -> Int? {
+    ) throws(LinkEncryptionError) -> Int? {
         if bytes.count >= 2, bytes[0] != UInt8(ascii: "H") || bytes[1] != UInt8(ascii: "L") {
-            throw LinkSealingError(.plain)
+            throw LinkEncryptionError(.plain)
         }
         guard bytes.count >= Self.prefaceBytes else { return nil }
         let count = Int(bytes[Self.prefaceBytes - 1])
         guard bytes[2] == Self.version, (1...KeyRing.keysMax).contains(count), role == .called || count == 1 else {
-            throw LinkSealingError(.malformed)
+            throw LinkEncryptionError(.malformed)
         }
         guard bytes.loadUnaligned(fromByteOffset: 4, as: UInt32.self).littleEndian == clusterTag else {
-            throw LinkSealingError(.foreignCluster)
+            throw LinkEncryptionError(.foreignCluster)
         }
         let length = Self.prefaceBytes + 4 * count
         guard bytes.count >= length else { return nil }
@@ -190,14 +190,14 @@ package struct LinkSealer: Sendable {
         }
         gatewayKeys = []
         guard let id = offered.first(where: { ring[$0] != nil }), let key = ring[id] else {
-            throw LinkSealingError(.unknownKey)
+            throw LinkEncryptionError(.unknownKey)
         }
         if role == .called {
             preface = makePreface([id])
             output.append(preface)
         }
         let other = Array(bytes[..<length])
-        guard let shared = Sodium.shared(secret, Array(other[8..<40])) else { throw LinkSealingError(.malformed) }
+        guard let shared = Sodium.shared(secret, Array(other[8..<40])) else { throw LinkEncryptionError(.malformed) }
         let transcript = Sodium.hash(role == .caller ? preface + other : other + preface)
         let usesAES = hasAES && other[3] & Self.aesBit != 0
         func direction(_ name: String) -> Direction {
@@ -213,31 +213,31 @@ package struct LinkSealer: Sendable {
         return length
     }
 
-    /// Opens one record; nil where none is complete. Returns its length.
+    /// Decrypts one record; nil where none is complete. Returns its length.
     private mutating func openRecord(
         _ bytes: UnsafeRawBufferPointer,
         into plain: inout ByteBuffer
-    ) throws(LinkSealingError) -> Int? {
+    ) throws(LinkEncryptionError) -> Int? {
         guard bytes.count >= 4, keys != nil else { return nil }
         let word = bytes.loadUnaligned(as: UInt32.self).littleEndian
         let length = Int(word & ~Self.changeMark)
         guard (Self.tagBytes...(Self.recordBytesMax + Self.tagBytes)).contains(length) else {
-            throw LinkSealingError(.malformed)
+            throw LinkEncryptionError(.malformed)
         }
         guard bytes.count >= 4 + length else { return nil }
         let count = length - Self.tagBytes
         let room = plain.reserve(max(count, 1))
-        let isAuthentic = keys?.receiving.open(
+        let isAuthentic = keys?.receiving.decrypt(
             UnsafeRawBufferPointer(rebasing: bytes[..<(4 + length)]),
             to: room.baseAddress.unsafelyUnwrapped
         )
-        guard isAuthentic == true else { throw LinkSealingError(.forged) }
+        guard isAuthentic == true else { throw LinkEncryptionError(.forged) }
         if word & Self.changeMark == 0 {
             plain.commit(count)
         } else {
-            guard count == 4 else { throw LinkSealingError(.malformed) }
+            guard count == 4 else { throw LinkEncryptionError(.malformed) }
             let id = ClusterKeyID(room.loadUnaligned(as: UInt32.self).littleEndian)
-            guard let next = ring[id] else { throw LinkSealingError(.unknownKey) }
+            guard let next = ring[id] else { throw LinkEncryptionError(.unknownKey) }
             keys?.receiving.change(to: next, clusterName)
         }
         return 4 + length
@@ -245,8 +245,8 @@ package struct LinkSealer: Sendable {
 
     // MARK: - What goes out
 
-    /// Seals bytes into as many records as they need.
-    package mutating func seal(_ plain: UnsafeRawBufferPointer, into output: inout ByteBuffer) {
+    /// Encrypts bytes into as many records as they need.
+    package mutating func encrypt(_ plain: UnsafeRawBufferPointer, into output: inout ByteBuffer) {
         let records = plain.count / Self.recordBytesMax + 1
         _ = output.reserve(plain.count + records * (4 + Self.tagBytes))
         var offset = 0
@@ -262,16 +262,16 @@ package struct LinkSealer: Sendable {
         let length = plain.count + Self.tagBytes
         let room = output.reserve(4 + length)
         room.storeBytes(of: (UInt32(length) | mark).littleEndian, as: UInt32.self)
-        keys?.sending.seal(plain, to: room.baseAddress.unsafelyUnwrapped)
+        keys?.sending.encrypt(plain, to: room.baseAddress.unsafelyUnwrapped)
         output.commit(4 + length)
     }
 }
 
 /// Why a connection was refused.
-package struct LinkSealingError: Error, Hashable {
-    package var cause: SealingRefusal
+package struct LinkEncryptionError: Error, Hashable {
+    package var cause: EncryptionRefusal
 
-    package init(_ cause: SealingRefusal) {
+    package init(_ cause: EncryptionRefusal) {
         self.cause = cause
     }
 }

@@ -31,29 +31,29 @@ struct AESOCB: Sendable {
         context = Context(key: key)
     }
 
-    /// Writes `plain`, sealed, and its tag to `output`.
-    mutating func seal(
+    /// Writes `plain`, encrypted, and its tag to `output`.
+    mutating func encrypt(
         _ plain: UnsafeRawBufferPointer,
         _ counter: UInt64,
         authenticating header: UnsafeRawBufferPointer,
         to output: UnsafeMutableRawPointer
     ) {
-        let isSealed =
+        let isEncrypted =
             begin(counter, header)
             && gcry_cipher_encrypt(context.handle, output, plain.count, plain.baseAddress, plain.count) == 0
             && gcry_cipher_gettag(context.handle, output + plain.count, Sodium.tagBytes) == 0
-        precondition(isSealed, "libgcrypt does not seal \(plain.count) bytes")
+        precondition(isEncrypted, "libgcrypt does not seal \(plain.count) bytes")
     }
 
-    /// Writes what was sealed to `output`; false where it is not authentic, and then nobody may read what is written.
-    mutating func open(
-        _ sealed: UnsafeRawBufferPointer,
+    /// Writes what was encrypted to `output`; false where it is not authentic, and then nobody may read what is written.
+    mutating func decrypt(
+        _ encrypted: UnsafeRawBufferPointer,
         _ counter: UInt64,
         authenticating header: UnsafeRawBufferPointer,
         to output: UnsafeMutableRawPointer
     ) -> Bool {
-        let count = sealed.count - Sodium.tagBytes
-        guard count >= 0, let start = sealed.baseAddress else { return false }
+        let count = encrypted.count - Sodium.tagBytes
+        guard count >= 0, let start = encrypted.baseAddress else { return false }
         return begin(counter, header) && gcry_cipher_decrypt(context.handle, output, count, start, count) == 0
             && gcry_cipher_checktag(context.handle, start + count, Sodium.tagBytes) == 0
     }

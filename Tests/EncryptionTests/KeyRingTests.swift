@@ -1,5 +1,5 @@
 import ClusterCore
-import Sealing
+import Encryption
 import Testing
 
 @Suite struct KeyRingTests {
