@@ -194,7 +194,7 @@ private func text(_ response: AdminResponse) -> String { String(decoding: respon
         #expect(await ask("GET", "/v1/preview?act=finalize").status == 200)
     }
 
-    @Test func `brakes are released, but not for a page in a browser`() async throws {
+    @Test func `rebalancing is resumed, but not for a page in a browser`() async throws {
         let json = "application/json"
         let done = await ask("POST", "/v1/brake/release", type: json, body: "{}")
         #expect(done.status == 200 && text(done) == "{\"told\":[\"n1\",\"n2\"],\"unreachable\":[\"n4\"]}\n")
@@ -204,14 +204,14 @@ private func text(_ response: AdminResponse) -> String { String(decoding: respon
         #expect(await ask("POST", "/v1/brake/release", type: "text/plain", body: "{}").status == 415)
         #expect(await ask("GET", "/v1/brake/release").allow == "POST")
         node = FakeNode()
-        node.report.ring.brake = BrakeStatus(lost: ["n3", "n4"], members: 5, left: 1500)
+        node.report.ring.brake = RebalancePauseStatus(lost: ["n3", "n4"], members: 5, left: 1500)
         node.report.members[0].damped = true
         let status = text(await ask("GET", "/v1/status", node: node))
         #expect(status.contains("\"brake\":{\"left\":1500,\"lost\":[\"n3\",\"n4\"],\"members\":5}"))
         #expect(status.contains("\"damped\":true"))
     }
 
-    @Test func `an examination has these names and forms, and no page in a browser begins one`() async {
+    @Test func `a doctor check has these names and forms, and no page in a browser begins one`() async {
         let json = "application/json"
         let done = await ask("POST", "/v1/doctor", type: json, body: "{}")
         #expect(

@@ -116,12 +116,12 @@ struct FakeNode: NodeAdministration {
         return report
     }
 
-    func releaseBrake() async throws(AdministrationError) -> BrakeReport {
+    func resumeRebalancing() async throws(AdministrationError) -> ResumptionReport {
         if let refusal { throw refusal }
-        return BrakeReport(told: ["n1", "n2"], unreachable: ["n4"])
+        return ResumptionReport(told: ["n1", "n2"], unreachable: ["n4"])
     }
 
-    func examine() async throws(AdministrationError) -> DoctorReport {
+    func runDoctorCheck() async throws(AdministrationError) -> DoctorReport {
         if let refusal { throw refusal }
         return DoctorReport(
             node: "n1",
@@ -143,13 +143,15 @@ struct FakeNode: NodeAdministration {
         )
     }
 
-    func figures() async -> FiguresReport { FiguresReport(node: "n1", unixMilliseconds: 0) }
+    func statistics() async -> StatisticsReport { StatisticsReport(node: "n1", unixMilliseconds: 0) }
     func history(_ reach: Reach, since: UInt64) async -> HistoryReport { HistoryReport(node: "\(reach)", samples: []) }
     func overview() async -> OverviewReport { OverviewReport(unixMilliseconds: 0, status: report, nodes: []) }
     func traffic(_ reach: Reach) async -> TrafficReport { TrafficReport() }
     func tasks(_ reach: Reach) async -> TaskList { TaskList(tasks: report.tasks) }
     func log() async -> LogReport { LogReport(node: "n1", lines: []) }
-    func preview(_ act: Preview.Act, target: String?, force: Bool) async -> Preview { Preview(command: "\(act)") }
+    func preview(_ operation: Preview.Operation, target: String?, force: Bool) async -> Preview {
+        Preview(command: "\(operation)")
+    }
     func inspect(_ key: NamedKey, _ reach: Reach) async -> KeyReport {
         KeyReport(key, slice: 9, epoch: 4, holder: nil, owners: [])
     }

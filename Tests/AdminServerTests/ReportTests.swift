@@ -6,7 +6,7 @@ import Testing
 
 @Suite struct ReportTests {
     private func rates(reads: [UInt64], hits: UInt64) -> Rates {
-        var old = FiguresReport(node: "n1", unixMilliseconds: 0)
+        var old = StatisticsReport(node: "n1", unixMilliseconds: 0)
         old.bounds = [100, 1000]
         old.latencies = [.init(operation: "read", place: "local", counts: [0, 0, 0])]
         var new = old
@@ -24,11 +24,11 @@ import Testing
         #expect(idle.p99 == nil && idle.hitRatio == nil && Rates(sum: []) == nil)
     }
 
-    @Test func `old figures are no part of the total`() {
-        var figures = FiguresReport(node: "n1", unixMilliseconds: 0)
-        figures.rates = rates(reads: [2, 0, 0], hits: 2)
+    @Test func `old statistics are no part of the total`() {
+        var statistics = StatisticsReport(node: "n1", unixMilliseconds: 0)
+        statistics.rates = rates(reads: [2, 0, 0], hits: 2)
         let nodes: [OverviewReport.Node] = [
-            .init(name: "n1", figures: figures), .init(name: "n2", figures: figures, ageMilliseconds: 900),
+            .init(name: "n1", statistics: statistics), .init(name: "n2", statistics: statistics, ageMilliseconds: 900),
         ]
         #expect(OverviewReport(unixMilliseconds: 0, status: FakeNode.status(), nodes: nodes).total?.reads == 1)
     }
@@ -80,8 +80,8 @@ import Testing
         let routes = Route.allCases.filter { !$0.isForProbes }
         #expect(paths.count == routes.count)
         for route in routes {
-            let operation = try #require(paths[route.rawValue]?[route.terms.method.lowercased()], "\(route)")
-            #expect(operation.security.first?["token"]?.first == route.terms.role?.rawValue, "\(route)")
+            let operation = try #require(paths[route.rawValue]?[route.definition.method.lowercased()], "\(route)")
+            #expect(operation.security.first?["token"]?.first == route.definition.role?.rawValue, "\(route)")
         }
     }
 }

@@ -37,7 +37,7 @@ import Testing
         for entry in late { try cluster.deliver(entry) }
         try cluster.run()
         let peers = cluster.nodes[1...].map(\.number)
-        let waits = peers.map { peer in cluster.look(0) { $0.figures(of: peer).waits.nanoseconds } }
+        let waits = peers.map { peer in cluster.look(0) { $0.statistics(of: peer).waits.nanoseconds } }
         #expect(waits == [0, 7_000_000])
     }
 }

@@ -37,9 +37,9 @@ import Testing
     }
 
     /// Does what clients wait for; the password of all is `secret`.
-    private func answerErrands(_ worker: TestWorker) {
-        for errand in worker.plane.takeErrands() {
-            switch errand {
+    private func answerJobs(_ worker: TestWorker) {
+        for job in worker.plane.takeJobs() {
+            switch job {
             case .logIn(let attempt):
                 let user = attempt.password == Array("secret".utf8) ? worker.plane.users?[attempt.name] : nil
                 worker.plane.finishLogin(attempt.id, user.map { Credential(user: $0, password: nil) })
@@ -50,7 +50,7 @@ import Testing
 
     private func ask(_ client: TestClient, _ text: String) -> String {
         client.send(text)
-        answerErrands(client.worker)
+        answerJobs(client.worker)
         client.pump()
         return client.take()
     }
@@ -74,7 +74,7 @@ import Testing
         client.send(login + "set a 0 0 3\r\none\r\nget a\r\n")
         #expect(client.take() == "")
         #expect(!client.session.isIdle)
-        answerErrands(client.worker)
+        answerJobs(client.worker)
         client.pump()
         #expect(client.take() == "STORED\r\nSTORED\r\nVALUE a 0 3\r\none\r\nEND\r\n")
         #expect(!client.session.mustLogIn)
@@ -140,14 +140,14 @@ import Testing
         client.send(packet(.listMechanisms))
         #expect(answer(client) == (0, "PLAIN"))
         client.send(packet(.authenticate, "PLAIN", "\0shop\0wrong"))
-        answerErrands(client.worker)
+        answerJobs(client.worker)
         #expect(answer(client) == (0x20, "Auth failure."))
         client.send(packet(.authenticate, "CRAM-MD5", "x"))
         #expect(answer(client).status == 0x20)
         client.send(packet(.authenticate, String(repeating: "x", count: 33), ""))
         #expect(answer(client).status == 0x04)
         client.send(packet(.authenticate, "PLAIN", "\0shop\0secret"))
-        answerErrands(client.worker)
+        answerJobs(client.worker)
         #expect(answer(client) == (0, "Authenticated"))
         client.send(packet(.get, "a"))
         #expect(answer(client).status == 0x01)
@@ -217,7 +217,7 @@ import Testing
         #expect(clients[0].ask("set a 0 0 1\r\ny\r\nget a\r\n") == "STORED\r\nVALUE a 0 1\r\ny\r\nEND\r\n")
     }
 
-    @Test func `listings and figures are a tenant's own`() throws {
+    @Test func `listings and statistics are a tenant's own`() throws {
         let worker = try worker()
         let (shop, blog) = (client("shop", of: worker), client("blog", of: worker))
         _ = shop.ask("set shopkey 0 0 1\r\nx\r\nset other 0 0 1\r\nx\r\nget shopkey\r\n")
@@ -225,9 +225,9 @@ import Testing
         let listed = shop.ask("lru_crawler metadump all\r\n")
         #expect(listed.contains("key=shopkey ") && listed.contains("key=other "))
         #expect(!listed.contains("blogkey"))
-        let figures = shop.ask("stats\r\n")
+        let statistics = shop.ask("stats\r\n")
         for line in ["curr_items 2", "cmd_set 2", "get_hits 1", "get_misses 0"] {
-            #expect(figures.contains("STAT \(line)\r\n"), "\(line)")
+            #expect(statistics.contains("STAT \(line)\r\n"), "\(line)")
         }
         #expect(client("plain", of: worker).ask("stats\r\n").contains("STAT cmd_set 3\r\n"))
         #expect(shop.ask("stats reset\r\n") == "RESET\r\n")
@@ -280,7 +280,7 @@ import Testing
         let client = TestClient(TestWorker(configuration: configuration))
         client.send("refresh_certs\r\nget a\r\n")
         #expect(client.take() == "")
-        answerErrands(client.worker)
+        answerJobs(client.worker)
         client.pump()
         #expect(client.take() == "OK\r\nEND\r\n")
     }

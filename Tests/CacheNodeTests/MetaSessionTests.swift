@@ -134,10 +134,10 @@ import Testing
         let client = TestClient(worker)
         _ = client.ask("ms near 4 F7\r\nwxyz\r\n")
         // The primary's side of a request that another node forwarded.
-        var terms = OperationTerms()
-        terms.options = .omitsValue
+        var parameters = OperationParameters()
+        parameters.options = .omitsValue
         Array("near".utf8).withUnsafeBytes {
-            let frame = RequestFrame(id: 5, epoch: 9, verb: .metaGet, terms: terms, key: $0)
+            let frame = RequestFrame(id: 5, epoch: 9, verb: .metaGet, parameters: parameters, key: $0)
             worker.receive(frame)
         }
         let (_, body, _) = try #require(try Frame.next(in: worker.turn.bytes.bytes))

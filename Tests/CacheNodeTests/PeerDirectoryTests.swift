@@ -51,9 +51,9 @@ import Testing
     @Test func `statistics start from zero when a slot is reused`() {
         var peers = directory()
         peers.recordResync(bytes: 10, to: 1)
-        #expect(peers.figures(of: peer).sentBytes == 10)
+        #expect(peers.statistics(of: peer).sentBytes == 10)
         peers.remove(peer)
         _ = peers.update(PeerNumber(3), nodeGeneration, slot: 1, isReachable: true, isStopping: false, now: start)
-        #expect(peers.figures(of: PeerNumber(3)).sentBytes == 0)
+        #expect(peers.statistics(of: PeerNumber(3)).sentBytes == 0)
     }
 }

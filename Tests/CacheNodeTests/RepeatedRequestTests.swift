@@ -59,7 +59,7 @@ import Testing
     @Test func `a winner hears that it has won, until the value is made`() throws {
         let cluster = try TestCluster.inSync(2)
         func ask(_ node: Int, requestID: UInt64, ageMilliseconds: UInt32 = 0) throws -> ItemFacts? {
-            let options: OperationTerms.Options = .creates
+            let options: OperationParameters.Options = .creates
             let asked = cluster.request(
                 node,
                 .metaGet,

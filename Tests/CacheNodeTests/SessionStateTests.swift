@@ -44,7 +44,7 @@ import Testing
         client.send("set x 0 0 11\r\nshop secret\r\nset a 0 0 3\r\no")
         #expect(client.session.exportState() == nil)
         let user = try #require(old.plane.users?["shop"])
-        for case .logIn(let attempt) in old.plane.takeErrands() {
+        for case .logIn(let attempt) in old.plane.takeJobs() {
             old.plane.finishLogin(attempt.id, Credential(user: user, password: nil))
         }
         client.pump()

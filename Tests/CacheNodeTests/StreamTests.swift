@@ -186,7 +186,7 @@ import Testing
         let cluster = try TestCluster.inSync(2)
         cluster.request(0, .set, keys[0], String(repeating: "v", count: 5000))
         try cluster.run()
-        let changes: [(RequestFrame.Verb, OperationTerms.Options)] = [
+        let changes: [(RequestFrame.Verb, OperationParameters.Options)] = [
             (.touch, []), (.getAndTouch, []), (.metaGet, .touches), (.delete, .invalidates), (.metaGet, []),
         ]
         for (verb, options) in changes {

@@ -345,7 +345,7 @@ final class TestCluster {
         _ value: String = "",
         exptime: Int64 = 0,
         delta: UInt64 = 0,
-        options: OperationTerms.Options = [],
+        options: OperationParameters.Options = [],
         requestID: UInt64 = 0,
         ageMilliseconds: UInt32 = 0,
         from requester: Int? = nil
@@ -362,8 +362,8 @@ final class TestCluster {
                 }
             }
         }
-        var terms = OperationTerms()
-        terms.options = options
+        var parameters = OperationParameters()
+        parameters.options = options
         return key.withUnsafeBytes { key in
             Array(value.utf8).withUnsafeBytes { value in
                 var frame = RequestFrame(
@@ -372,7 +372,7 @@ final class TestCluster {
                     verb: verb,
                     exptime: exptime,
                     delta: delta,
-                    terms: terms,
+                    parameters: parameters,
                     key: key,
                     value: value
                 )

@@ -65,7 +65,7 @@ import Testing
         #expect(isNear(near?.writes, 4000) && isNear(near?.hits, 4000) && isNear(near?.bytes, 24_000))
         #expect(isNear(none?.reads, 4000) && none?.hits == 0)
         #expect(isNear(far?.reads, 4000) && isNear(far?.hits, 2000))
-        let (counters, latencies) = (worker.plane.counters, worker.plane.latencyFigures)
+        let (counters, latencies) = (worker.plane.counters, worker.plane.latencyStatistics)
         #expect(counters.getHits == 6000 && counters.forwardedHits == 2000)
         #expect(Latencies.Kind.allCases.map(latencies.errors) == [0, 0, 2000, 0])
     }

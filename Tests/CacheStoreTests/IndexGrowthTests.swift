@@ -26,7 +26,7 @@ import Testing
         case .chunkedSet: _ = bench.run(Request(.set, key, String(repeating: "a", count: 10_000)))
         case .replicated:
             _ = put(Entry(key: bytes, version: version), into: &bench.shard, hash: hasher(bytes), now: now)
-        case .tombstone: bury(bytes, in: &bench.shard, hash: hasher(bytes), version: version, now: now)
+        case .tombstone: addTombstone(bytes, in: &bench.shard, hash: hasher(bytes), version: version, now: now)
         }
         let (stored, evictions, faults) = (bench.peeked(key), bench.shard.statistics.evictions, bench.shard.faults())
         #expect(stored?.version == version)

@@ -280,7 +280,7 @@ import Testing
         #expect(bench.shard.statistics.memoryUsedBytes == configuration.fixedBytes(sliceCount: 1))
     }
 
-    @Test func `figures of shards add up`() {
+    @Test func `statistics of shards add up`() {
         var bench = Bench()
         for key in ["a", "b"] { _ = bench.run(Request(.set, key, "v")) }
         _ = bench.run(Request(.delete, "a"))

@@ -41,13 +41,13 @@ import Testing
         _ = bench.run(Request(.set, "a", "value", expiry: 5000))
         var facts = ItemFacts()
         (facts.expiryBefore, facts.expiry, facts.valueBytes) = (5000, 5000, 5)
-        let steps: [(at: UInt64, options: OperationTerms.Options, idle: UInt32, isFetched: Bool)] = [
+        let steps: [(at: UInt64, options: OperationParameters.Options, idle: UInt32, isFetched: Bool)] = [
             (1_004_000, .leavesNoTrace, 4, false), (1_005_000, [], 5, false), (1_007_000, [], 2, true),
             (1_010_000, .leavesNoTrace, 3, true), (1_011_000, [], 4, true), (1_010_000, [], 0, true),
         ]
         for step in steps {
             (facts.idleSeconds, facts.isFetched) = (step.idle, step.isFetched)
-            let result = bench.run(Request(.metaGet, "a", terms: step.options), at: step.at)
+            let result = bench.run(Request(.metaGet, "a", parameters: step.options), at: step.at)
             #expect(told(result.answer).facts == facts, "at \(step.at)")
             #expect(result.change == .none && told(result.answer).item == bench.peeked("a"))
         }
@@ -88,7 +88,7 @@ import Testing
 
     @Test func `the first reader of what is missing is to make it, and the others see that somebody is at it`() {
         var bench = Bench()
-        var request = Request(.metaGet, "a", terms: .creates)
+        var request = Request(.metaGet, "a", parameters: .creates)
         request.creationExpiry = 1030
         let (answer, change) = bench.run(request)
         var facts = ItemFacts()
@@ -108,7 +108,7 @@ import Testing
 
     @Test func `what is created with a past expiry is told of once`() {
         var bench = Bench()
-        var request = Request(.metaGet, "a", terms: .creates)
+        var request = Request(.metaGet, "a", parameters: .creates)
         request.creationExpiry = 1
         let (answer, change) = bench.run(request)
         #expect(told(answer).facts.isWinner && change == .removed)
@@ -120,7 +120,7 @@ import Testing
         var testDescription: String
         var marks: ItemMarks = []
         var expiry: UInt32 = 0
-        var options: OperationTerms.Options = .recaches
+        var options: OperationParameters.Options = .recaches
         var newExpiry: UInt32 = 0
         var wins: Bool
     }
@@ -160,7 +160,7 @@ import Testing
     func `one reader is told to make anew what is stale or dies soon`(chance: Chance) {
         var bench = Bench()
         let before = put("a", chance.marks, expiry: chance.expiry, in: &bench)
-        var request = Request(.metaGet, "a", expiry: chance.newExpiry, terms: chance.options)
+        var request = Request(.metaGet, "a", expiry: chance.newExpiry, parameters: chance.options)
         request.recacheExpiry = 1030
         let (answer, change) = bench.run(request)
         let facts = told(answer).facts
@@ -181,12 +181,12 @@ import Testing
     @Test func `a meta get sets the expiry, and one that has passed gives the value once more`() {
         var bench = Bench()
         let before = put("a", .encodedKey, expiry: 1500, in: &bench)
-        let touched = bench.run(Request(.metaGet, "a", expiry: 2000, terms: .touches))
+        let touched = bench.run(Request(.metaGet, "a", expiry: 2000, parameters: .touches))
         #expect(touched.change == .altered(from: before.version))
         #expect(told(touched.answer).facts.expiryBefore == 1500 && told(touched.answer).facts.expiry == 2000)
         #expect(told(touched.answer).item == bench.peeked("a"))
         #expect(bench.peeked("a")?.expiry == 2000 && bench.peeked("a")?.marks == .encodedKey)
-        let last = bench.run(Request(.metaGet, "a", isExpired: true, terms: .touches))
+        let last = bench.run(Request(.metaGet, "a", isExpired: true, parameters: .touches))
         #expect(last.change == .removed && told(last.answer).item.value == before.value)
         #expect(bench.value("a") == nil)
     }
@@ -206,7 +206,7 @@ import Testing
     ) {
         var bench = Bench()
         let old = put("a", [.won, .encodedKey], expiry: 1500, in: &bench)
-        var request = Request(.compareAndSet, "a", "late", expiry: 3000, terms: invalidates ? .invalidates : [])
+        var request = Request(.compareAndSet, "a", "late", expiry: 3000, parameters: invalidates ? .invalidates : [])
         request.unique = UInt64(Int(old.unique) + difference)
         request.isExpired = difference < 0
         let (answer, change) = bench.run(request)
@@ -228,9 +228,9 @@ import Testing
     func `whatever replaces a value ends its marks, and a store sets its own`(kind: Operation.Kind) {
         var bench = Bench()
         let isJoining = kind == .append || kind == .prepend
-        for options in [.encodesKey, []] as [OperationTerms.Options] {
+        for options in [.encodesKey, []] as [OperationParameters.Options] {
             let old = put("a", .all, in: &bench)
-            #expect(bench.run(Request(kind, "a", "new", unique: old.unique, terms: options)).change == .stored)
+            #expect(bench.run(Request(kind, "a", "new", unique: old.unique, parameters: options)).change == .stored)
             #expect(bench.peeked("a")?.marks == (options.isEmpty || isJoining ? [] : .encodedKey))
         }
     }
@@ -238,7 +238,7 @@ import Testing
     @Test(arguments: [Operation.Kind.append, .prepend])
     func `a join makes the item that is missing where that is asked for`(kind: Operation.Kind) {
         var bench = Bench()
-        var request = Request(kind, "a", "one", expiry: 1, terms: [.creates, .encodesKey])
+        var request = Request(kind, "a", "one", expiry: 1, parameters: [.creates, .encodesKey])
         request.flags = 9
         request.creationExpiry = 1060
         #expect(bench.run(request) == (.stored(bench.version, bytes: 3), .stored))
@@ -262,11 +262,11 @@ import Testing
         let old = bench.peeked("a")
         let unique = bench.version
         for wrong in [unique - 1, unique + 1, 0] {
-            let request = Request(kind, "a", "1", unique: wrong, delta: 1, terms: .compares)
+            let request = Request(kind, "a", "1", unique: wrong, delta: 1, parameters: .compares)
             #expect(bench.run(request) == (.exists, .none))
             #expect(bench.peeked("a") == old)
         }
-        #expect(bench.run(Request(kind, "a", "1", unique: unique, delta: 1, terms: .compares)).change != .none)
+        #expect(bench.run(Request(kind, "a", "1", unique: unique, delta: 1, parameters: .compares)).change != .none)
         #expect(bench.peeked("a")?.version == bench.version)
     }
 
@@ -274,8 +274,8 @@ import Testing
 
     @Test func `a counter that is missing starts where it is asked to`() {
         var bench = Bench()
-        var request = Request(.increment, "n", delta: 5, terms: .creates)
-        request.terms.initial = 40
+        var request = Request(.increment, "n", delta: 5, parameters: .creates)
+        request.parameters.initial = 40
         request.creationExpiry = 1060
         var facts = ItemFacts()
         (facts.expiry, facts.isCreated) = (1060, true)
@@ -295,25 +295,25 @@ import Testing
             old.version = bench.version
             _ = CacheStoreTests.put(old, into: &bench.shard, hash: bench.hasher(old.key), now: at(1_000_000))
             _ = bench.value("n")
-            let result = bench.run(Request(.increment, "n", expiry: 1090, delta: 1, terms: .touches))
+            let result = bench.run(Request(.increment, "n", expiry: 1090, delta: 1, parameters: .touches))
             var facts = ItemFacts()
             facts.expiry = 1090
             #expect(result == (.number(value == "8" ? 9 : 10, bench.version, facts), .stored))
             #expect(bench.peeked("n")?.expiry == 1090 && bench.peeked("n")?.marks == marks)
-            let isFetched = told(bench.answer(Request(.metaGet, "n", terms: .leavesNoTrace))).facts.isFetched
+            let isFetched = told(bench.answer(Request(.metaGet, "n", parameters: .leavesNoTrace))).facts.isFetched
             #expect(isFetched == !marks.isEmpty)
         }
-        #expect(bench.run(Request(.decrement, "n", isExpired: true, delta: 1, terms: .touches)).change == .removed)
+        #expect(bench.run(Request(.decrement, "n", isExpired: true, delta: 1, parameters: .touches)).change == .removed)
         #expect(bench.value("n") == nil)
     }
 
     @Test func `an empty value is no number before its CAS unique counts, a text is after it`() {
         var bench = Bench()
         _ = bench.run(Request(.set, "n", ""))
-        #expect(bench.answer(Request(.increment, "n", unique: 1, terms: .compares)) == .nonNumeric)
+        #expect(bench.answer(Request(.increment, "n", unique: 1, parameters: .compares)) == .nonNumeric)
         _ = bench.run(Request(.set, "n", "x"))
-        #expect(bench.answer(Request(.increment, "n", unique: 1, terms: .compares)) == .exists)
-        #expect(bench.answer(Request(.increment, "n", unique: bench.version - 1, terms: .compares)) == .nonNumeric)
+        #expect(bench.answer(Request(.increment, "n", unique: 1, parameters: .compares)) == .exists)
+        #expect(bench.answer(Request(.increment, "n", unique: bench.version - 1, parameters: .compares)) == .nonNumeric)
     }
 
     // MARK: Deletes
@@ -322,44 +322,48 @@ import Testing
         var bench = Bench()
         let old = put("a", [.won, .encodedKey], expiry: 1500, in: &bench)
         #expect(
-            bench.run(Request(.delete, "a", expiry: 7, terms: .invalidates)) == (.deleted, .altered(from: old.version))
+            bench.run(Request(.delete, "a", expiry: 7, parameters: .invalidates)) == (
+                .deleted, .altered(from: old.version)
+            )
         )
         var wanted = old
         (wanted.version, wanted.unique, wanted.marks) = (bench.version, bench.version, [.stale, .encodedKey])
         #expect(bench.peeked("a") == wanted)
         // The expiry changes only where that is asked for, and the CAS unique may be given.
-        var request = Request(.delete, "a", expiry: 1600, terms: [.invalidates, .touches, .setsUnique])
-        request.terms.newUnique = 3
+        var request = Request(.delete, "a", expiry: 1600, parameters: [.invalidates, .touches, .setsUnique])
+        request.parameters.newUnique = 3
         #expect(bench.run(request) == (.deleted, .altered(from: wanted.version)))
         (wanted.version, wanted.unique, wanted.expiry) = (bench.version, 3, 1600)
         #expect(bench.peeked("a") == wanted)
-        #expect(bench.run(Request(.delete, "a", terms: .invalidates)).change == .altered(from: wanted.version))
+        #expect(bench.run(Request(.delete, "a", parameters: .invalidates)).change == .altered(from: wanted.version))
         #expect(bench.peeked("a")?.unique == bench.version)
         #expect(told(bench.answer(Request(.metaGet, "a"))).facts.isWinner)
         // To die at once is to be deleted.
         #expect(
-            bench.run(Request(.delete, "a", isExpired: true, terms: [.invalidates, .touches])) == (.deleted, .removed)
+            bench.run(Request(.delete, "a", isExpired: true, parameters: [.invalidates, .touches])) == (
+                .deleted, .removed
+            )
         )
-        #expect(bench.run(Request(.delete, "a", terms: .invalidates)) == (.notFound, .removed))
+        #expect(bench.run(Request(.delete, "a", parameters: .invalidates)) == (.notFound, .removed))
     }
 
     @Test(
         arguments: [
             (.empties, 0, [], nil), ([.empties, .setsUnique], 12, [], 12), ([.empties, .setsUnique], 0, [], nil),
             ([.empties, .invalidates], 0, .stale, 0), ([.empties, .invalidates, .setsUnique], 12, .stale, 12),
-        ] as [(OperationTerms.Options, UInt64, ItemMarks, UInt64?)]
+        ] as [(OperationParameters.Options, UInt64, ItemMarks, UInt64?)]
     )
     func `an emptied item keeps its CAS unique, unless it is invalidated or given one`(
-        options: OperationTerms.Options,
+        options: OperationParameters.Options,
         newUnique: UInt64,
         marks: ItemMarks,
         unique: UInt64?
     ) {
         var bench = Bench()
         let old = put("a", .all, expiry: 1500, in: &bench)
-        var request = Request(.delete, "a", terms: options)
+        var request = Request(.delete, "a", parameters: options)
         request.flags = 70_000
-        request.terms.newUnique = newUnique
+        request.parameters.newUnique = newUnique
         #expect(bench.run(request) == (.deleted, .stored))
         let wanted = Entry(
             key: old.key,
@@ -376,8 +380,8 @@ import Testing
     @Test func `a client may give any CAS unique, and the next change takes the version again`() {
         var bench = Bench()
         for unique in [.max, 1 << 63, 5, 5, 4] as [UInt64] {
-            var request = Request(.set, "a", "1", terms: .setsUnique)
-            request.terms.newUnique = unique
+            var request = Request(.set, "a", "1", parameters: .setsUnique)
+            request.parameters.newUnique = unique
             #expect(bench.run(request) == (.stored(unique, bytes: 1), .stored))
             _ = bench.run(Request(.touch, "a", expiry: 5000))
             #expect(bench.peeked("a")?.unique == unique && bench.peeked("a")?.version == bench.version)
@@ -385,7 +389,7 @@ import Testing
             #expect(bench.peeked("a")?.unique == bench.version)
         }
         // 0 would match nothing: it is none.
-        #expect(bench.answer(Request(.set, "a", "1", terms: .setsUnique)) == .stored(bench.version, bytes: 1))
+        #expect(bench.answer(Request(.set, "a", "1", parameters: .setsUnique)) == .stored(bench.version, bytes: 1))
     }
 
     @Test func `marks cost no byte, and stay through touches and moves`() {
@@ -413,12 +417,12 @@ import Testing
 
     @Test func `a large item is invalidated and won where it lies`() {
         var bench = Bench(configuration: StoreConfiguration(memoryBytes: 8 << 20))
-        var request = Request(.set, "large", terms: .encodesKey)
+        var request = Request(.set, "large", parameters: .encodesKey)
         request.value = (0..<900_000).map { UInt8(truncatingIfNeeded: $0 &* 131) }
         _ = bench.run(request)
         let bytes = bench.shard.statistics.bytes
         var before = bench.version
-        #expect(bench.run(Request(.delete, "large", terms: .invalidates)) == (.deleted, .altered(from: before)))
+        #expect(bench.run(Request(.delete, "large", parameters: .invalidates)) == (.deleted, .altered(from: before)))
         #expect(bench.shard.statistics.bytes == bytes)
         before = bench.version
         let (answer, change) = bench.run(Request(.metaGet, "large"))
@@ -450,7 +454,7 @@ import Testing
         case .same, .flushed, .expired: break
         case .older: old.version = 99
         case .newer: old.version = 101
-        case .tombstone: bury([97], in: &bench.shard, hash: hash, version: 100, now: now)
+        case .tombstone: addTombstone([97], in: &bench.shard, hash: hash, version: 100, now: now)
         case .nothing: break
         }
         if held != .tombstone, held != .nothing {

@@ -196,7 +196,7 @@ import Testing
         let hash = bench.hasher(tooLong)
         let isStored = put(Entry(key: tooLong, version: 9), into: &bench.shard, hash: hash, now: now)
         #expect(!isStored)
-        bury(tooLong, in: &bench.shard, hash: hash, version: 10, now: now)
+        addTombstone(tooLong, in: &bench.shard, hash: hash, version: 10, now: now)
         #expect(peek(tooLong, in: bench.shard, hash: hash, now: now) == nil)
         #expect(bench.shard.statistics.tombstones == 0)
     }

@@ -38,8 +38,8 @@ import Testing
             return (0..<count).map { UInt8(truncatingIfNeeded: $0 &* 7 &+ count) }
         }
 
-        /// The terms that have a meaning for a kind.
-        static func options(for kind: Operation.Kind) -> [OperationTerms.Options] {
+        /// The parameters that have a meaning for a kind.
+        static func options(for kind: Operation.Kind) -> [OperationParameters.Options] {
             switch kind {
             case .get, .touch, .getAndTouch: []
             case .set, .add, .replace: [.setsUnique, .encodesKey]
@@ -71,11 +71,13 @@ import Testing
             request.isExpired = chance(4)
             request.delta = chance(20) ? UInt64.max - 3 : UInt64.random(in: 0...12, using: &random)
             if chance(50) {
-                for option in Self.options(for: request.kind) where chance(40) { request.terms.options.insert(option) }
+                for option in Self.options(for: request.kind) where chance(40) {
+                    request.parameters.options.insert(option)
+                }
             }
             let uniques = [0, 1, UInt64.max, UInt64.random(in: 1 ... .max, using: &random)]
-            request.terms.newUnique = uniques[Int.random(in: 0..<uniques.count, using: &random)]
-            request.terms.initial = UInt64.random(in: 0...200, using: &random)
+            request.parameters.newUnique = uniques[Int.random(in: 0..<uniques.count, using: &random)]
+            request.parameters.initial = UInt64.random(in: 0...200, using: &random)
             request.creationExpiry = chance(5) ? 1 : expiry(now: now)
             request.recacheExpiry = now.unixSeconds + UInt32.random(in: 0...30, using: &random)
             if chance(90), let unique = unique(key) {
@@ -151,7 +153,7 @@ import Testing
                 model.set(key, isStored ? entry : nil, now: now)
                 model.saw(version, key)
             case 60..<80:
-                bury(key, in: &shard, hash: hasher(key), version: version, now: now)
+                addTombstone(key, in: &shard, hash: hasher(key), version: version, now: now)
                 model.items[key] = nil
                 model.saw(version, key)
             case 80..<90:
@@ -298,7 +300,7 @@ import Testing
                     let isStored = put(entry, into: &replica, hash: hash, now: at(time))
                     #expect(isStored)
                 }
-            case .removed: bury(request.key, in: &replica, hash: hash, version: version, now: at(time))
+            case .removed: addTombstone(request.key, in: &replica, hash: hash, version: version, now: at(time))
             }
         }
         for slice in Self.slices {

@@ -32,7 +32,7 @@ import Testing
         let isStored = put(Entry(key: [1], version: 1000), into: &bench.shard, hash: hash, now: at(0))
         #expect(isStored)
         #expect(bench.shard.statistics.items == 0)
-        bury([1], in: &bench.shard, hash: hash, version: 999, now: at(0))
+        addTombstone([1], in: &bench.shard, hash: hash, version: 999, now: at(0))
         #expect(bench.shard.statistics.tombstones == 0)
     }
 

@@ -74,7 +74,7 @@ struct Request {
     var isExpired = false
     var unique: UInt64 = 0
     var delta: UInt64 = 0
-    var terms = OperationTerms()
+    var parameters = OperationParameters()
     var creationExpiry: UInt32 = 0
     var recacheExpiry: UInt32 = 0
 
@@ -91,12 +91,12 @@ struct Request {
         isExpired: Bool = false,
         unique: UInt64 = 0,
         delta: UInt64 = 0,
-        terms options: OperationTerms.Options = []
+        parameters options: OperationParameters.Options = []
     ) {
         self.kind = kind
         self.key = Array(key.utf8)
         self.value = Array(value.utf8)
-        terms.options = options
+        parameters.options = options
         self.expiry = expiry
         self.isExpired = isExpired
         self.unique = unique
@@ -162,7 +162,7 @@ func apply(
                 isExpired: request.isExpired,
                 unique: request.unique,
                 delta: request.delta,
-                terms: request.terms,
+                parameters: request.parameters,
                 creationExpiry: request.creationExpiry,
                 recacheExpiry: request.recacheExpiry
             )
@@ -215,8 +215,8 @@ func alter(_ entry: Entry, from version: UInt64, in shard: inout Shard, hash: UI
     entry.withView(hash: hash) { shard.alter($0, from: version, now: now) }
 }
 
-func bury(_ key: [UInt8], in shard: inout Shard, hash: UInt64, version: UInt64, now: Now) {
-    key.withUnsafeBytes { shard.bury(hash: hash, key: $0, version: version, now: now) }
+func addTombstone(_ key: [UInt8], in shard: inout Shard, hash: UInt64, version: UInt64, now: Now) {
+    key.withUnsafeBytes { shard.addTombstone(hash: hash, key: $0, version: version, now: now) }
 }
 
 /// All of a slice, a few items a call.

@@ -90,13 +90,13 @@ struct StoreModel {
 
     private mutating func decide(_ request: Request, version: UInt64, now: Now) -> (answer: Answer, change: Change) {
         let key = request.key
-        let terms = request.terms.options
+        let parameters = request.parameters.options
         let old = items[key]
         let isTooLarge = request.value.count > itemBytesMax
-        let setsUnique = terms.contains(.setsUnique) && request.terms.newUnique != 0
-        let unique = setsUnique ? request.terms.newUnique : version
-        let isRefused = terms.contains(.compares) && request.unique != old?.unique
-        let ownMarks: ItemMarks = terms.contains(.encodesKey) ? .encodedKey : []
+        let setsUnique = parameters.contains(.setsUnique) && request.parameters.newUnique != 0
+        let unique = setsUnique ? request.parameters.newUnique : version
+        let isRefused = parameters.contains(.compares) && request.unique != old?.unique
+        let ownMarks: ItemMarks = parameters.contains(.encodesKey) ? .encodedKey : []
         func fresh(_ value: [UInt8], flags: UInt32, expiry: UInt32, marks: ItemMarks = []) -> Entry {
             Entry(
                 key: key,
@@ -142,7 +142,7 @@ struct StoreModel {
             if isTooLarge { return (.tooLarge, .none) }
             guard let old else { return (.notFound, .none) }
             if request.unique == old.unique { return store() }
-            guard terms.contains(.invalidates), request.unique != 0, request.unique < old.unique else {
+            guard parameters.contains(.invalidates), request.unique != 0, request.unique < old.unique else {
                 return (.exists, .none)
             }
             let marks = ownMarks.union(.stale).union(old.marks.intersection(.won))
@@ -151,7 +151,7 @@ struct StoreModel {
         case .append, .prepend:
             if isTooLarge { return (.tooLarge, .none) }
             guard let old else {
-                guard terms.contains(.creates) else { return (.notStored, .none) }
+                guard parameters.contains(.creates) else { return (.notStored, .none) }
                 let change = create(request.value, flags: request.flags, marks: ownMarks)
                 return (.stored(unique, bytes: request.value.count), change)
             }
@@ -163,10 +163,10 @@ struct StoreModel {
         case .increment, .decrement:
             var facts = ItemFacts()
             guard let old else {
-                guard terms.contains(.creates) else { return (.notFound, .none) }
+                guard parameters.contains(.creates) else { return (.notFound, .none) }
                 facts.expiry = request.creationExpiry
                 facts.isCreated = true
-                let number = request.terms.initial
+                let number = request.parameters.initial
                 let change = create(Array(String(number).utf8))
                 return (.number(number, unique, facts), change)
             }
@@ -183,7 +183,7 @@ struct StoreModel {
             var digits = Array(String(result).utf8)
             while digits.count < old.value.count { digits.append(32) }
             (facts.expiryBefore, facts.expiry) = (old.expiry, old.expiry)
-            if terms.contains(.touches) {
+            if parameters.contains(.touches) {
                 facts.expiry = request.isExpired ? 1 : request.expiry
                 if request.isExpired {
                     items[key] = nil
@@ -211,48 +211,48 @@ struct StoreModel {
         case .delete:
             guard var item = old else { return (.notFound, .removed) }
             if isRefused { return (.exists, .none) }
-            guard !request.isExpired, !terms.isDisjoint(with: [.invalidates, .empties]) else {
+            guard !request.isExpired, !parameters.isDisjoint(with: [.invalidates, .empties]) else {
                 items[key] = nil
                 return (.deleted, .removed)
             }
             let before = item.version
-            if terms.contains(.empties) {
+            if parameters.contains(.empties) {
                 item = fresh([], flags: request.flags, expiry: request.expiry)
                 if !setsUnique, let old { item.unique = old.unique }
                 set(key, item, now: now)
             }
             item.version = version
-            if terms.contains(.invalidates) {
+            if parameters.contains(.invalidates) {
                 item.marks = item.marks.union(.stale).subtracting(.won)
                 item.unique = unique
-                if terms.contains(.touches) { item.expiry = request.expiry }
+                if parameters.contains(.touches) { item.expiry = request.expiry }
             }
             change(item)
-            return (.deleted, terms.contains(.empties) ? .stored : .altered(from: before))
+            return (.deleted, parameters.contains(.empties) ? .stored : .altered(from: before))
         case .metaGet:
             guard let old else {
-                guard terms.contains(.creates) else { return (.miss, .none) }
+                guard parameters.contains(.creates) else { return (.miss, .none) }
                 var facts = ItemFacts()
                 facts.expiry = request.creationExpiry
                 (facts.isWinner, facts.isCreated) = (true, true)
-                let change = create([], marks: .won, isFetched: !terms.contains(.leavesNoTrace))
+                let change = create([], marks: .won, isFetched: !parameters.contains(.leavesNoTrace))
                 return (.told(fresh([], flags: 0, expiry: request.creationExpiry, marks: .won), facts), change)
             }
             var item = old
             var facts = facts(old, now: now)
-            if !terms.contains(.leavesNoTrace) {
+            if !parameters.contains(.leavesNoTrace) {
                 accesses[key] = Access(isFetched: true, last: now.unixSeconds)
             }
-            if terms.contains(.touches) { item.expiry = request.isExpired ? 1 : request.expiry }
+            if parameters.contains(.touches) { item.expiry = request.isExpired ? 1 : request.expiry }
             facts.expiry = item.expiry
-            let end = terms.contains(.recachesLast) ? item.expiry : old.expiry
-            let isDue = terms.contains(.recaches) && end != 0 && end < request.recacheExpiry
+            let end = parameters.contains(.recachesLast) ? item.expiry : old.expiry
+            let isDue = parameters.contains(.recaches) && end != 0 && end < request.recacheExpiry
             if !old.marks.contains(.won), old.marks.contains(.stale) || isDue {
                 facts.isWinner = true
                 item.marks.insert(.won)
             }
-            if item == old, !terms.contains(.touches) { return (.told(old, facts), .none) }
-            if terms.contains(.touches), request.isExpired {
+            if item == old, !parameters.contains(.touches) { return (.told(old, facts), .none) }
+            if parameters.contains(.touches), request.isExpired {
                 items[key] = nil
                 return (.told(old, facts), .removed)
             }

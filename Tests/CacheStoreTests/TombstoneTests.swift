@@ -86,10 +86,10 @@ import Testing
         #expect(bench.row.floor > 0 && bench.shard.statistics.tombstones < 500)
     }
 
-    @Test func `a second burial renews the tombstone`() {
+    @Test func `a second delete renews the tombstone`() {
         var bench = Bench()
         _ = bench.run(Request(.delete, "a"))
-        bury(Array("a".utf8), in: &bench.shard, hash: bench.hasher([97]), version: 1 << 50, now: at(1_050_000))
+        addTombstone(Array("a".utf8), in: &bench.shard, hash: bench.hasher([97]), version: 1 << 50, now: at(1_050_000))
         bench.shard.advance(now: at(1_070_000), budget: 100)
         #expect(bench.peeked("a")?.version == 1 << 50)
         #expect(bench.row.newest == 1 << 50)
@@ -101,8 +101,8 @@ import Testing
         #expect(bench.shard.statistics.tombstones == 0)
         // And a tombstone may be put.
         let tombstone = Entry(key: [97], version: 1 << 52, isTombstone: true)
-        let isBuried = put(tombstone, into: &bench.shard, hash: bench.hasher([97]), now: at(1_070_000))
-        #expect(isBuried)
+        let hasTombstone = put(tombstone, into: &bench.shard, hash: bench.hasher([97]), now: at(1_070_000))
+        #expect(hasTombstone)
         #expect(bench.peeked("a") == tombstone)
     }
 }

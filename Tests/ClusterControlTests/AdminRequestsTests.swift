@@ -29,13 +29,13 @@ import Testing
         #expect(requests.takeOrderResults().map(\.outcome) == [.refused(.noAnswer(name: "n2"))])
     }
 
-    @Test func `an examination covers the other present members`() {
+    @Test func `a doctor check covers the other present members`() {
         var peers = PeerTable.sample(members: 3)
         peers.retire(2)
         var requests = AdminRequests()
         #expect(requests.nextDeadline == .distantFuture)
-        requests.examine(peers, number: 1, ControlConfiguration(), now: .at(0))
-        #expect(requests.examiner?.members.map(\.record.name) == ["n3"])
+        requests.runDoctorCheck(peers, number: 1, ControlConfiguration(), now: .at(0))
+        #expect(requests.checker?.members.map(\.record.name) == ["n3"])
         #expect(requests.nextDeadline < .distantFuture)
     }
 }

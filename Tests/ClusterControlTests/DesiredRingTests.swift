@@ -11,7 +11,7 @@ import Testing
 
     /// A ring of these members, whose numbers are ten times their ids.
     private func ring(_ ids: [UInt64], replicas: Int = 1) -> DesiredRing {
-        var ring = DesiredRing(brakeMilliseconds: 1000, now: Self.start)
+        var ring = DesiredRing(rebalancePauseMilliseconds: 1000, now: Self.start)
         let numbers = ids.map { PeerNumber(UInt32($0 * 10)) }
         // Changes wait for others that come with them, but not for ever.
         for second in 0..<60 as Range<UInt64> {
@@ -22,7 +22,7 @@ import Testing
     }
 
     @Test func `before there are members nobody should have anything`() {
-        var ring = DesiredRing(brakeMilliseconds: 1000, now: Self.start)
+        var ring = DesiredRing(rebalancePauseMilliseconds: 1000, now: Self.start)
         #expect(ring.follow([], [], replicas: 1, now: Self.start) == .none)
         #expect(!ring.isMade)
         #expect(ring.owners(of: 0).elementsEqual([PeerNumber.none]))

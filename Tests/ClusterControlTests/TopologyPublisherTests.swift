@@ -7,7 +7,7 @@ import Testing
 
 @Suite struct TopologyPublisherTests {
     private func publish(_ publisher: inout TopologyPublisher, _ peers: PeerTable, at time: UInt64) -> Topology {
-        let ring = DesiredRing(brakeMilliseconds: 0, now: .at(0))
+        let ring = DesiredRing(rebalancePauseMilliseconds: 0, now: .at(0))
         let now = Now(instant: .at(time), unixMilliseconds: time)
         return publisher.publish(peers: peers, ring: ring, clusterVersion: .first, replicas: 1, now: now)
     }

@@ -5,9 +5,9 @@ import Testing
 @testable import HengeCommands
 
 @Suite struct BrakeTests {
-    @Test func `the brake is released, and who was not told is named`() async throws {
-        let report = BrakeReport(told: ["n1", "n2"], unreachable: ["n4\u{1b}"])
-        try await serving(ScriptedNode([cluster("n1", [])], brakes: report)) { address, _ in
+    @Test func `rebalancing is resumed, and who was not told is named`() async throws {
+        let report = ResumptionReport(told: ["n1", "n2"], unreachable: ["n4\u{1b}"])
+        try await serving(ScriptedNode([cluster("n1", [])], resumption: report)) { address, _ in
             let recorder = Recorder()
             #expect(await run("brake release -n \(address)", recorder.context()) == 0, "\(recorder.complaints)")
             #expect(
@@ -19,15 +19,15 @@ import Testing
             )
             let json = Recorder()
             #expect(await run("brake release -o json -n \(address)", json.context()) == 0)
-            let read = try JSONDecoder().decode(BrakeReport.self, from: Data(json.output.utf8))
+            let read = try JSONDecoder().decode(ResumptionReport.self, from: Data(json.output.utf8))
             #expect(read == report)
         }
     }
 
-    @Test func `status shows the brake, and who is damped`() {
+    @Test func `status shows the rebalance pause, and who is damped`() {
         var status = cluster("n1", [member("n1"), member("n2")])
         #expect(!status.text().contains("brake") && !status.text().contains("paused"))
-        status.ring.brake = BrakeStatus(lost: ["n3", "n4"], members: 5, left: nil)
+        status.ring.brake = RebalancePauseStatus(lost: ["n3", "n4"], members: 5, left: nil)
         #expect(
             status.text()
                 .contains(
@@ -37,7 +37,7 @@ import Testing
                     """
                 )
         )
-        status.ring.brake = BrakeStatus(lost: [], members: 5, left: 1001)
+        status.ring.brake = RebalancePauseStatus(lost: [], members: 5, left: 1001)
         #expect(
             status.text().contains(
                 "\nrebalance paused: this node is unhealthy; resumes in 2 s, or run\n'henge brake release'\n"
@@ -61,7 +61,7 @@ import Testing
         )
     }
 
-    @Test func `the help says when it brakes and what the word does`() async {
+    @Test func `the help says when it pauses rebalancing and what the word does`() async {
         let recorder = Recorder()
         #expect(await run("brake --help", recorder.context()) == 0)
         let words = recorder.output.split(whereSeparator: \.isWhitespace).joined(separator: " ")

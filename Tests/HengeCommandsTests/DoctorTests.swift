@@ -27,7 +27,7 @@ import Testing
 
     @Test func `where all is well it says so and ends with 0`() async throws {
         let report = DoctorReport(node: "n1", settings: "replicas=1", members: [member("n2")], findings: [])
-        try await serving(ScriptedNode([cluster("n1", [])], examination: report)) { address, _ in
+        try await serving(ScriptedNode([cluster("n1", [])], doctorCheck: report)) { address, _ in
             let recorder = Recorder()
             #expect(await run("doctor -n \(address)", recorder.context()) == 0, "\(recorder.complaints)")
             #expect(
@@ -45,7 +45,7 @@ import Testing
     @Test func `a warning is shown and fails no check`() async throws {
         var report = DoctorReport(node: "n1", settings: "", members: [], findings: [])
         report.warnings = ["slow disk on n2"]
-        try await serving(ScriptedNode([cluster("n1", [])], examination: report)) { address, _ in
+        try await serving(ScriptedNode([cluster("n1", [])], doctorCheck: report)) { address, _ in
             let recorder = Recorder()
             #expect(await run("doctor -n \(address)", recorder.context()) == 0)
             #expect(recorder.output.contains("\nwarning: slow disk on n2\n"))
@@ -62,7 +62,7 @@ import Testing
             ],
             findings: [.init(check: "udp", member: "n2", text: "n2: open\nUDP")]
         )
-        try await serving(ScriptedNode([cluster("n1", [])], examination: report)) { address, _ in
+        try await serving(ScriptedNode([cluster("n1", [])], doctorCheck: report)) { address, _ in
             let recorder = Recorder()
             #expect(await run("doctor -n \(address)", recorder.context()) == 3, "\(recorder.complaints)")
             #expect(

@@ -62,6 +62,6 @@ import Testing
         (253_402_300_799_999, "9999-12-31T23:59:59.999Z"), (.max, "9999-12-31T23:59:59.999Z"),
     ])
     func `times are in UTC, to the millisecond`(_ unixMilliseconds: UInt64, _ text: String) {
-        #expect(Figure.timestamp(unixMilliseconds) == text)
+        #expect(CompactText.timestamp(unixMilliseconds) == text)
     }
 }

@@ -169,23 +169,23 @@ actor ScriptedNode: NodeAdministration {
         keys: ["aaaaaaaa"],
         members: ["n1", "n2", "n3"].map { .init(name: $0, living: $0 != "n3", keys: ["aaaaaaaa"]) }
     )
-    /// What it answers to the word that brakes are to be released.
-    private let brakes: BrakeReport
-    /// What its examination shows.
-    private let examination: DoctorReport
+    /// What it answers to the word that rebalancing is to resume.
+    private let resumption: ResumptionReport
+    /// What its doctor check shows.
+    private let doctorCheck: DoctorReport
 
     init(
         _ script: [ClusterStatus],
         drain answer: Result<TaskReport, AdministrationError> = .success(drainTask(0)),
         objection: AdministrationError? = nil,
-        brakes: BrakeReport = BrakeReport(told: ["n1"], unreachable: []),
-        examination: DoctorReport = DoctorReport(node: "n1", settings: "", members: [], findings: [])
+        resumption: ResumptionReport = ResumptionReport(told: ["n1"], unreachable: []),
+        doctorCheck: DoctorReport = DoctorReport(node: "n1", settings: "", members: [], findings: [])
     ) {
         self.script = script
         self.answer = answer
         self.objection = objection
-        self.brakes = brakes
-        self.examination = examination
+        self.resumption = resumption
+        self.doctorCheck = doctorCheck
     }
 
     func status() async -> ClusterStatus { script.count > 1 ? script.removeFirst() : script[0] }
@@ -268,18 +268,22 @@ actor ScriptedNode: NodeAdministration {
         return upgradeReport
     }
 
-    func releaseBrake() async throws(AdministrationError) -> BrakeReport { brakes }
-    func examine() async throws(AdministrationError) -> DoctorReport {
+    func resumeRebalancing() async throws(AdministrationError) -> ResumptionReport { resumption }
+    func runDoctorCheck() async throws(AdministrationError) -> DoctorReport {
         if let objection { throw objection }
-        return examination
+        return doctorCheck
     }
 
-    func preview(_ act: Preview.Act, target: String?, force: Bool) async throws(AdministrationError) -> Preview {
+    func preview(
+        _ operation: Preview.Operation,
+        target: String?,
+        force: Bool
+    ) async throws(AdministrationError) -> Preview {
         if case .refused(_, let detail) = objection, !force { return Preview(refusal: detail, command: "") }
         return Preview(
-            lines: [.init("does", "\(act) \(target ?? "all")"), .init("after", "any 1 of 3 nodes may fail")],
+            lines: [.init("does", "\(operation) \(target ?? "all")"), .init("after", "any 1 of 3 nodes may fail")],
             command: "",
-            confirmation: act == .flush ? target ?? "prod" : nil
+            confirmation: operation == .flush ? target ?? "prod" : nil
         )
     }
 
@@ -299,7 +303,7 @@ actor ScriptedNode: NodeAdministration {
         return Array("one\u{1b}[2J\ntwo".utf8)
     }
 
-    func figures() async -> FiguresReport { sampleFigures("n1") }
+    func statistics() async -> StatisticsReport { sampleStatistics("n1") }
     func history(_ reach: Reach, since: UInt64) async -> HistoryReport { HistoryReport(node: "n1", samples: []) }
     func traffic(_ reach: Reach) async -> TrafficReport { TrafficReport() }
     func tasks(_ reach: Reach) async -> TaskList { TaskList(tasks: script[0].tasks) }
@@ -351,12 +355,12 @@ func serving<Result>(
     return result
 }
 
-func sampleFigures(_ node: String, reads: Double = 1000) -> FiguresReport {
+func sampleStatistics(_ node: String, reads: Double = 1000) -> StatisticsReport {
     var rates = Rates()
     (rates.reads, rates.hitRatio, rates.p99) = (reads, 0.9, 250)
-    var figures = FiguresReport(node: node, unixMilliseconds: sampleNow)
-    (figures.connections, figures.rates) = (212, rates)
-    return figures
+    var statistics = StatisticsReport(node: node, unixMilliseconds: sampleNow)
+    (statistics.connections, statistics.rates) = (212, rates)
+    return statistics
 }
 
 /// Each member reads more than the one before; one that is down has been silent for 12 s.
@@ -364,7 +368,7 @@ func sampleOverview(_ status: ClusterStatus) -> OverviewReport {
     let nodes = status.members.enumerated().map { index, member in
         OverviewReport.Node(
             name: member.name,
-            figures: sampleFigures(member.name, reads: 1000 * Double(index + 1)),
+            statistics: sampleStatistics(member.name, reads: 1000 * Double(index + 1)),
             ageMilliseconds: member.liveness == .down ? 12_000 : nil
         )
     }

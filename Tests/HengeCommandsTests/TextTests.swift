@@ -102,11 +102,11 @@ import Testing
         #expect(PlainText.safe("a\u{202e}b\tc") == "a?b?c")
     }
 
-    @Test func `figures are short, and wild ones do not trap`() {
+    @Test func `numbers are short, and wild ones do not trap`() {
         let rates: [Double?] = [0, 0.3, 999.6, 2e6, nil, -1, .nan, 1e300]
-        #expect(rates.map(Figure.rate) == ["0", "0.3", "1.0k", "2.0M", "-", "-", "-", "-"])
-        #expect([119, 120, 7200, 200_000].map(Figure.span) == ["119 s", "2 min", "2 h", "2 d"])
-        #expect(Figure.ago(.max, now: 5) == "0 s ago")
+        #expect(rates.map(CompactText.rate) == ["0", "0.3", "1.0k", "2.0M", "-", "-", "-", "-"])
+        #expect([119, 120, 7200, 200_000].map(CompactText.span) == ["119 s", "2 min", "2 h", "2 d"])
+        #expect(CompactText.ago(.max, now: 5) == "0 s ago")
     }
 
     @Test func `progress reads like this`() {

@@ -134,7 +134,7 @@ func packet(_ opcode: UInt8, status: UInt16 = 0, flags: UInt32? = nil, _ text: S
         }
     }
 
-    @Test func `spoiled packets are read without a trap`() {
+    @Test func `mutated packets are read without a trap`() {
         var chance = Chance(seed: 6)
         for _ in 0..<3000 {
             var bytes = Self.packets

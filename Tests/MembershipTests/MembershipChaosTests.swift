@@ -54,11 +54,11 @@ import Testing
         }
     }
 
-    @Test func `figures of one seed are the same each time`() throws {
-        let measure = try #require(GossipFigures(count: 5, rules: .henge, lossPercent: 20, seed: 3))
-        for figure in [GossipFigures.Figure.join, .leave, .crash, .restart, .idle] {
-            let first = try #require(measure.sample(figure, number: 7), "\(figure)")
-            #expect(first == measure.sample(figure, number: 7), "\(figure)")
+    @Test func `benchmarks of one seed are the same each time`() throws {
+        let measure = try #require(GossipBenchmarks(count: 5, rules: .henge, lossPercent: 20, seed: 3))
+        for benchmark in [GossipBenchmarks.Benchmark.join, .leave, .crash, .restart, .idle] {
+            let first = try #require(measure.sample(benchmark, number: 7), "\(benchmark)")
+            #expect(first == measure.sample(benchmark, number: 7), "\(benchmark)")
         }
     }
 }

@@ -229,7 +229,7 @@ private func shown(_ values: [Double]) -> String {
     @Test(arguments: [
         (2, 3500.0, 6), (3, 3000.0, 20), (5, 3200.0, 6), (9, 3200.0, 6), (16, 3500.0, 12), (32, 4200.0, 9),
     ])
-    func `a crash is known to all within the figures`(count: Int, medianMost: Double, runs: Int) {
+    func `a crash is known to all within the benchmarks' times`(count: Int, medianMost: Double, runs: Int) {
         var times: [Double] = []
         for seed in 0..<UInt64(runs) {
             var simulator = GossipSimulator.cluster(count, seed: seed)

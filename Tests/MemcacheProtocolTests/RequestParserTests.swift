@@ -361,7 +361,9 @@ private func spaces(_ count: Int) -> String { String(repeating: " ", count: coun
         let areValid = keys.allSatisfy { key in
             (1...250).contains(key.count) && (request.style.language == .binary || !Base64Key.breaksLine(key))
         }
-        if request.terms.options.contains(.encodesKey), Base64Key.decodedCount(keys[0]) == nil { return "no base64" }
+        if request.parameters.options.contains(.encodesKey), Base64Key.decodedCount(keys[0]) == nil {
+            return "no base64"
+        }
         return areValid ? nil : "an invalid key"
     }
 

@@ -140,14 +140,14 @@ private func describe(_ request: Request, _ bytes: UnsafeRawBufferPointer) -> St
     case .set, .add, .replace, .append, .prepend, .cas:
         words += [key, "flags \(request.flags)", "exptime \(request.exptime)"]
         if request.command == .cas { words.append("unique \(request.unique)") }
-        words += terms(of: request)
+        words += parameters(of: request)
         words.append("<\(text(request.value(in: bytes)))>")
     case .increment, .decrement:
-        words += [key, "\(request.delta)"] + terms(of: request)
+        words += [key, "\(request.delta)"] + parameters(of: request)
     case .touch:
         words += [key, "\(request.exptime)"]
     case .delete, .metaGet, .metaDebug:
-        words += [key] + terms(of: request)
+        words += [key] + parameters(of: request)
     case .flushAll:
         words.append("\(request.exptime)")
     case .verbosity, .cacheMemoryLimit:
@@ -164,18 +164,18 @@ private func describe(_ request: Request, _ bytes: UnsafeRawBufferPointer) -> St
 }
 
 /// What a request demands beyond its command, each with its number.
-private func terms(of request: Request) -> [String] {
-    let terms = request.terms
-    let named: [(OperationTerms.Options, String)] = [
+private func parameters(of request: Request) -> [String] {
+    let parameters = request.parameters
+    let named: [(OperationParameters.Options, String)] = [
         (.compares, "compares \(request.unique)"), (.invalidates, "invalidates"),
-        (.setsUnique, "setsUnique \(terms.newUnique)"), (.creates, "creates \(terms.creationExptime)"),
-        (.touches, "touches \(request.exptime)"), (.recaches, "recaches \(terms.recacheExptime)"),
+        (.setsUnique, "setsUnique \(parameters.newUnique)"), (.creates, "creates \(parameters.creationExptime)"),
+        (.touches, "touches \(request.exptime)"), (.recaches, "recaches \(parameters.recacheExptime)"),
         (.recachesLast, "last"), (.empties, "empties flags \(request.flags) exptime \(request.exptime)"),
         (.encodesKey, "encoded"), (.leavesNoTrace, "traceless"), (.omitsValue, "valueless"),
     ]
-    var words = named.filter { terms.options.contains($0.0) }.map(\.1)
+    var words = named.filter { parameters.options.contains($0.0) }.map(\.1)
     let isCounter = request.command == .increment || request.command == .decrement
-    if isCounter, terms.options.contains(.creates) { words.append("initial \(terms.initial)") }
+    if isCounter, parameters.options.contains(.creates) { words.append("initial \(parameters.initial)") }
     return words
 }
 

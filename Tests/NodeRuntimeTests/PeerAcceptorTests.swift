@@ -99,7 +99,7 @@ import Testing
             Socket.close(arriving.descriptor)
         }
         #expect(admitted == (lane == .gateway ? [key] : []))
-        #expect(shared.gateways.figures.refusedLinks == (lane == .gateway ? 0 : 1))
+        #expect(shared.gateways.statistics.refusedLinks == (lane == .gateway ? 0 : 1))
         #expect(peer.links.isEmpty && peer.exchanged.isEmpty)
     }
 

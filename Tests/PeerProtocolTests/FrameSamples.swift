@@ -86,7 +86,7 @@ enum FrameSamples {
     /// A message of each case, several where a case has variants; the table, which is large, comes last.
     /// Messages between control planes.
     static func messages(_ random: inout Xoshiro256) -> [ControlMessage] {
-        let orders: [NodeOrder] = [.drain, .drainByForce, .undrain, .releaseBrake]
+        let orders: [NodeOrder] = [.drain, .drainByForce, .undrain, .resumeRebalancing]
         return [
             .report(report(&random)),
             .log(bytes(0...90, &random), stamp: bytes(0...90, &random)),
@@ -98,9 +98,9 @@ enum FrameSamples {
                 id: random.next(),
                 PeerAnswer(status: UInt16(truncatingIfNeeded: random.next()), body: bytes(0...90, &random))
             ),
-            .examine(number: random.next(), round: UInt8(truncatingIfNeeded: random.next())),
-            .examined(
-                ExaminationReply(
+            .doctorCheck(number: random.next(), round: UInt8(truncatingIfNeeded: random.next())),
+            .doctorReply(
+                DoctorReply(
                     number: random.next(),
                     round: UInt8(truncatingIfNeeded: random.next()),
                     unixMilliseconds: random.next(),
@@ -263,7 +263,7 @@ enum FrameSamples {
                     exptime: Int64(bitPattern: random.next()),
                     unique: random.next(),
                     delta: random.next(),
-                    terms: terms(&random),
+                    parameters: parameters(&random),
                     key: key,
                     value: value
                 )
@@ -276,18 +276,18 @@ enum FrameSamples {
         }
     }
 
-    /// Terms, or in half of all cases none.
-    static func terms(_ random: inout Xoshiro256) -> OperationTerms {
-        var terms = OperationTerms()
-        guard Bool.random(using: &random) else { return terms }
+    /// Parameters, or in half of all cases none.
+    static func parameters(_ random: inout Xoshiro256) -> OperationParameters {
+        var parameters = OperationParameters()
+        guard Bool.random(using: &random) else { return parameters }
         let bits = UInt16(truncatingIfNeeded: random.next())
-        terms.options = OperationTerms.Options(rawValue: bits).intersection(.all)
-        guard !terms.options.isEmpty else { return terms }
-        terms.recacheExptime = Int32(truncatingIfNeeded: random.next())
-        terms.creationExptime = Int64(bitPattern: random.next())
-        terms.newUnique = random.next()
-        terms.initial = random.next()
-        return terms
+        parameters.options = OperationParameters.Options(rawValue: bits).intersection(.all)
+        guard !parameters.options.isEmpty else { return parameters }
+        parameters.recacheExptime = Int32(truncatingIfNeeded: random.next())
+        parameters.creationExptime = Int64(bitPattern: random.next())
+        parameters.newUnique = random.next()
+        parameters.initial = random.next()
+        return parameters
     }
 
     /// Appends a random item.

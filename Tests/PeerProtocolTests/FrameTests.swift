@@ -102,7 +102,7 @@ import Testing
                     .answer,
                     .topology,
                     // Older nodes end before the last text.
-                    .examined:
+                    .doctorReply:
                     if let copy { #expect(Array(copy[Frame.headerBytes...]) == Array(body[..<count])) }
                 // Whole hashes fewer are a shorter list.
                 case .accesses:

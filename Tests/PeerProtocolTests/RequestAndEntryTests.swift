@@ -45,7 +45,7 @@ import Testing
             var frame = RequestFrame(id: 1, epoch: 1, verb: .discard, key: key)
             (frame.abandonableAt, frame.writer) = (UInt64(value(0)), value(1))
             (frame.sentAt, frame.abandonedAgeMilliseconds) = (UInt64(value(2)), value(3))
-            if value(4) != 0 { frame.terms.options = .creates }
+            if value(4) != 0 { frame.parameters.options = .creates }
             frame.append(to: &buffer)
         }
         let fields = try body(buffer.array()).withUnsafeBytes {
@@ -56,12 +56,12 @@ import Testing
         if value(0) != 0 { #expect(buffer.bytes[RequestFrame.abandonableOffset(inFrame: buffer.bytes)] == 1) }
     }
 
-    @Test func `the terms that release 0_3 leaves in a removal are not taken for later fields`() throws {
+    @Test func `the parameters that release 0_3 leaves in a removal are not taken for later fields`() throws {
         var buffer = ByteBuffer()
         [UInt8(1)].withUnsafeBytes { key in
             var frame = RequestFrame(id: 1, epoch: 1, verb: .discard, key: key)
-            (frame.abandonableAt, frame.terms.options) = (7, .creates)
-            (frame.terms.creationExptime, frame.terms.newUnique, frame.terms.initial) = (-1, .max, .max)
+            (frame.abandonableAt, frame.parameters.options) = (7, .creates)
+            (frame.parameters.creationExptime, frame.parameters.newUnique, frame.parameters.initial) = (-1, .max, .max)
             frame.append(to: &buffer)
         }
         buffer.replaceInteger(at: RequestFrame.optionsOffset, with: UInt16(0))
@@ -98,9 +98,9 @@ import Testing
         #expect(!isList(Array(list([5]).dropLast())))
     }
 
-    @Test func `terms that do not exist are malformed`() {
+    @Test func `parameters that do not exist are malformed`() {
         let get = RequestFrame.Verb.metaGet.rawValue
-        // Four numbers follow terms.
+        // Four numbers follow parameters.
         #expect(!isRequest(requestBody(get, keyLength: 30, key: 30, options: 1 << 15)))
         #expect(!isRequest(requestBody(get, keyLength: 30, key: 5, options: 1)))
     }
@@ -115,34 +115,34 @@ import Testing
     }
 
     @Test func `writes are carried out once, and reads change nothing`() {
-        func frame(_ verb: RequestFrame.Verb, _ options: OperationTerms.Options = []) -> RequestFrame {
-            var terms = OperationTerms()
-            terms.options = options
+        func frame(_ verb: RequestFrame.Verb, _ options: OperationParameters.Options = []) -> RequestFrame {
+            var parameters = OperationParameters()
+            parameters.options = options
             let noKey = UnsafeRawBufferPointer(start: nil, count: 0)
-            return RequestFrame(id: 0, epoch: 0, verb: verb, terms: terms, key: noKey)
+            return RequestFrame(id: 0, epoch: 0, verb: verb, parameters: parameters, key: noKey)
         }
         let repeated = RequestFrame.Verb.allCases.filter { !frame($0).isCarriedOutOnce }
         #expect(repeated == [.get, .getAndTouch, .flush, .metaGet, .inspect, .list])
         #expect(RequestFrame.Verb.allCases.filter { frame($0).isRead } == [.get, .metaGet, .inspect])
         #expect(frame(.metaGet, .omitsValue).isRead)
-        for change in [.creates, .touches, .recaches] as [OperationTerms.Options] {
+        for change in [.creates, .touches, .recaches] as [OperationParameters.Options] {
             #expect(!frame(.metaGet, change).isRead)
         }
     }
 
-    @Test func `the terms of a request travel, and cost two bytes where there are none`() throws {
-        var terms = OperationTerms()
-        terms.options = [.creates, .setsUnique]
-        terms.recacheExptime = -3
-        terms.creationExptime = 4_000_000_000
-        terms.newUnique = .max
-        terms.initial = 17
-        let lengths = try [OperationTerms(), terms].map { terms in
+    @Test func `the parameters of a request travel, and cost two bytes where there are none`() throws {
+        var parameters = OperationParameters()
+        parameters.options = [.creates, .setsUnique]
+        parameters.recacheExptime = -3
+        parameters.creationExptime = 4_000_000_000
+        parameters.newUnique = .max
+        parameters.initial = 17
+        let lengths = try [OperationParameters(), parameters].map { parameters in
             var buffer = ByteBuffer()
             try Array("key".utf8).withUnsafeBytes { key in
-                RequestFrame(id: 1, epoch: 3, verb: .increment, terms: terms, key: key).append(to: &buffer)
+                RequestFrame(id: 1, epoch: 3, verb: .increment, parameters: parameters, key: key).append(to: &buffer)
                 let read = try RequestFrame(UnsafeRawBufferPointer(rebasing: buffer.bytes[Frame.headerBytes...]))
-                #expect(read.terms == terms)
+                #expect(read.parameters == parameters)
                 #expect(RequestFrame.key(inFrame: buffer.bytes).elementsEqual(key))
             }
             return buffer.count

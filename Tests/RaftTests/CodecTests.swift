@@ -71,8 +71,8 @@ import Testing
         #expect(encoded(Self.writes[1]) == [1, 3, 0, 0, 0, 0, 0, 0, 0, 0])
     }
 
-    /// Spoiled bytes are an error or another message, and a node takes any message without harm to itself.
-    @Test func `spoiled bytes stop nobody`() {
+    /// Mutated bytes are an error or another message, and a node takes any message without harm to itself.
+    @Test func `mutated bytes stop nobody`() {
         var random = Xoshiro256(seed: 5)
         var nodes = [RaftCourse(), RaftCourse.leading(), RaftCourse(StoredLog())]
         var readCount = 0

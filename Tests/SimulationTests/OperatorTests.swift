@@ -170,27 +170,29 @@ import Testing
         try snapshot(world, index).members.count { $0.desiredSlices > 0 }
     }
 
-    @Test func `two of five at once brake, and leave the ring at the operator's word`() throws {
+    @Test func `two of five at once pause rebalancing, and leave the ring at the operator's word`() throws {
         var options = WorldOptions(seed: 65)
         options.replicas = 2
         options.clients = 0
         let world = World(options)
         for index in 0..<5 { world.start(index) }
         world.settle(within: 30_000)
-        #expect(try snapshot(world, 0).brake == nil)
+        #expect(try snapshot(world, 0).rebalancePause == nil)
         world.crash(1)
         world.crash(3)
         for name in ["n2", "n4"] { try awaits(world, .down, of: name, at: 0) }
-        for index in [0, 2, 4] { #expect(try snapshot(world, index).brake?.lost == ["n2", "n4"], "node \(index)") }
+        for index in [0, 2, 4] {
+            #expect(try snapshot(world, index).rebalancePause?.lost == ["n2", "n4"], "node \(index)")
+        }
         // The re-replication delay is over, and replicas that can prove themselves serve every slice.
         world.run(milliseconds: 12_000)
         for index in [0, 2, 4] {
             let snapshot = try snapshot(world, index)
             #expect(try ringSize(world, index) == 5, "node \(index)")
             #expect(snapshot.unavailable == 0)
-            #expect((1...30_000).contains(snapshot.brakeLeftMilliseconds ?? 0))
+            #expect((1...30_000).contains(snapshot.rebalancePauseLeftMilliseconds ?? 0))
         }
-        #expect(world.releaseBrake(at: 4)?.told == ["n1", "n3", "n5"])
+        #expect(world.resumeRebalancing(at: 4)?.told == ["n1", "n3", "n5"])
         world.run(milliseconds: 500)
         for index in [0, 2, 4] { #expect(try ringSize(world, index) == 3, "node \(index)") }
         world.settle(within: 10_000)
@@ -199,21 +201,21 @@ import Testing
         #expect(world.failures == [])
     }
 
-    @Test func `one of three does not brake`() throws {
+    @Test func `one of three does not pause rebalancing`() throws {
         let world = world(3, seed: 66)
         world.crash(2)
         try awaits(world, .down, of: "n3", at: 0)
         world.run(milliseconds: 6000)
         #expect(try ringSize(world, 0) == 2)
         // A lost datagram may have made the other suspect for a moment.
-        #expect(try snapshot(world, 0).brake == nil)
+        #expect(try snapshot(world, 0).rebalancePause == nil)
         world.settle(within: 30_000)
         #expect(world.failures == [])
     }
 
-    /// The brake is each node's own. A node that keeps a lost member in its ring for longer hands slices to others than
-    /// those think right; nothing is lost by that, and all agree once it is over.
-    @Test func `a node that brakes alone disagrees with the others for a while, and nothing else`() throws {
+    /// The rebalance pause is each node's own. A node that keeps a lost member in its ring for longer hands slices to
+    /// others than those think right; nothing is lost by that, and all agree once it is over.
+    @Test func `a node that pauses rebalancing alone disagrees with the others for a while, and nothing else`() throws {
         var options = WorldOptions(seed: 71)
         options.nodes = 4
         options.clients = 2
@@ -227,7 +229,7 @@ import Testing
             setHealth(7, of: process, in: world)
             world.run(milliseconds: 50)
         }
-        #expect(process.control.brake.engagement?.lost == [])
+        #expect(process.control.rebalancePause.engagement?.lost == [])
         #expect(try ringSize(world, 0) == 4)
         #expect(try ringSize(world, 1) == 3)
         setHealth(0, of: process, in: world)

@@ -2,11 +2,11 @@ import Testing
 
 @testable import Simulation
 
-/// The short stories; `ops/test` runs all of them, and the runs of cluster/regressions, with the release build of
+/// The short scenarios; `ops/test` runs all of them, and the runs of cluster/regressions, with the release build of
 /// `henge-sim`, which is many times faster than a debug build.
 @Suite struct ScenarioTests {
     @Test(arguments: ["formation of three", "crash"])
-    func `a story ends well, and nothing that was promised breaks on the way`(_ name: String) throws {
+    func `a scenario ends well, and nothing that was promised breaks on the way`(_ name: String) throws {
         let scenario = try #require(Scenario.all.first { $0.name == name })
         let failures = scenario.run(seed: 1).failures
         #expect(failures.isEmpty, "henge-sim --scenario '\(name)' --seed 1 --log")

@@ -4,7 +4,7 @@ import Testing
 @testable import Simulation
 
 @Suite struct ScheduleTests {
-    @Test func `every story and many random schedules can be written down and read back`() throws {
+    @Test func `every scenario and many random schedules can be written down and read back`() throws {
         let drawn = (1...200).map { Scenario.random(seed: $0, links: true) }
         for scenario in Scenario.all + drawn {
             let text = Schedule(scenario, seed: 7).text
@@ -12,7 +12,7 @@ import Testing
         }
     }
 
-    @Test func `a schedule names what differs from any other story`() throws {
+    @Test func `a schedule names what differs from any other scenario`() throws {
         let schedule = try Schedule(
             "nodes=4 replicas=2 workers=2 partition=available clients=3 racers=1 seed=9; partition n1 n2 | n3; run 20; heal"
         )
@@ -80,8 +80,8 @@ import Testing
         #expect(Set(covered) == Set(Mirror(reflecting: ClusterRules.all).children.map(\.label)))
     }
 
-    @Test func `every rule that can be switched off has a story, and its story can be told`() throws {
-        for control in ReplicationControl.all { _ = try Schedule(control.story) }
+    @Test func `every rule that can be switched off has a scenario, and its scenario can be run`() throws {
+        for control in ReplicationControl.all { _ = try Schedule(control.scheduleText) }
         #expect(Set(ReplicationControl.all.map(\.name)).count == ReplicationControl.all.count)
         #expect(Set(ReplicationControl.all.map(\.rules)).count == ReplicationControl.all.count)
     }

@@ -72,7 +72,7 @@ import Testing
         #expect(entries(encoded([Self.change(.settle)]).dropLast(4) + [1, 0, 1, 0]) == nil)
     }
 
-    @Test func `spoiled entries are an error or do no harm to a table`() {
+    @Test func `mutated entries are an error or do no harm to a table`() {
         var random = Xoshiro256(seed: 2)
         var table = SliceTable(sliceCount: 300)
         var changed: [Int] = []
@@ -104,7 +104,7 @@ import Testing
         print("a snapshot has \(bytes.count) bytes")
     }
 
-    @Test func `a spoiled snapshot is an error or another table`() {
+    @Test func `a mutated snapshot is an error or another table`() {
         var random = Xoshiro256(seed: 3)
         var table = SliceTable(sliceCount: 3)
         var changed: [Int] = []
@@ -114,9 +114,9 @@ import Testing
             Issue.record("\(count) of \(bytes.count) bytes are read")
         }
         for _ in 0..<2000 {
-            var spoiled = bytes
-            spoiled[Int.random(in: bytes.indices, using: &random)] = UInt8.random(in: 0...255, using: &random)
-            guard var read = self.table(spoiled) else { continue }
+            var mutated = bytes
+            mutated[Int.random(in: bytes.indices, using: &random)] = UInt8.random(in: 0...255, using: &random)
+            guard var read = self.table(mutated) else { continue }
             #expect(self.table(encoded(read)) == read)
             guard read.appliedIndex < 1 << 60 else { continue }
             for entry in Self.entries { read.apply(entry, at: read.appliedIndex + 1, changed: &changed) }

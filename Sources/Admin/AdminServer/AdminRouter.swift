@@ -69,7 +69,7 @@ package struct AdminRouter: Sendable {
     /// What there is, for the manual: sorted by path. `role` is what is needed beyond loopback; nil: nothing.
     package static var resources: [(method: String, path: String, role: String?, about: String)] {
         Route.allCases.sorted { $0.rawValue < $1.rawValue }.map { route in
-            let (method, role, about) = route.terms
+            let (method, role, about) = route.definition
             return (method, route.rawValue, role.map { "the role \($0.rawValue)" }, about)
         }
     }
@@ -117,7 +117,7 @@ package struct AdminRouter: Sendable {
                 )
             )
         }
-        let (method, role, _) = route.terms
+        let (method, role, _) = route.definition
         guard request.method == method || (request.method == "HEAD" && isProbe) else {
             var response = Self.problem(
                 ProblemDocument(
@@ -233,7 +233,7 @@ package struct AdminRouter: Sendable {
         }
 
         private var wrongBody: AdministrationError {
-            .malformed("the request body is invalid. Usage: " + route.terms.about)
+            .malformed("the request body is invalid. Usage: " + route.definition.about)
         }
     }
 
@@ -254,7 +254,7 @@ package struct AdminRouter: Sendable {
         }
         do throws(AdministrationError) {
             var call = call
-            if scope == .everything, call.route.isForMembers, call.route.terms.role != nil,
+            if scope == .everything, call.route.isForMembers, call.route.definition.role != nil,
                 let name = try call.query.text("node")
             {
                 if let response = try await forward(call, to: name) { return response }
@@ -314,7 +314,7 @@ package struct AdminRouter: Sendable {
             if query.has("changes") { list.events = [] }
             return Self.json(list)
         case .keyring: return Self.json(try await node.keyRing())
-        case .figures: return Self.json(await node.figures())
+        case .figures: return Self.json(await node.statistics())
         case .overview: return Self.json(await node.overview())
         case .history: return Self.json(await node.history(call.reach, since: try query.number("since")))
         case .traffic: return Self.json(await node.traffic(call.reach))
@@ -330,13 +330,13 @@ package struct AdminRouter: Sendable {
             return try await run(.set(try query.key(), value: call.request.body, flags: flags, seconds: seconds), node)
         case .valueDelete: return try await run(.delete(try query.key()), node)
         case .flush: return try await run(.flush(tenant: try call.flushedTenant()), node)
-        case .doctor: return Self.json(try await node.examine())
+        case .doctor: return Self.json(try await node.runDoctorCheck())
         case .settingsCompare: return Self.json(try await node.compareSettings())
         case .drain:
             let task = try await node.drain(node: try call.named(\.node), force: call.isForced, by: call.caller)
             return Self.json(task, status: 202)
         case .undrain: return Self.json(try await node.undrain(node: try call.named(\.node)))
-        case .brakeRelease: return Self.json(try await node.releaseBrake())
+        case .brakeRelease: return Self.json(try await node.resumeRebalancing())
         case .forget: return Self.json(try await node.forget(node: try call.named(\.node)))
         case .form: return Self.json(try await node.form())
         case .upgrade: return Self.json(try await node.upgradeState())
@@ -384,17 +384,17 @@ package struct AdminRouter: Sendable {
     }
 
     private func preview(_ query: Query, _ node: any NodeAdministration) async throws(AdministrationError) -> Preview {
-        guard let act = try query.text("act").flatMap(Preview.Act.init) else {
+        guard let operation = try query.text("act").flatMap(Preview.Operation.init) else {
             throw .malformed(
-                "parameter 'act' must be one of " + Preview.Act.allCases.map(\.rawValue).joined(separator: ", ")
+                "parameter 'act' must be one of " + Preview.Operation.allCases.map(\.rawValue).joined(separator: ", ")
             )
         }
         let target = try query.text("target")
-        guard target != nil || [.flush, .form, .finalize].contains(act) else {
+        guard target != nil || [.flush, .form, .finalize].contains(operation) else {
             throw .malformed("parameter 'target' must be a node name or address")
         }
         let force = query.has("force") && (try? query.text("force")) != "false"
-        return try await node.preview(act, target: target, force: force)
+        return try await node.preview(operation, target: target, force: force)
     }
 
     private func run(

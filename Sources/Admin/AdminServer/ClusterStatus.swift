@@ -148,9 +148,9 @@ package struct RingSummary: Codable, Hashable, Sendable {
     @Reported package var members: Int
     package var slices: SliceCounts
     /// Why the answering node takes nobody out of the ring for now; nil where it does.
-    package var brake: BrakeStatus?
+    package var brake: RebalancePauseStatus?
 
-    package init(hash: HexHash, members: Int, slices: SliceCounts, brake: BrakeStatus? = nil) {
+    package init(hash: HexHash, members: Int, slices: SliceCounts, brake: RebalancePauseStatus? = nil) {
         self.hash = hash
         self.members = members
         self.slices = slices
@@ -158,8 +158,8 @@ package struct RingSummary: Codable, Hashable, Sendable {
     }
 }
 
-/// The brake on removals from the ring, while it is on.
-package struct BrakeStatus: Codable, Hashable, Sendable {
+/// The pause of removals from the ring, while it is on.
+package struct RebalancePauseStatus: Codable, Hashable, Sendable {
     /// Members that went together, by name; none where the node that answers doubts its own view.
     package var lost: [String]
     /// How many members the ring has.
@@ -398,7 +398,7 @@ package struct MembersReport: Codable, Hashable, Sendable {
 }
 
 /// Who takes members that are down out of the ring again: the answer to `POST /v1/brake/release`.
-package struct BrakeReport: Codable, Hashable, Sendable {
+package struct ResumptionReport: Codable, Hashable, Sendable {
     /// The names of members that were told, sorted.
     @Reported package var told: [String]
     /// The names of living members that the asked node cannot reach, sorted.

@@ -1,4 +1,4 @@
-/// What an examination of all members from one node has shown: the answer to `POST /v1/doctor`.
+/// What a doctor check of all members from one node has shown: the answer to `POST /v1/doctor`.
 package struct DoctorReport: Codable, Hashable, Sendable {
     /// Whether something passes one way.
     package struct Way: OpenEnumeration {
@@ -14,14 +14,14 @@ package struct DoctorReport: Codable, Hashable, Sendable {
         package static let unused = Way(rawValue: "unused")
     }
 
-    /// A member as the examining node found it.
+    /// A member as the checking node found it.
     package struct Member: Codable, Hashable, Sendable {
         package var name: String
         @Reported package var cluster: String
         package var liveness: MemberStatus.Liveness
-        /// From the examining node to the member.
+        /// From the checking node to the member.
         package var udpOut: Way
-        /// From the member to the examining node.
+        /// From the member to the checking node.
         package var udpBack: Way
         package var tcpOut: Way
         package var tcpBack: Way
@@ -57,7 +57,7 @@ package struct DoctorReport: Codable, Hashable, Sendable {
     package struct Finding: Codable, Hashable, Sendable {
         /// What was looked at: `liveness`, `tcp`, `udp`, `clock`, `settings`, `key`, `seed`, `disk`, `service`.
         @Reported package var check: String
-        /// The member that it is about; nil where it is about the examining node.
+        /// The member that it is about; nil where it is about the checking node.
         package var member: String?
         /// What is wrong, and what to open or change.
         package var text: String
@@ -69,7 +69,7 @@ package struct DoctorReport: Codable, Hashable, Sendable {
         }
     }
 
-    /// The node that examined.
+    /// The node that checked.
     package var node: String
     /// Its settings that should be equal on all nodes.
     @Reported package var settings: String

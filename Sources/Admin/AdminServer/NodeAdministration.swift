@@ -69,13 +69,13 @@ package protocol NodeAdministration: ProcessAdministration {
     func change(_ request: KeyRingRequest) async throws(AdministrationError) -> KeyRingReport
 
     /// Has all members that can be reached take who is down out of the ring, although many went at once.
-    func releaseBrake() async throws(AdministrationError) -> BrakeReport
+    func resumeRebalancing() async throws(AdministrationError) -> ResumptionReport
 
     /// Tests what this node and the other members need from each other; takes a second where somebody is silent.
-    func examine() async throws(AdministrationError) -> DoctorReport
+    func runDoctorCheck() async throws(AdministrationError) -> DoctorReport
 
     /// What this node does and has.
-    func figures() async -> FiguresReport
+    func statistics() async -> StatisticsReport
 
     /// The samples of the last hour that ended after `since`, in seconds since 1970.
     func history(_ reach: Reach, since: UInt64) async -> HistoryReport
@@ -83,8 +83,12 @@ package protocol NodeAdministration: ProcessAdministration {
     /// What clients asked for in the last minute.
     func traffic(_ reach: Reach) async -> TrafficReport
 
-    /// What an act would do. `target` is a node's name or address; for a flush a tenant, or nil.
-    func preview(_ act: Preview.Act, target: String?, force: Bool) async throws(AdministrationError) -> Preview
+    /// What an operation would do. `target` is a node's name or address; for a flush a tenant, or nil.
+    func preview(
+        _ operation: Preview.Operation,
+        target: String?,
+        force: Bool
+    ) async throws(AdministrationError) -> Preview
 
     /// What the owners have of a key; it does not count as a read.
     func inspect(_ key: NamedKey, _ reach: Reach) async throws(AdministrationError) -> KeyReport
@@ -92,7 +96,7 @@ package protocol NodeAdministration: ProcessAdministration {
     /// Does what a client would. Returns the value of a get, else nothing; throws `miss` where a get or a delete finds none.
     func run(_ request: ItemRequest) async throws(AdministrationError) -> [UInt8]
 
-    /// The cluster, and the figures of all nodes; nobody who is silent is waited for.
+    /// The cluster, and the statistics of all nodes; nobody who is silent is waited for.
     func overview() async -> OverviewReport
 
     /// What another member's admin port answers to a GET of `target`: an HTTP status and a body. Nil: it is this node's name.

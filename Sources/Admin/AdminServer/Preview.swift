@@ -1,6 +1,6 @@
-/// What an act would do, in the words that command and page show before they ask: the answer to `GET /v1/preview`.
+/// What an operation would do, in the words that command and page show before they ask: the answer to `GET /v1/preview`.
 package struct Preview: Codable, Hashable, Sendable {
-    package enum Act: String, Codable, CaseIterable, Hashable, Sendable {
+    package enum Operation: String, Codable, CaseIterable, Hashable, Sendable {
         case drain
         case undrain
         case forget
@@ -25,7 +25,7 @@ package struct Preview: Codable, Hashable, Sendable {
     @Reported package var lines: [Line]
     /// Why a safety check would say no, and what to do; nobody is asked then.
     package var refusal: String?
-    /// The same act as a command line.
+    /// The same operation as a command line.
     @Reported package var command: String
     /// Where items may be lost, the name that is typed to go on: the node's, the tenant's, or the cluster's.
     package var confirmation: String?

@@ -44,7 +44,7 @@ enum Route: String, CaseIterable {
     case keyringExport = "/v1/keyring/export"
 
     /// Its method; the role that is needed, if any; and a sentence for the manual.
-    var terms: (method: String, role: Role?, about: String) {
+    var definition: (method: String, role: Role?, about: String) {
         switch self {
         case .livez: ("GET", nil, "Liveness probe: 200 if all event loops are running, otherwise 503.")
         case .readyz:
@@ -115,5 +115,7 @@ enum Route: String, CaseIterable {
     var isAboutValue: Bool { [.value, .valueSet, .valueDelete].contains(self) }
 
     /// Whether one member may ask it of another.
-    var isForMembers: Bool { terms.method == "GET" && terms.role ?? .read == .read && self != .live && self != .access }
+    var isForMembers: Bool {
+        definition.method == "GET" && definition.role ?? .read == .read && self != .live && self != .access
+    }
 }

@@ -57,8 +57,14 @@ struct AdminClient: Sendable {
         )
     }
 
-    func preview(_ act: Preview.Act, target: String?, force: Bool = false) async throws(CommandError) -> Preview {
-        try await get("/v1/preview?" + Query.text([("act", act.rawValue), ("target", target), ("force", "\(force)")]))
+    func preview(
+        _ operation: Preview.Operation,
+        target: String?,
+        force: Bool = false
+    ) async throws(CommandError) -> Preview {
+        try await get(
+            "/v1/preview?" + Query.text([("act", operation.rawValue), ("target", target), ("force", "\(force)")])
+        )
     }
 
     func inspect(_ key: NamedKey) async throws(CommandError) -> KeyReport {
@@ -118,7 +124,7 @@ struct AdminClient: Sendable {
         try await ask("POST", "/v1/form", Change())
     }
 
-    func releaseBrake() async throws(CommandError) -> BrakeReport {
+    func resumeRebalancing() async throws(CommandError) -> ResumptionReport {
         try await ask("POST", "/v1/brake/release", Change())
     }
 

@@ -1,7 +1,7 @@
 import AdminServer
 import ArgumentParser
 
-/// The brake on removals from the ring.
+/// The pause of removals from the ring.
 struct Brake: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "brake",
@@ -32,12 +32,12 @@ struct Brake: ParsableCommand {
 
         func run(in context: CommandContext) async throws -> ExitStatus {
             let asked = try client.admin(in: context)
-            let report = try await asked.releaseBrake()
+            let report = try await asked.resumeRebalancing()
             context.output(output == .json ? try JSONText.render(report) : text(report))
             return .done
         }
 
-        private func text(_ report: BrakeReport) -> String {
+        private func text(_ report: ResumptionReport) -> String {
             var text = "rebalance pause released on \(report.told.map(PlainText.safe).joined(separator: ", "))\n"
             if !report.unreachable.isEmpty {
                 let names = report.unreachable.map(PlainText.safe).joined(separator: ", ")

@@ -20,7 +20,7 @@ struct DebugBundle: ContextCommand {
         struct Member: Encodable {
             var settings: SettingsReport?
             var events: EventList?
-            var figures: FiguresReport?
+            var figures: StatisticsReport?
             var history: HistoryReport?
             var log: LogReport?
             /// Why parts are missing, by their paths.

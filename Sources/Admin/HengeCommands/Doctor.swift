@@ -1,7 +1,7 @@
 import AdminServer
 import ArgumentParser
 
-/// Examines the members from one node.
+/// Checks the members from one node.
 struct Doctor: ContextCommand {
     static let configuration = CommandConfiguration(
         commandName: "doctor",

@@ -16,7 +16,7 @@ struct Drain: ContextCommand {
     @OptionGroup var client: ClientOptions
     @Flag(name: .long, help: "drain even if too few replicas or too little memory would remain") var force = false
     @Flag(name: .long, help: "return as soon as the drain has started") var detach = false
-    @OptionGroup var act: ActOptions
+    @OptionGroup var operation: OperationOptions
 
     /// How long nobody may answer before the command gives up, in seconds.
     private static let silenceSecondsMax = 15
@@ -24,13 +24,13 @@ struct Drain: ContextCommand {
     func run(in context: CommandContext) async throws -> ExitStatus {
         let asked = try client.admin(in: context)
         let deadline = asked.deadline
-        let isApproved = try await act.approve("Drain \(target)?", role: .operate, at: asked, in: context) {
+        let isApproved = try await operation.approve("Drain \(target)?", role: .operate, at: asked, in: context) {
             try await asked.preview(.drain, target: target, force: force)
         }
         guard isApproved else { return .done }
         let status = try await asked.status()
         let task = try await asked.drain(node: target, force: force)
-        var progress = Progress(task: task, context: context, output: act.output)
+        var progress = Progress(task: task, context: context, output: operation.output)
         if detach {
             try progress.detached()
             return .done

@@ -45,9 +45,9 @@ enum EventText {
     static func growingTable(_ entries: [Entry]) -> TextTable { table(entries, typeColumns: typeColumns) }
 
     private static func table(_ entries: [Entry], typeColumns: Int) -> TextTable {
-        let time = PlainText.padded("TIME", to: Figure.timestamp(0).count)
+        let time = PlainText.padded("TIME", to: CompactText.timestamp(0).count)
         var table = TextTable([time, PlainText.padded("TYPE", to: typeColumns), "MEMBER", "DETAIL"], fit: .sentences)
-        for entry in entries { table.add([Figure.timestamp(entry.unixMilliseconds)] + entry.cells) }
+        for entry in entries { table.add([CompactText.timestamp(entry.unixMilliseconds)] + entry.cells) }
         return table
     }
 }

@@ -12,22 +12,22 @@ struct Flush: ContextCommand {
 
     @Option(name: .long, help: ArgumentHelp("delete only this tenant's items", valueName: "TENANT")) var tenant: String?
     @OptionGroup var client: ClientOptions
-    @OptionGroup var act: ActOptions
+    @OptionGroup var operation: OperationOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         // As from a script's variable that is not set: it must not come to mean everybody.
         if tenant == "" { throw CommandError(.usage, "--tenant: the name is empty") }
         let items = "all items" + (tenant.map { " of tenant \($0)" } ?? "")
-        guard act.yes || act.dryRun || act.asks(in: context) else {
+        guard operation.yes || operation.dryRun || operation.asks(in: context) else {
             throw CommandError(.usage, "this deletes \(items); pass --yes when not on a terminal")
         }
         let asked = try client.admin(in: context)
-        let isApproved = try await act.approve("Delete \(items)?", role: .admin, at: asked, in: context) {
+        let isApproved = try await operation.approve("Delete \(items)?", role: .admin, at: asked, in: context) {
             try await asked.preview(.flush, target: tenant)
         }
         guard isApproved else { return .done }
         let report = try await asked.flush(tenant: tenant)
-        try context.show(report, as: act.output) { Line.sentence("deleted \(items)", columns: $0) }
+        try context.show(report, as: operation.output) { Line.sentence("deleted \(items)", columns: $0) }
         return .done
     }
 }

@@ -21,16 +21,16 @@ struct Forget: ContextCommand {
 
     @Argument(help: "the node's name or address", completion: .node) var target: String
     @OptionGroup var client: ClientOptions
-    @OptionGroup var act: ActOptions
+    @OptionGroup var operation: OperationOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let asked = try client.admin(in: context)
-        let isApproved = try await act.approve("Forget \(target)?", role: .admin, at: asked, in: context) {
+        let isApproved = try await operation.approve("Forget \(target)?", role: .admin, at: asked, in: context) {
             try await asked.preview(.forget, target: target)
         }
         guard isApproved else { return .done }
         let report = try await asked.forget(node: target)
-        context.output(act.output == .json ? try JSONText.render(report) : text(report))
+        context.output(operation.output == .json ? try JSONText.render(report) : text(report))
         return .done
     }
 

@@ -22,23 +22,23 @@ struct Form: ContextCommand {
     )
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var act: ActOptions
+    @OptionGroup var operation: OperationOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let asked = try client.admin(in: context)
-        guard act.yes || act.dryRun || act.asks(in: context) else {
+        guard operation.yes || operation.dryRun || operation.asks(in: context) else {
             throw CommandError(.usage, "this can cause a split brain; pass --yes when not on a terminal")
         }
         let question =
             "If the cluster is still running elsewhere, this causes a split brain. Force bootstrap at \(asked.place)?"
-        let isApproved = try await act.approve(question, role: .admin, at: asked, in: context) {
+        let isApproved = try await operation.approve(question, role: .admin, at: asked, in: context) {
             try await asked.preview(.form, target: nil)
         }
         guard isApproved else { return .done }
         let report = try await asked.form()
         let members = report.members.map(PlainText.safe).joined(separator: ", ")
         context.output(
-            act.output == .json
+            operation.output == .json
                 ? try JSONText.render(report)
                 : "\(PlainText.safe(report.node)) bootstrapped a cluster; members: \(members)\n"
         )

@@ -24,9 +24,9 @@ enum KeyText {
     }
 
     private static func cells(_ item: KeyReport.Item, now: UInt64) -> [String] {
-        let written = Figure.ago(item.unixMilliseconds, now: now)
+        let written = CompactText.ago(item.unixMilliseconds, now: now)
         if item.deleted { return ["\(item.version)", "deleted", "-", written, "-"] }
-        let expiry = item.secondsLeft.map { "in " + Figure.span(seconds: $0) } ?? "never"
+        let expiry = item.secondsLeft.map { "in " + CompactText.span(seconds: $0) } ?? "never"
         return ["\(item.version)", Readable.count(item.bytes), expiry, written, "\(item.flags)"]
     }
 }

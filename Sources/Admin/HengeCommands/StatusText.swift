@@ -37,13 +37,13 @@ struct StatusText {
                 + (isWide ? ["ADDRESS", "ADMIN", "ZONE", "WEIGHT"] : [])
         )
         for member in members {
-            let figures =
+            let numbers =
                 [member.$primaries, member.$copies, member.$items].map { $0.map(Readable.count) ?? "-" }
                 + [Self.memory(member)]
             // What one that is down told last is with others by now.
             let row =
                 [Self.name(member, in: status), Self.state(member)]
-                + figures.map { member.liveness == .down ? "-" : $0 }
+                + numbers.map { member.liveness == .down ? "-" : $0 }
             let places = [
                 member.$weight == 0 ? "-" : member.client, member.admin, member.zone.isEmpty ? "-" : member.zone,
                 member.$weight.map(Self.weight) ?? "-",
@@ -59,7 +59,7 @@ struct StatusText {
             "slices \(Readable.count(slices.total))", "rebalancing \(Readable.count(slices.moving))",
             "under-replicated \(Readable.count(slices.short))", "unavailable \(Readable.count(slices.unavailable))",
         ]
-        var notes = status.ring.brake.map { ["rebalance paused: " + Self.brakeText($0)] } ?? []
+        var notes = status.ring.brake.map { ["rebalance paused: " + Self.rebalancePauseText($0)] } ?? []
         notes += status.members.filter(\.diskFailed).map {
             "\($0.name): cannot write the cluster log to disk; the node will not vote until it is restarted"
         }
@@ -124,7 +124,7 @@ struct StatusText {
 
     static func memory(_ member: MemberStatus) -> String {
         guard let bytes = member.$bytes else { return "-" }
-        return member.$memory.map { Figure.memory(bytes, of: $0) } ?? Readable.bytes(bytes)
+        return member.$memory.map { CompactText.memory(bytes, of: $0) } ?? Readable.bytes(bytes)
     }
 
     static func nodesUp(_ status: ClusterStatus) -> String {
@@ -145,7 +145,7 @@ struct StatusText {
         return state + (member.damped ? " damped" : "")
     }
 
-    private static func brakeText(_ brake: BrakeStatus) -> String {
+    private static func rebalancePauseText(_ brake: RebalancePauseStatus) -> String {
         let reason =
             brake.lost.isEmpty
             ? "this node is unhealthy"

@@ -5,7 +5,7 @@ import ClusterCore
 enum TaskText {
     /// Cells of the bar.
     private static let barCells = 12
-    /// A longer name of a node is shortened, so that the figures have room.
+    /// A longer name of a node is shortened, so that the numbers have room.
     private static let nameColumnsMax = 16
 
     /// `drain n3`.
@@ -21,7 +21,7 @@ enum TaskText {
         }
     }
 
-    /// A bar and figures; what matters most comes first, since the end may be cut.
+    /// A bar and numbers; what matters most comes first, since the end may be cut.
     static func progress(_ task: TaskReport) -> String {
         let filled = min(max(Readable.percent(task.done, of: task.total), 0), 100) * barCells / 100
         let bar = String(repeating: "█", count: filled) + String(repeating: "░", count: barCells - filled)
@@ -34,7 +34,7 @@ enum TaskText {
 
     /// How far it is; or how it ended and when, so that it is not taken for news.
     static func state(_ task: TaskReport, now: UInt64) -> String {
-        let ended = task.endedUnixMilliseconds.map { " " + Figure.ago($0, now: now) } ?? ""
+        let ended = task.endedUnixMilliseconds.map { " " + CompactText.ago($0, now: now) } ?? ""
         let parts = [
             task.state.rawValue + ended, task.state == .done ? nil : percent(task), timeLeft(task), obstacle(task),
         ]
@@ -52,7 +52,7 @@ enum TaskText {
         var table = TextTable(["ID", "TASK", "RESULT", "STARTED", "ENDED", "RATE", "BY"], fit: .sentences)
         for task in tasks {
             let times = [task.startedUnixMilliseconds, task.endedUnixMilliseconds].map { time in
-                time.map { Figure.ago($0, now: now) } ?? "-"
+                time.map { CompactText.ago($0, now: now) } ?? "-"
             }
             let result = task.state == .running ? "at \(percent(task))" : task.state.rawValue
             let by = (task.by ?? "-") + (obstacle(task).map { "; " + $0 } ?? "")
@@ -63,7 +63,7 @@ enum TaskText {
 
     /// For `henge tasks ID`.
     static func details(_ task: TaskReport, now: UInt64, columns: Int) -> [Line] {
-        func moment(_ time: UInt64) -> String { "\(Figure.timestamp(time)), \(Figure.ago(time, now: now))" }
+        func moment(_ time: UInt64) -> String { "\(CompactText.timestamp(time)), \(CompactText.ago(time, now: now))" }
         let result = [task.state.rawValue, timeLeft(task), obstacle(task)].compactMap { $0 }.joined(separator: ", ")
         let amount = task.kind == TaskReport.restartKind ? "restarted" : "moved"
         let entries: [(String, String?)] = [
@@ -91,7 +91,7 @@ enum TaskText {
     private static func rate(_ task: TaskReport) -> String? { task.bytesPerSecond.map { Readable.bytes($0) + "/s" } }
 
     private static func timeLeft(_ task: TaskReport) -> String? {
-        task.secondsLeft.map { Figure.span(seconds: $0) + " left" }
+        task.secondsLeft.map { CompactText.span(seconds: $0) + " left" }
     }
 
     /// What holds it up, or why it failed.

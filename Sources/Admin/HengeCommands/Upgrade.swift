@@ -47,19 +47,19 @@ struct Upgrade: ParsableCommand {
         )
 
         @OptionGroup var client: ClientOptions
-        @OptionGroup var act: ActOptions
+        @OptionGroup var operation: OperationOptions
 
         func run(in context: CommandContext) async throws -> ExitStatus {
             let asked = try client.admin(in: context)
             let state = try await asked.upgradeState()
-            if state.pending || act.dryRun {
+            if state.pending || operation.dryRun {
                 let question = "Finalize cluster version \(state.supportedVersion)? This cannot be undone."
-                let isApproved = try await act.approve(question, role: .admin, at: asked, in: context) {
+                let isApproved = try await operation.approve(question, role: .admin, at: asked, in: context) {
                     try await asked.preview(.finalize, target: nil)
                 }
                 guard isApproved else { return .done }
             }
-            return try await Upgrade.show(asked.upgrade(.finalize), as: act.output, in: context)
+            return try await Upgrade.show(asked.upgrade(.finalize), as: operation.output, in: context)
         }
     }
 

@@ -23,7 +23,7 @@ enum UpgradeText {
             return "\(subject) is held" + (blocked.map { " and " + $0 } ?? "") + "; to end the hold, \(resume)"
         }
         if let blocked { return "\(subject) is \(blocked)" }
-        let time = report.finalizesInSeconds.map { ": finalizes in " + Figure.span(seconds: $0) } ?? ""
+        let time = report.finalizesInSeconds.map { ": finalizes in " + CompactText.span(seconds: $0) } ?? ""
         return "\(subject) is pending\(time); run 'henge upgrade finalize' or 'henge upgrade hold'"
     }
 }

@@ -5,7 +5,7 @@ private import ClusterCore
 package enum Role: String, CaseIterable, Comparable, Hashable, Sendable {
     /// See how the cluster is.
     case read
-    /// Also drain nodes, release the brake, and have settings read again.
+    /// Also drain nodes, resume rebalancing, and have settings read again.
     case operate
     /// Also forget members, form clusters, change the cluster's keys, and read, write and flush items.
     case admin

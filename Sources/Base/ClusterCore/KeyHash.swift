@@ -78,7 +78,7 @@ public enum KeyHash {
     }
 }
 
-/// One of the equal parts of the circle of key hashes: the unit of ownership, transfer and fencing.
+/// One of the equal parts of the key hash space: the unit of ownership, transfer and fencing.
 public enum Slice {
     /// How many top bits of a key hash tell its slice.
     @inlinable public static var bits: UInt64 { cslices_bits }

@@ -52,7 +52,7 @@ package enum MembershipEvent: Hashable, Sendable {
     /// Removals from the ring wait: these members of `ringSize` went together, or none where this node doubts itself.
     case braked(lost: [String], ringSize: Int)
     /// They wait no longer.
-    case brakeEnded(RingBrake.End)
+    case brakeEnded(RebalancePause.End)
     /// The own process paused for so long.
     case stalled(milliseconds: UInt64)
     /// This node has other cluster keys than before: these, the one that encrypts first.

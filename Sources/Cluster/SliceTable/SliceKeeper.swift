@@ -40,7 +40,7 @@ package struct SliceMark: Hashable, Sendable {
     /// - Parameters:
     ///   - stream: that `nodeGeneration` opened last, or that is followed.
     ///   - isFollower: whether the content is that of who follows it: the two ends had the same before.
-    mutating func spoil(_ stream: UInt64, of nodeGeneration: NodeGeneration, isFollower: Bool) {
+    mutating func invalidate(_ stream: UInt64, of nodeGeneration: NodeGeneration, isFollower: Bool) {
         let name = KeyHash.mix(
             nodeGeneration.node.high ^ KeyHash.mix(nodeGeneration.node.low ^ KeyHash.mix(nodeGeneration.generation))
         )
@@ -379,7 +379,7 @@ package struct SliceKeeper: Sendable {
 
     /// Writes are not counted until the next stream is opened: nobody follows, and none is waited for.
     package mutating func stopCounting(as nodeGeneration: NodeGeneration) {
-        mark.spoil(lastStream, of: nodeGeneration, isFollower: false)
+        mark.invalidate(lastStream, of: nodeGeneration, isFollower: false)
     }
 
     /// A follower has everything up to a position; the first time, it has all that was there before the stream too.
@@ -433,7 +433,7 @@ package struct SliceKeeper: Sendable {
         let isEqual = other == mark
         leader = Leader(nodeGeneration: nodeGeneration, epoch: epoch, stream: stream, isComplete: isEqual)
         brokenAt = nil
-        if !isEqual { mark.spoil(stream, of: nodeGeneration, isFollower: true) }
+        if !isEqual { mark.invalidate(stream, of: nodeGeneration, isFollower: true) }
         return isEqual ? .equal : .lacking
     }
 
@@ -463,7 +463,7 @@ package struct SliceKeeper: Sendable {
     /// What came is not what was sent, or cannot be taken: this node follows nobody, and is like nobody.
     package mutating func abandonStream() {
         guard let leader else { return }
-        mark.spoil(leader.stream, of: leader.nodeGeneration, isFollower: true)
+        mark.invalidate(leader.stream, of: leader.nodeGeneration, isFollower: true)
         self.leader = nil
     }
 

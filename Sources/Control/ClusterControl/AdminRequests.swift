@@ -10,13 +10,13 @@ struct AdminRequests: Sendable {
 
     private var orders = OrderBook()
     private var questions = QuestionBook()
-    /// Nil where this node examines nobody.
-    private(set) var examiner: Examiner?
+    /// Nil where this node checks nobody.
+    private(set) var checker: DoctorChecker?
     /// Done, for the shell.
-    private var finishedExamination: Examination?
+    private var finishedDoctorCheck: DoctorCheck?
 
     /// Orders have no deadline here: ticks are short while one waits.
-    var nextDeadline: Instant { min(examiner?.nextRound ?? .distantFuture, questions.nextDeadline) }
+    var nextDeadline: Instant { min(checker?.nextRound ?? .distantFuture, questions.nextDeadline) }
     var isOrderWaiting: Bool { orders.isWaiting }
 
     mutating func expire(now: Instant, peers: PeerTable) {
@@ -70,37 +70,42 @@ struct AdminRequests: Sendable {
 
     mutating func takeAnswers() -> [(id: UInt64, answer: PeerAnswer?)] { questions.takeResults() }
 
-    // MARK: - Examinations
+    // MARK: - Doctor checks
 
-    /// Begins an examination of all other members.
-    mutating func examine(_ peers: PeerTable, number: UInt64, _ configuration: ControlConfiguration, now: Instant) {
-        var members: [ExaminedMember] = []
+    /// Begins a doctor check of all other members.
+    mutating func runDoctorCheck(
+        _ peers: PeerTable,
+        number: UInt64,
+        _ configuration: ControlConfiguration,
+        now: Instant
+    ) {
+        var members: [CheckedMember] = []
         for index in peers.others where !peers[index].isGone {
             guard let record = peers[index].record, !record.isTombstone else { continue }
-            var member = ExaminedMember(record: record)
+            var member = CheckedMember(record: record)
             member.number = PeerNumber(UInt32(index))
             members.append(member)
         }
-        examiner = Examiner(members, number: number, configuration, now: now)
+        checker = DoctorChecker(members, number: number, configuration, now: now)
     }
 
-    mutating func receive(_ reply: ExaminationReply, from peer: PeerNumber, _ wall: Now) {
-        examiner?.receive(reply, from: peer, wall)
+    mutating func receive(_ reply: DoctorReply, from peer: PeerNumber, _ wall: Now) {
+        checker?.receive(reply, from: peer, wall)
     }
 
-    /// The next round and the members to ask in it; nil if the examination is over.
-    mutating func advanceExamination(_ sights: [Examiner.Sight], now: Instant) -> (UInt8, [ExaminedMember])? {
-        guard let (round, asked) = examiner?.advance(sights, now: now) else { return nil }
+    /// The next round and the members to ask in it; nil if the doctor check is over.
+    mutating func advanceDoctorCheck(_ sights: [DoctorChecker.Sight], now: Instant) -> (UInt8, [CheckedMember])? {
+        guard let (round, asked) = checker?.advance(sights, now: now) else { return nil }
         return (round, asked)
     }
 
-    mutating func finishExamination(_ result: Examination) {
-        examiner = nil
-        finishedExamination = result
+    mutating func finishDoctorCheck(_ result: DoctorCheck) {
+        checker = nil
+        finishedDoctorCheck = result
     }
 
-    mutating func takeExamination() -> Examination? {
-        defer { finishedExamination = nil }
-        return finishedExamination
+    mutating func takeDoctorCheck() -> DoctorCheck? {
+        defer { finishedDoctorCheck = nil }
+        return finishedDoctorCheck
     }
 }

@@ -60,10 +60,10 @@ package struct ClusterSnapshot: Sendable {
     /// balancer that took all nodes out for that would turn the loss of some keys into the loss of all.
     package var takesClients: Bool
     package var outcomes: ControlPlane.Outcomes
-    /// The brake on removals from the ring, while it is on.
-    package var brake: RingBrake.Engagement?
+    /// The pause of removals from the ring, while it is on.
+    package var rebalancePause: RebalancePause.Engagement?
     /// In how many milliseconds it ends by itself; nil where it is off, or stops nothing so far.
-    package var brakeLeftMilliseconds: UInt64?
+    package var rebalancePauseLeftMilliseconds: UInt64?
     package var membership: MembershipStatistics
     /// Addresses of others to which gossip goes over TCP, since UDP does not pass.
     package var streamedCount: Int

@@ -11,7 +11,7 @@ package struct ChangeableSettings: Hashable, Sendable {
     package var stopDelayMilliseconds: UInt64 = 0
     /// Whether a stop ends with a checkpoint that the shell saves.
     package var savesOnStop = false
-    /// Settings that should be equal on all nodes, as `name=value` with spaces between, for examinations to compare; at
+    /// Settings that should be equal on all nodes, as `name=value` with spaces between, for doctor checks to compare; at
     /// most 255 bytes.
     package var compared = ""
     /// All settings, as lines `key = value`, for other nodes to show.
@@ -33,7 +33,7 @@ package struct ControlConfiguration: Sendable {
     /// What may change while the node runs.
     package var changeable = ChangeableSettings()
     /// How long removals from the ring wait where many members go at once; 0: not at all.
-    package var brakeMilliseconds: UInt64 = 30_000
+    package var rebalancePauseMilliseconds: UInt64 = 30_000
     /// How many workers, hence connections of the data lane to every member.
     package var workers = 1
     /// The largest item that this node can store; 0 if it stores none.
@@ -62,10 +62,10 @@ package struct ControlConfiguration: Sendable {
     package var membershipEventsMax = 256
     /// Whether gossip goes by UDP, and over TCP only where that does not pass.
     package var usesDatagrams = true
-    /// How long an examination waits for answers.
-    package var examinationMilliseconds: UInt64 = 1000
+    /// How long a doctor check waits for answers.
+    package var doctorCheckMilliseconds: UInt64 = 1000
     /// How often it asks again who has not shown everything.
-    package var examinationRoundMilliseconds: UInt64 = 200
+    package var doctorRoundMilliseconds: UInt64 = 200
     /// Wall clocks that are further apart are worth a finding.
     package var clockDistanceMaxMilliseconds: UInt64 = 1000
     /// How long a blank node listens for members of an existing cluster before it bootstraps a new one.

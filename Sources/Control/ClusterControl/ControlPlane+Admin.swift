@@ -7,7 +7,7 @@ package import PeerProtocol
 // Admin requests: orders and questions for this node or another, forget, force bootstrap, and the end of a rebalance pause.
 
 /// Who was told that removals from the ring wait no longer.
-package struct BrakeRelease: Hashable, Sendable {
+package struct RebalanceResumption: Hashable, Sendable {
     /// The names of members that were told, this node's own included, sorted.
     package var told: [String] = []
     /// The names of members that live and cannot be reached from here.
@@ -30,8 +30,8 @@ extension ControlPlane {
         case .drain: return startDrain(isForced: false, by: caller, &call)
         case .drainByForce: return startDrain(isForced: true, by: caller, &call)
         case .undrain: return cancelDrain(&call)
-        case .releaseBrake:
-            if let event = ring.brake.release() { note(event, &call) }
+        case .resumeRebalancing:
+            if let event = ring.rebalancePause.release() { note(event, &call) }
             refreshRing(&call)
             return .accepted
         }
@@ -141,14 +141,14 @@ extension ControlPlane {
         return .accepted
     }
 
-    /// The operator's word that who is gone may leave the ring: brakes are each node's own, so all are told.
-    package mutating func releaseBrake(_ call: inout ControlCall) -> BrakeRelease {
-        var release = BrakeRelease(told: [membership.ownRecord.name])
-        _ = carryOut(.releaseBrake, &call)
+    /// The operator's word that who is gone may leave the ring: rebalance pauses are each node's own, so all are told.
+    package mutating func resumeRebalancing(_ call: inout ControlCall) -> RebalanceResumption {
+        var release = RebalanceResumption(told: [membership.ownRecord.name])
+        _ = carryOut(.resumeRebalancing, &call)
         for index in peers.others where !peers[index].isGone {
             guard let record = peers[index].record, record.isLiving else { continue }
             if peers[index].isControlConnected {
-                call.turn.send(.order(id: requests.untrackedOrder(), .releaseBrake), to: PeerNumber(UInt32(index)))
+                call.turn.send(.order(id: requests.untrackedOrder(), .resumeRebalancing), to: PeerNumber(UInt32(index)))
                 release.told.append(record.name)
             } else {
                 release.unreachable.append(record.name)

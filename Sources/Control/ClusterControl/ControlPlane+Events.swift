@@ -120,9 +120,9 @@ extension ControlPlane {
         case .orderReply(let id, let refusal):
             requests.receive(id, OrderOutcome(replyText: refusal))
         case .keyRing(let ring): receive(ring, from: peer, &call)
-        case .examine(let number, let round):
-            answerExamination(number, round, from: peer, link: link, &call)
-        case .examined(let reply): requests.receive(reply, from: peer, clock.wall)
+        case .doctorCheck(let number, let round):
+            answerDoctorCheck(number, round, from: peer, link: link, &call)
+        case .doctorReply(let reply): requests.receive(reply, from: peer, clock.wall)
         case .readRequest(let request): receive(request, from: index, &call)
         case .readPermit(let permit): receive(permit, from: index, &call)
         case .question(let id, let target): call.effects.append(.question(id: id, target: target, from: peer))

@@ -94,10 +94,10 @@ extension ControlPlane {
     // MARK: - Ring
 
     mutating func refreshRing(_ call: inout ControlCall) {
-        advanceBrake(&call)
+        advanceRebalancePause(&call)
         var fresh: [RingMember] = []
         var freshNumbers: [PeerNumber] = []
-        for record in ringRecords(isBraked: ring.brake.engagement != nil, call.now) {
+        for record in ringRecords(isRebalancePaused: ring.rebalancePause.engagement != nil, call.now) {
             guard let number = peers.number(of: NodeGeneration(node: record.id, generation: record.generation)),
                 !peers[number].isGone
             else { continue }
@@ -121,8 +121,8 @@ extension ControlPlane {
     }
 
     /// The records of those that the ring is to be made of, by id.
-    private func ringRecords(isBraked: Bool, _ now: Now) -> [MemberRecord] {
-        let records = membership.ringMembers(now: now.instant) { id in isBraked && ring.contains(id) }
+    private func ringRecords(isRebalancePaused: Bool, _ now: Now) -> [MemberRecord] {
+        let records = membership.ringMembers(now: now.instant) { id in isRebalancePaused && ring.contains(id) }
         let own = membership.ownRecord.id
         if case .joined = membership.phase, !lifecycle.isDeparting { return records }
         return records.filter { $0.id != own }
@@ -138,8 +138,8 @@ extension ControlPlane {
     }
 
     /// Looks whether so many are gone, or this node is so unwell, that nobody is taken out of the ring for now.
-    private mutating func advanceBrake(_ call: inout ControlCall) {
-        var found: [RingBrake.Trouble] = []
+    private mutating func advanceRebalancePause(_ call: inout ControlCall) {
+        var found: [RebalancePause.Trouble] = []
         for (member, number) in zip(ring.members, ring.numbers) {
             let index = Int(number.value)
             // Who said that it stops goes by its own word.
@@ -147,17 +147,17 @@ extension ControlPlane {
                 let record = membership.record(of: member.id), record.lifecycle == .up,
                 record.liveness == .suspect || record.liveness == .down
             else { continue }
-            found.append(RingBrake.Trouble(record, since: membership.downSince(member.id) ?? call.now.instant))
+            found.append(RebalancePause.Trouble(record, since: membership.downSince(member.id) ?? call.now.instant))
         }
         var isRemovalDue = false
         if !found.isEmpty {
-            var kept = ringRecords(isBraked: false, call.now).map(\.id)[...]
+            var kept = ringRecords(isRebalancePaused: false, call.now).map(\.id)[...]
             for trouble in found {
                 kept = kept.drop { $0 < trouble.id }
                 if kept.first != trouble.id { isRemovalDue = true }
             }
         }
-        let event = ring.brake.advance(
+        let event = ring.rebalancePause.advance(
             found: found,
             ringSize: ring.members.count,
             isUnwell: membership.isUnwell,

@@ -114,8 +114,8 @@ extension ControlPlane {
             takesClients: reasons.isEmpty || isBetweenPrograms
                 || (lifecycle.hadReplicas && reasons == [withoutPrimary]),
             outcomes: outcomes,
-            brake: ring.brake.engagement,
-            brakeLeftMilliseconds: ring.brake.engagement?.until?.milliseconds(since: now.instant),
+            rebalancePause: ring.rebalancePause.engagement,
+            rebalancePauseLeftMilliseconds: ring.rebalancePause.engagement?.until?.milliseconds(since: now.instant),
             membership: membership.statistics,
             streamedCount: membership.streamedCount,
             journal: journal,

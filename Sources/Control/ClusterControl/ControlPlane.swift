@@ -96,7 +96,7 @@ package struct ControlPlane: ~Copyable {
         self.configuration = configuration
         commonDigests = CommonSettings.digests(of: configuration.changeable)
         journal = MembershipJournal(entriesMax: configuration.membershipEventsMax)
-        ring = DesiredRing(brakeMilliseconds: configuration.brakeMilliseconds, now: now)
+        ring = DesiredRing(rebalancePauseMilliseconds: configuration.rebalancePauseMilliseconds, now: now)
         lifecycle = NodeLifecycle(configuration)
         recovery = RecoveryState(memory: memory)
         let nodeGeneration = NodeGeneration(node: own.id, generation: own.generation)
@@ -162,8 +162,8 @@ package struct ControlPlane: ~Copyable {
 
     var log: ClusterLog { @inline(__always) _read { yield localLog.log } }
     package var topology: Topology { publisher.topology }
-    /// The brake on removals from the ring.
-    package var brake: RingBrake { ring.brake }
+    /// The pause of removals from the ring.
+    package var rebalancePause: RebalancePause { ring.rebalancePause }
     /// Whether some member is reached by TCP only.
     package var isUDPBlocked: Bool { membership.streamedCount > 0 }
 
@@ -226,7 +226,7 @@ package struct ControlPlane: ~Copyable {
             reporting.repeats(after: configuration.reportMilliseconds, from: call.now.instant)
             tellNews(&call.turn)
         }
-        if let examiner = requests.examiner, examiner.nextRound <= call.now.instant { advanceExamination(&call) }
+        if let checker = requests.checker, checker.nextRound <= call.now.instant { advanceDoctorCheck(&call) }
         if ticking.mayRun(at: call.now.instant) {
             tick(&call)
             if isQuiet(call.now.instant) {

@@ -3,7 +3,7 @@ import ClusterLog
 import HashRing
 import Membership
 
-/// Who should have each slice: the ring of the members, made anew at a pace, with a brake on removals.
+/// Who should have each slice: the ring of the members, made anew at a pace, with a pause of removals.
 struct DesiredRing: Sendable {
     enum Change {
         case none
@@ -20,13 +20,13 @@ struct DesiredRing: Sendable {
     private var pace: RingPace<[RingMember]>
     /// The ring as the log reads it; nil if it has to be made anew.
     private var cachedDesiredOwners: DesiredOwners?
-    var brake: RingBrake
+    var rebalancePause: RebalancePause
     /// How often it was made anew.
     private(set) var changes: UInt64 = 0
 
-    init(brakeMilliseconds: UInt64, now: Instant) {
+    init(rebalancePauseMilliseconds: UInt64, now: Instant) {
         pace = RingPace(now: now)
-        brake = RingBrake(milliseconds: brakeMilliseconds)
+        rebalancePause = RebalancePause(milliseconds: rebalancePauseMilliseconds)
     }
 
     // MARK: What there is to know
@@ -35,7 +35,7 @@ struct DesiredRing: Sendable {
     /// Whether it is what it was last asked to be.
     var isCurrent: Bool { pace.isSettled }
     /// Whether it is, and nothing holds removals up.
-    var isSettled: Bool { isCurrent && brake.isIdle }
+    var isSettled: Bool { isCurrent && rebalancePause.isIdle }
     /// By id.
     var members: [RingMember] { ring.members }
     /// Whether there ever was a member.

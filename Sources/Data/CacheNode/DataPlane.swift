@@ -188,13 +188,13 @@ package struct DataPlane: ~Copyable {
         return false
     }
 
-    package var hasErrands: Bool { sessions.authenticator.hasErrands }
+    package var hasJobs: Bool { sessions.authenticator.hasJobs }
 
     /// What the shell is to do; it answers with `finishLogin` or `finishRefresh`.
-    package mutating func takeErrands() -> [Errand] { sessions.authenticator.takeErrands() }
+    package mutating func takeJobs() -> [BackgroundJob] { sessions.authenticator.takeJobs() }
 
-    /// Whose errand it is.
-    package func session(of errand: UInt64) -> ClientSession? { sessions.authenticator.session(of: errand) }
+    /// Whose job it is.
+    package func session(of job: UInt64) -> ClientSession? { sessions.authenticator.session(of: job) }
 
     /// What became of a login: who it is, or nil.
     package mutating func finishLogin(_ id: UInt64, _ credential: Credential?) {
@@ -339,7 +339,7 @@ package struct DataPlane: ~Copyable {
     }
 
     /// How long requests took so far.
-    package var latencyFigures: Latencies { sessions.responder.metrics.latencies.pointee }
+    package var latencyStatistics: Latencies { sessions.responder.metrics.latencies.pointee }
 
     /// What was answered at once in this turn took so long.
     package func endTurn(nanoseconds: UInt64) {

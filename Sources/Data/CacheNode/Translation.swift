@@ -43,12 +43,12 @@ extension RequestFrame {
             unique: unique,
             delta: delta
         )
-        guard !terms.options.isEmpty else { return operation }
-        operation.terms = terms
-        let creation = Exptime.absoluteSeconds(terms.creationExptime, now: now.unixSeconds)
+        guard !parameters.options.isEmpty else { return operation }
+        operation.parameters = parameters
+        let creation = Exptime.absoluteSeconds(parameters.creationExptime, now: now.unixSeconds)
         operation.creationExpiry = creation == .past ? 1 : creation.seconds
         operation.recacheExpiry =
-            Exptime.absoluteSeconds(Int64(terms.recacheExptime), now: now.unixSeconds).seconds
+            Exptime.absoluteSeconds(Int64(parameters.recacheExptime), now: now.unixSeconds).seconds
         return operation
     }
 }
@@ -94,7 +94,7 @@ extension Outcome {
 
     /// The value as it goes to another node or waits for replicas: none where the client did not ask for it, or has it.
     func value(for frame: RequestFrame) -> ItemValue {
-        if case .told(_, let facts) = self, facts.isKnown || frame.terms.options.contains(.omitsValue) {
+        if case .told(_, let facts) = self, facts.isKnown || frame.parameters.options.contains(.omitsValue) {
             return ItemValue(UnsafeRawBufferPointer(start: nil, count: 0))
         }
         return value

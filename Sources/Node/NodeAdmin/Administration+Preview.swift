@@ -6,17 +6,20 @@ import NodeRuntime
 import PeerProtocol
 import Settings
 
-// What an act would do, in words. The checks are those that the act itself meets.
+// What an operation would do, in words. The checks are those that the operation itself meets.
 
 extension Administration {
-    package func preview(_ act: Preview.Act, target: String?, force: Bool) async throws(AdministrationError) -> Preview
-    {
+    package func preview(
+        _ operation: Preview.Operation,
+        target: String?,
+        force: Bool
+    ) async throws(AdministrationError) -> Preview {
         guard let snapshot = await node.snapshot() else { throw .unavailable("the node has stopped") }
         func member() throws(AdministrationError) -> MemberView {
             if let target, let member = snapshot.members.first(where: { $0.record.isCalled(target) }) { return member }
             throw .unknownNode(target ?? "", members: snapshot.members.map(\.record.name))
         }
-        return switch act {
+        return switch operation {
         case .drain: previewDrain(try member(), snapshot, force: force)
         case .undrain: previewUndrain(try member())
         case .forget: await previewForget(try member(), snapshot)

@@ -30,14 +30,14 @@ package final class Administration: NodeAdministration {
     private let isZoneExpected: Bool
     private let running: RunningSettings
     private let restarts: RestartTasks
-    private let recorder: FiguresRecorder
+    private let recorder: StatisticsRecorder
     private let state = Mutex(State())
 
     private struct State {
         var hasEnded = false
         var wasSeenSince = false
         /// What the other members told last, for when they are silent.
-        var figures: [String: (report: FiguresReport, at: Instant)] = [:]
+        var statistics: [String: (report: StatisticsReport, at: Instant)] = [:]
     }
 
     package init(
@@ -56,7 +56,7 @@ package final class Administration: NodeAdministration {
         self.writer = writer
         isZoneExpected = settings.zone.isEmpty && getenv("HENGE_ZONE") != nil
         others = MemberReports(node: node)
-        recorder = FiguresRecorder(node: node, name: settings.name, separator: settings.prefixSeparator)
+        recorder = StatisticsRecorder(node: node, name: settings.name, separator: settings.prefixSeparator)
     }
 
     /// After a drain, whoever follows it gets the last status; waits at most 3 s for that.
@@ -93,11 +93,11 @@ package final class Administration: NodeAdministration {
                     short: snapshot?.underReplicated ?? 0,
                     unavailable: condition?.unserved ?? 0
                 ),
-                brake: snapshot?.brake.map { brake in
-                    BrakeStatus(
-                        lost: brake.lost,
-                        members: brake.ringSize,
-                        left: snapshot?.brakeLeftMilliseconds.map { Int($0) }
+                brake: snapshot?.rebalancePause.map { rebalancePause in
+                    RebalancePauseStatus(
+                        lost: rebalancePause.lost,
+                        members: rebalancePause.ringSize,
+                        left: snapshot?.rebalancePauseLeftMilliseconds.map { Int($0) }
                     )
                 }
             ),
@@ -113,7 +113,7 @@ package final class Administration: NodeAdministration {
             status.clusterVersion = Int(snapshot.upgrade.version.number)
             status.upgrade = UpgradeReport(snapshot.upgrade)
         }
-        let gateways = node.shared.gateways.figures.gateways
+        let gateways = node.shared.gateways.statistics.gateways
         if gateways > 0 { status.gateways = gateways }
         if let differences = snapshot?.settingsDifferences, !differences.isEmpty {
             status.membersWithOtherSettings = differences.map(\.name)
@@ -275,37 +275,38 @@ package final class Administration: NodeAdministration {
         }
     }
 
-    package func releaseBrake() async throws(AdministrationError) -> BrakeReport {
-        let release = await node.releaseBrake()
+    package func resumeRebalancing() async throws(AdministrationError) -> ResumptionReport {
+        let release = await node.resumeRebalancing()
         if release.told.isEmpty { throw .unavailable("the node has stopped") }
-        return BrakeReport(told: release.told, unreachable: release.unreachable)
+        return ResumptionReport(told: release.told, unreachable: release.unreachable)
     }
 
-    package func examine() async throws(AdministrationError) -> DoctorReport {
-        guard var examination = await node.examine(), let condition = await node.judgedSnapshot().condition else {
+    package func runDoctorCheck() async throws(AdministrationError) -> DoctorReport {
+        guard var doctorCheck = await node.runDoctorCheck(), let condition = await node.judgedSnapshot().condition
+        else {
             throw .unavailable("the node has stopped")
         }
-        examination.condition = condition
-        var findings = examination.findings.map {
+        doctorCheck.condition = condition
+        var findings = doctorCheck.findings.map {
             DoctorReport.Finding(check: $0.check.rawValue, member: $0.member, text: $0.text)
         }
-        if examination.seeking != nil, let text = refusals() {
-            findings.append(DoctorReport.Finding(check: ExaminationFinding.Check.key.rawValue, member: nil, text: text))
+        if doctorCheck.seeking != nil, let text = refusals() {
+            findings.append(DoctorReport.Finding(check: DoctorFinding.Check.key.rawValue, member: nil, text: text))
         }
         var report = DoctorReport(
             node: nodeSettings.name,
-            settings: examination.settings,
-            members: examination.members.map { member in
+            settings: doctorCheck.settings,
+            members: doctorCheck.members.map { member in
                 DoctorReport.Member(
                     name: member.record.name,
                     cluster: member.record.cluster.description,
                     liveness: MemberStatus.liveness(of: member.record),
-                    udpOut: DoctorReport.Way(examination.udpOut(member)),
-                    udpBack: DoctorReport.Way(examination.udpBack(member)),
+                    udpOut: DoctorReport.Way(doctorCheck.udpOut(member)),
+                    udpBack: DoctorReport.Way(doctorCheck.udpBack(member)),
                     tcpOut: DoctorReport.Way(member.tcpOut),
                     tcpBack: DoctorReport.Way(member.tcpBack),
                     clock: member.clockMilliseconds.map { Int($0) },
-                    settings: examination.hasEqualSettings(member)
+                    settings: doctorCheck.hasEqualSettings(member)
                 )
             },
             findings: findings
@@ -319,8 +320,8 @@ package final class Administration: NodeAdministration {
     private func refusals() -> String? {
         var counts: [(cause: EncryptionRefusal, count: UInt64)] = []
         for cause in [EncryptionRefusal.unknownKey, .plain, .foreignCluster] {
-            let figures = node.shared.encryptionMetrics
-            let count = (figures?.gossip.refused[cause] ?? 0) + (figures?.connectionsRefused[cause] ?? 0)
+            let statistics = node.shared.encryptionMetrics
+            let count = (statistics?.gossip.refused[cause] ?? 0) + (statistics?.connectionsRefused[cause] ?? 0)
             if count > 0 { counts.append((cause, count)) }
         }
         guard !counts.isEmpty else { return nil }
@@ -336,10 +337,10 @@ package final class Administration: NodeAdministration {
 
     package func settings() async -> SettingsReport { running.report }
 
-    /// Takes samples of the node's figures until it is cancelled.
+    /// Takes samples of the node's statistics until it is cancelled.
     package func keepHistory() async { await recorder.run() }
 
-    package func figures() async -> FiguresReport { await recorder.figures() }
+    package func statistics() async -> StatisticsReport { await recorder.statistics() }
 
     package func log() async -> LogReport { LogReport(node: nodeSettings.name, lines: writer.tail) }
 
@@ -358,18 +359,18 @@ package final class Administration: NodeAdministration {
 
     package func overview() async -> OverviewReport {
         let living = await node.members().filter { !$0.isOwn && $0.record.isLiving }.map(\.record.name)
-        var fresh: [String: FiguresReport] = await others.ask("/v1/figures", of: living)
-        fresh[nodeSettings.name] = await figures()
+        var fresh: [String: StatisticsReport] = await others.ask("/v1/figures", of: living)
+        fresh[nodeSettings.name] = await statistics()
         let status = await status()
         let (names, now) = (status.members.map(\.name), SystemClock.read())
         let known = state.withLock { [fresh] state in
-            for (name, report) in fresh { state.figures[name] = (report, now.instant) }
-            state.figures = state.figures.filter { names.contains($0.key) }
-            return state.figures
+            for (name, report) in fresh { state.statistics[name] = (report, now.instant) }
+            state.statistics = state.statistics.filter { names.contains($0.key) }
+            return state.statistics
         }
         let nodes = names.map { name in
             let age = fresh[name] == nil ? known[name].map { now.instant.milliseconds(since: $0.at) } : nil
-            return OverviewReport.Node(name: name, figures: known[name]?.report, ageMilliseconds: age)
+            return OverviewReport.Node(name: name, statistics: known[name]?.report, ageMilliseconds: age)
         }
         let transfers = names.flatMap { fresh[$0]?.transfers ?? [] }
         return OverviewReport(
@@ -393,16 +394,16 @@ package final class Administration: NodeAdministration {
     }
 
     package func compareSettings() async throws(AdministrationError) -> SettingsComparison {
-        guard let examination = await node.examine() else { throw .unavailable("the node has stopped") }
+        guard let doctorCheck = await node.runDoctorCheck() else { throw .unavailable("the node has stopped") }
         func entries(_ text: String) -> [String: String] {
             let pairs = text.split(separator: "\n").map { $0.split(separator: " = ", maxSplits: 1).map(String.init) }
                 .filter { $0.count == 2 }.map { ($0[0], $0[1]) }
             return Dictionary(pairs) { first, _ in first }
         }
-        var members = examination.members.map {
+        var members = doctorCheck.members.map {
             SettingsComparison.Member(name: $0.record.name, settings: $0.reply?.allSettings.map(entries))
         }
-        members.append(SettingsComparison.Member(name: nodeSettings.name, settings: entries(examination.allSettings)))
+        members.append(SettingsComparison.Member(name: nodeSettings.name, settings: entries(doctorCheck.allSettings)))
         return SettingsComparison(node: nodeSettings.name, members: members.sorted { $0.name < $1.name })
     }
 

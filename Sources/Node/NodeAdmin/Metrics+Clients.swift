@@ -4,7 +4,7 @@ import NodeRuntime
 // The metrics of client traffic, which nodes and gateways share.
 
 extension Metrics {
-    static func traffic(_ facts: NodeFigures, _ page: inout Page) {
+    static func traffic(_ facts: NodeStatistics, _ page: inout Page) {
         let (process, commands) = (facts.process, facts.commands)
         page.gauge(
             "memcached_current_connections",
@@ -104,7 +104,7 @@ extension Metrics {
     }
 
     /// How long clients waited, by what they asked for and where the answer came from.
-    private static func requests(_ facts: NodeFigures, _ page: inout Page) {
+    private static func requests(_ facts: NodeStatistics, _ page: inout Page) {
         let name = "henge_request_duration_seconds"
         page.family(
             name,
@@ -147,7 +147,7 @@ extension Metrics {
     }
 
     /// Who clients are, and how they come.
-    private static func clients(_ facts: NodeFigures, _ page: inout Page) {
+    private static func clients(_ facts: NodeStatistics, _ page: inout Page) {
         page.counter("henge_logins_total", "Client authentication attempts.", facts.commands.logins)
         page.counter(
             "henge_logins_refused_total",

@@ -6,7 +6,7 @@ import NodeRuntime
 // have no meaning here.
 
 extension Metrics.Page {
-    mutating func addExporterMetrics(_ facts: NodeFigures, unixSeconds: UInt32) {
+    mutating func addExporterMetrics(_ facts: NodeStatistics, unixSeconds: UInt32) {
         let (process, commands) = (facts.process, facts.commands)
         gauge("memcached_time_seconds", "Wall-clock time of this node, in Unix seconds.", UInt64(unixSeconds))
         family("memcached_version", "gauge", "Always 1. The label gives the memcached version that clients see.")

@@ -36,18 +36,18 @@ extension Metrics {
     }
 
     /// A node's view of the gateways.
-    static func gateways(_ figures: GatewayRegister.Figures, _ commands: CommandCounters, _ page: inout Page) {
-        page.gauge("henge_gateways", "Gateways that are connected to this node.", UInt64(figures.gateways))
-        page.gauge("henge_gateway_links", "Connections from gateways to this node.", UInt64(figures.links))
+    static func gateways(_ statistics: GatewayRegister.Statistics, _ commands: CommandCounters, _ page: inout Page) {
+        page.gauge("henge_gateways", "Gateways that are connected to this node.", UInt64(statistics.gateways))
+        page.gauge("henge_gateway_links", "Connections from gateways to this node.", UInt64(statistics.links))
         page.gauge(
             "henge_gateway_links_limit",
             "The most connections from gateways that this node accepts; the limit on open files may lower it.",
-            UInt64(figures.linksMax)
+            UInt64(statistics.linksMax)
         )
         page.counter(
             "henge_gateway_links_refused_total",
             "Connections from gateways that were closed because of the limit, or of a frame that a gateway may not send.",
-            figures.refusedLinks
+            statistics.refusedLinks
         )
         page.counter(
             "henge_gateway_requests_denied_total",
@@ -60,7 +60,7 @@ extension Metrics {
         page.sample(requests, [("operation", "read"), ("status", "hit")], commands.gatewayHits)
         page.sample(requests, [("operation", "read"), ("status", "miss")], commands.gatewayMisses)
         page.sample(requests, [("operation", "write"), ("status", "done")], commands.gatewayWrites)
-        let reported = [("read", figures.latencies.reads), ("write", figures.latencies.writes)]
+        let reported = [("read", statistics.latencies.reads), ("write", statistics.latencies.writes)]
         page.family(duration, "histogram", "Seconds that clients waited at the gateways that report to this node.")
         for (operation, part) in reported { page.histogram(duration, [("operation", operation)], part.histogram) }
         page.family(errors, "counter", "Client requests that failed at the gateways that report to this node.")

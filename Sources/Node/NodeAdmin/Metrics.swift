@@ -58,7 +58,7 @@ enum Metrics {
         aliases(snapshot, facts, counters, &page)
         peers(snapshot.members.filter { !$0.isOwn }, shared, &page)
         task(snapshot.ownDrain, &page)
-        gateways(shared.gateways.figures, facts.commands, &page)
+        gateways(shared.gateways.statistics, facts.commands, &page)
         process(allowedBytes: allowedBytes, storeBytes: storeBytes, &page)
         page.family("henge_node_info", "gauge", "Always 1. The labels give the names of the cluster and of this node.")
         page.sample(
@@ -80,7 +80,7 @@ enum Metrics {
         return page.text
     }
 
-    private static func memcached(_ facts: NodeFigures, _ page: inout Page) {
+    private static func memcached(_ facts: NodeStatistics, _ page: inout Page) {
         let process = facts.process
         let commands = facts.commands
         page.gauge("memcached_up", "Always 1 while this node responds to scrapes.", 1)
@@ -165,7 +165,7 @@ enum Metrics {
         )
     }
 
-    private static func tenantItems(_ facts: NodeFigures, _ page: inout Page) {
+    private static func tenantItems(_ facts: NodeStatistics, _ page: inout Page) {
         guard !facts.tenants.isEmpty else { return }
         page.family(
             "henge_tenant_items",
@@ -202,19 +202,21 @@ enum Metrics {
         // One that has lost its disk comes back under the name of a member that is down.
         var names: Set<String> = []
         let members = (members.filter(\.record.isLiving) + members).filter { names.insert($0.record.name).inserted }
-        let peers = Array(zip(members.map { [("peer", $0.record.name)] }, shared.figures(of: members.map(\.number))))
+        let peers = Array(zip(members.map { [("peer", $0.record.name)] }, shared.statistics(of: members.map(\.number))))
         page.family(
             "henge_copy_wait_seconds",
             "histogram",
             "Seconds that writes waited for replication, by the peer whose replica acknowledged last."
         )
-        for (labels, figures) in peers { page.histogram("henge_copy_wait_seconds", labels, figures.waits) }
+        for (labels, statistics) in peers { page.histogram("henge_copy_wait_seconds", labels, statistics.waits) }
         page.family(
             "henge_peer_transfer_bytes_total",
             "counter",
             "Bytes of slice data that this node sent to resync a peer, by peer."
         )
-        for (labels, figures) in peers { page.sample("henge_peer_transfer_bytes_total", labels, figures.sentBytes) }
+        for (labels, statistics) in peers {
+            page.sample("henge_peer_transfer_bytes_total", labels, statistics.sentBytes)
+        }
         page.family(
             "henge_copy_late_total",
             "counter",
@@ -256,7 +258,7 @@ enum Metrics {
     /// Names of an earlier release, with their original types and units.
     private static func aliases(
         _ snapshot: ClusterSnapshot,
-        _ facts: NodeFigures,
+        _ facts: NodeStatistics,
         _ counters: ShardPlane.Counters,
         _ page: inout Page
     ) {
@@ -332,7 +334,7 @@ enum Metrics {
 
     private static func cluster(
         _ snapshot: ClusterSnapshot,
-        _ facts: NodeFigures,
+        _ facts: NodeStatistics,
         _ counters: ShardPlane.Counters,
         _ encryption: EncryptionMetrics?,
         _ page: inout Page
@@ -392,7 +394,7 @@ enum Metrics {
         page.gauge(
             "henge_ring_brake",
             "1 while this node pauses rebalancing because many members failed at once or it is unhealthy, otherwise 0.",
-            snapshot.brake == nil ? 0 : 1
+            snapshot.rebalancePause == nil ? 0 : 1
         )
         page.gauge(
             "henge_disk_failed",
@@ -594,14 +596,14 @@ enum Metrics {
         if let encryption { Self.encryption(encryption, snapshot.keyRing, &page) }
     }
 
-    private static func encryption(_ figures: EncryptionMetrics, _ keyRing: KeyRingView?, _ page: inout Page) {
+    private static func encryption(_ statistics: EncryptionMetrics, _ keyRing: KeyRingView?, _ page: inout Page) {
         page.family(
             "henge_sealing_packets_total",
             "counter",
             "Encrypted gossip packets received and sent, by direction. Present only with a cluster key."
         )
-        page.sample("henge_sealing_packets_total", [("direction", "in")], figures.gossip.decrypted)
-        page.sample("henge_sealing_packets_total", [("direction", "out")], figures.gossip.encrypted)
+        page.sample("henge_sealing_packets_total", [("direction", "in")], statistics.gossip.decrypted)
+        page.sample("henge_sealing_packets_total", [("direction", "out")], statistics.gossip.encrypted)
         page.family(
             "henge_sealing_refused_total",
             "counter",
@@ -611,18 +613,18 @@ enum Metrics {
             page.sample(
                 "henge_sealing_refused_total",
                 [("kind", "packet"), ("cause", cause.rawValue)],
-                figures.gossip.refused[cause] ?? 0
+                statistics.gossip.refused[cause] ?? 0
             )
             page.sample(
                 "henge_sealing_refused_total",
                 [("kind", "connection"), ("cause", cause.rawValue)],
-                figures.connectionsRefused[cause] ?? 0
+                statistics.connectionsRefused[cause] ?? 0
             )
         }
         page.counter(
             "henge_sealing_unsent_total",
             "Gossip packets dropped while an encryption session was being set up. Present only with a cluster key.",
-            figures.gossip.unsent
+            statistics.gossip.unsent
         )
         page.gauge(
             "henge_sealing_sessions",
@@ -630,7 +632,7 @@ enum Metrics {
             Gossip encryption sessions with peers, at most \(GossipEncryptor.sessionsMax). Present only \
             with a cluster key.
             """,
-            UInt64(figures.sessions)
+            UInt64(statistics.sessions)
         )
         guard let keyRing else { return }
         page.gauge(

@@ -7,7 +7,7 @@ import PeerProtocol
 // From what the control plane knows to what the admin port says.
 
 extension DoctorReport.Way {
-    init(_ way: ExaminedWay) {
+    init(_ way: CheckedWay) {
         self =
             switch way {
             case .passes: .passes

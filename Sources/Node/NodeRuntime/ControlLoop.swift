@@ -31,8 +31,8 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
     private var messages: [ControlPort.Message] = []
     private var orders: [UInt64: @Sendable (OrderOutcome) -> Void] = [:]
     private var inquiries: [UInt64: @Sendable (PeerAnswer??) -> Void] = [:]
-    /// Who waits for an examination.
-    private var examinations: [@Sendable (Examination?) -> Void] = []
+    /// Who waits for a doctor check.
+    private var doctorChecks: [@Sendable (DoctorCheck?) -> Void] = []
     private var loginsLoggedAt: Instant?
     /// Workers that may still be sending what the node answered in the generation that is over.
     private var unconfirmed = 0
@@ -100,8 +100,8 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
             case .order(_, _, _, let reply), .forget(_, let reply), .form(let reply), .keys(_, let reply),
                 .upgrade(_, let reply):
                 reply(.refused(.nodeStopped))
-            case .releaseBrake(let reply): reply(BrakeRelease())
-            case .examine(let reply): reply(nil)
+            case .resumeRebalancing(let reply): reply(RebalanceResumption())
+            case .doctorCheck(let reply): reply(nil)
             case .inquire(_, _, let reply): reply(.some(nil))
             case .restart(_, _, let reply): reply("\(AdminRefusal.nodeStopped)")
             case .signals, .connection, .interruption, .stored, .logStored, .logReplaced, .logFailed, .confirmed,
@@ -113,8 +113,8 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
         orders = [:]
         for reply in inquiries.values { reply(.some(nil)) }
         inquiries = [:]
-        for reply in examinations { reply(nil) }
-        examinations = []
+        for reply in doctorChecks { reply(nil) }
+        doctorChecks = []
     }
 
     /// Calls the control plane. What it hears in a long turn must not count as heard at the turn's begin, or somebody would
@@ -198,8 +198,8 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
                 storage.beginGeneration { [shared] generation in shared.control.post(.begin(generation: generation)) }
             }
         case .begin(let generation): begin(generation)
-        case .releaseBrake(let reply):
-            reply(tell { $0.releaseBrake(&$1) })
+        case .resumeRebalancing(let reply):
+            reply(tell { $0.resumeRebalancing(&$1) })
         case .log(let event): observer.log(event)
         case .reload(let requester): shared.reload(for: requester, by: observer.reload)
         case .settings(let settings):
@@ -209,9 +209,9 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
         case .inquire(let node, let target, let reply):
             if let id = tell({ $0.ask(node: node, target, &$1) }) { inquiries[id] = reply } else { reply(nil) }
         case .answered(let id, let answer, let peer): tell { $0.answer(id, answer, to: peer, &$1) }
-        case .examine(let reply):
-            examinations.append(reply)
-            tell { $0.examine(&$1) }
+        case .doctorCheck(let reply):
+            doctorChecks.append(reply)
+            tell { $0.runDoctorCheck(&$1) }
         case .stopByHandoff: plane.setStopAction(.handOff)
         case .paused(let number): if pause.noteWorker(pausedIn: number) { tell { $0.clientsPaused(&$1) } }
         case .restart(let keepsStore, let mayLoseItems, let reply):
@@ -241,9 +241,9 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
     private func answerOrders() {
         for (id, outcome) in plane.takeOrderResults() { orders.removeValue(forKey: id)?(outcome) }
         for (id, answer) in plane.takeAnswers() { inquiries.removeValue(forKey: id)?(.some(answer)) }
-        if let examination = plane.takeExamination() {
-            for reply in examinations { reply(examination) }
-            examinations = []
+        if let doctorCheck = plane.takeDoctorCheck() {
+            for reply in doctorChecks { reply(doctorCheck) }
+            doctorChecks = []
         }
     }
 

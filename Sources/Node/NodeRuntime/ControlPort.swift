@@ -42,13 +42,13 @@ final class ControlPort: Sendable {
         /// The node's next generation is on disk.
         case begin(generation: UInt64)
         /// The word that removals from the ring wait no longer, and who was told.
-        case releaseBrake(reply: @Sendable (BrakeRelease) -> Void)
+        case resumeRebalancing(reply: @Sendable (RebalanceResumption) -> Void)
         /// Read the settings again; and the request that asks for it, where one does.
         case reload(requester: UInt64?)
         /// These hold now; the control plane follows.
         case settings(LiveSettings)
-        /// The wish to examine all members; nil where the node has stopped.
-        case examine(reply: @Sendable (Examination?) -> Void)
+        /// The wish to check all members; nil where the node has stopped.
+        case doctorCheck(reply: @Sendable (DoctorCheck?) -> Void)
         /// The next stop hands off, whatever the settings say.
         case stopByHandoff
         /// A worker has no request in flight in the pause with that number.

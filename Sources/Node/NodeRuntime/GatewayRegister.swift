@@ -10,7 +10,7 @@ package final class GatewayRegister: Sendable {
     /// Links from gateways at a time, unless the limit on open files allows fewer.
     static let linksMaxDefault = 16_384
 
-    package struct Figures: Sendable {
+    package struct Statistics: Sendable {
         package var gateways: Int
         package var links: Int
         package var linksMax: Int
@@ -59,8 +59,8 @@ package final class GatewayRegister: Sendable {
         return false
     }
 
-    package var figures: Figures {
-        Figures(
+    package var statistics: Statistics {
+        Statistics(
             gateways: gatewayCount.load(ordering: .relaxed),
             links: linkCount.load(ordering: .relaxed),
             linksMax: linksMax.load(ordering: .relaxed),

@@ -410,17 +410,17 @@ package final class Node: Restartable {
     }
 
     /// Has removals from the ring wait no longer, on all members that can be reached; tells nobody once it has stopped.
-    package func releaseBrake() async -> BrakeRelease {
+    package func resumeRebalancing() async -> RebalanceResumption {
         await withCheckedContinuation { continuation in
-            let isPosted = post(.releaseBrake { continuation.resume(returning: $0) })
-            if !isPosted { continuation.resume(returning: BrakeRelease()) }
+            let isPosted = post(.resumeRebalancing { continuation.resume(returning: $0) })
+            if !isPosted { continuation.resume(returning: RebalanceResumption()) }
         }
     }
 
-    /// Examines all members, which takes a second at most; nil where the node has ended.
-    package func examine() async -> Examination? {
+    /// Checks all members, which takes a second at most; nil where the node has ended.
+    package func runDoctorCheck() async -> DoctorCheck? {
         await withCheckedContinuation { continuation in
-            let isPosted = post(.examine { continuation.resume(returning: $0) })
+            let isPosted = post(.doctorCheck { continuation.resume(returning: $0) })
             if !isPosted { continuation.resume(returning: nil) }
         }
     }

@@ -5,7 +5,7 @@ import Glibc
 import Reactor
 import Synchronization
 
-/// What `stats` shows beyond a worker's own figures.
+/// What `stats` shows beyond a worker's own statistics.
 final class RuntimeStatistics: StatisticsSource {
     private let shared: SharedState
 

@@ -57,7 +57,7 @@ package final class SharedState: Sendable {
 
     private struct EncryptionState {
         var ring: KeyRing?
-        var figures = EncryptionMetrics()
+        var metrics = EncryptionMetrics()
         /// What a log line was written about.
         var said: Set<Refusal> = []
         /// Refusals that the control loop has to tell of.
@@ -225,7 +225,7 @@ package final class SharedState: Sendable {
     /// Counts somebody who was refused; the log says it once.
     func refused(_ cause: EncryptionRefusal, at endpoint: Endpoint, isDatagram: Bool = false) {
         encryption.withLock { state in
-            if !isDatagram { state.figures.connectionsRefused[cause, default: 0] += 1 }
+            if !isDatagram { state.metrics.connectionsRefused[cause, default: 0] += 1 }
             // These come about among members as well, when one has restarted or packets overtake each other.
             if cause == .replayed || cause == .outdated { return }
             let refusal = Refusal(cause: cause, address: endpoint.address)
@@ -245,13 +245,13 @@ package final class SharedState: Sendable {
 
     func note(_ statistics: EncryptionStatistics, sessions: Int) {
         encryption.withLock {
-            $0.figures.gossip = statistics
-            $0.figures.sessions = sessions
+            $0.metrics.gossip = statistics
+            $0.metrics.sessions = sessions
         }
     }
 
     /// Counts of encryption; nil where the node has no key.
-    package var encryptionMetrics: EncryptionMetrics? { encryption.withLock { $0.ring == nil ? nil : $0.figures } }
+    package var encryptionMetrics: EncryptionMetrics? { encryption.withLock { $0.ring == nil ? nil : $0.metrics } }
 }
 
 /// What became of encrypted packets and connections.
@@ -355,8 +355,8 @@ final class CounterSlot: Sendable {
     func loadBuffers() -> BufferStatistics { buffers.withLock { $0 } }
 
     /// How long requests took.
-    func store(_ figures: Latencies) {
-        latencies.withLock { $0 = figures }
+    func store(_ metrics: Latencies) {
+        latencies.withLock { $0 = metrics }
     }
 
     /// At most a second old.

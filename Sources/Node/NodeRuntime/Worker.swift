@@ -221,7 +221,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         executeGathered()
         if plane.pointee.nextStallCheck <= began { closeStalled(began) }
         if plane.pointee.nextDeadline <= began { plane.pointee.advance(&turn.pointee) }
-        if plane.pointee.hasErrands { run(plane.pointee.takeErrands()) }
+        if plane.pointee.hasJobs { run(plane.pointee.takeJobs()) }
         if links.nextDeadline <= began { links.connect(began) }
         if sweepAt <= began { sweep(began) }
         gateways?.advance()
@@ -263,7 +263,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             port.counters.store(plane.pointee.plainCounters)
             if tellAt <= began {
                 tellAt = began.advanced(byMilliseconds: Self.tellMilliseconds)
-                port.counters.store(plane.pointee.latencyFigures)
+                port.counters.store(plane.pointee.latencyStatistics)
             }
         }
         let buffers = plane.pointee.bufferStatistics(room.pointee)
@@ -546,9 +546,9 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     func noteFailedHandshake() { shared.counters.handshakesFailed.add(1, ordering: .relaxed) }
 
     /// Does what clients wait for that is no matter of the store.
-    private func run(_ errands: [Errand]) {
-        for errand in errands {
-            switch errand {
+    private func run(_ jobs: [BackgroundJob]) {
+        for job in jobs {
+            switch job {
             case .refreshCertificates(let id): shared.control.post(.reload(requester: id))
             case .logIn(var attempt):
                 attempt.address = plane.pointee.session(of: attempt.id).flatMap { ClientConnection.of($0) }
@@ -654,7 +654,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         let isTimed = idleSeconds > 0
         func before(_ seconds: UInt64) -> UInt64 { now.nanoseconds - min(now.nanoseconds, seconds * 1_000_000_000) }
         port.counters.store(tenants: plane.pointee.tenantCounters)
-        port.counters.store(plane.pointee.latencyFigures)
+        port.counters.store(plane.pointee.latencyStatistics)
         port.counters.store(plane.pointee.drainSamples(now: now))
         // Backwards, since whoever is closed makes place for the last one.
         for index in connections.indices.reversed() {

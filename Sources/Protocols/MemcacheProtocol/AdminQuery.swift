@@ -10,7 +10,7 @@ package enum StatsQuery: Hashable {
     case proxy
     case proxyFunctions
     case proxyBackends
-    /// Figures of the whole cluster, beyond what memcached has.
+    /// Statistics of the whole cluster, beyond what memcached has.
     case cluster
     case reset
     case detailOn

@@ -184,9 +184,9 @@ enum BinaryRequests {
             request.delta = UInt64(bigEndian: bytes.loadUnaligned(fromByteOffset: extras, as: UInt64.self))
             let exptime = seconds(bytes, at: extras &+ 16)
             if exptime != Int64(UInt32.max) {
-                request.terms.options.insert(.creates)
-                request.terms.creationExptime = exptime
-                request.terms.initial = UInt64(
+                request.parameters.options.insert(.creates)
+                request.parameters.creationExptime = exptime
+                request.parameters.initial = UInt64(
                     bigEndian: bytes.loadUnaligned(fromByteOffset: extras &+ 8, as: UInt64.self)
                 )
             }
@@ -216,6 +216,6 @@ enum BinaryRequests {
     private static func compare(_ header: BinaryHeader, _ request: inout Request) {
         if header.unique == 0 { return }
         request.unique = header.unique
-        request.terms.options.insert(.compares)
+        request.parameters.options.insert(.compares)
     }
 }

@@ -177,7 +177,7 @@ enum MetaRequests {
         switch letter {
         case UInt8(ascii: "b"):
             if Base64Key.decodedCount(request.key(in: line.line)) == nil { flags.error = .undecodableKey }
-            request.terms.options.insert(.encodesKey)
+            request.parameters.options.insert(.encodesKey)
         case UInt8(ascii: "M"):
             flags.mode = argument.first ?? 0
         case UInt8(ascii: "F"):
@@ -187,22 +187,28 @@ enum MetaRequests {
             let seconds = DecimalNumber.strictSigned32(argument)
             flags.take(seconds.map(Int64.init), into: &request.exptime, else: .badToken)
             // A read or a counter that creates the item touches it at once; of both expiries the later flag's counts.
-            if flags.letters.contains("N"), request.command != .set { request.terms.creationExptime = request.exptime }
+            if flags.letters.contains("N"), request.command != .set {
+                request.parameters.creationExptime = request.exptime
+            }
         case UInt8(ascii: "N"):
             let seconds = DecimalNumber.strictSigned32(argument)
-            flags.take(seconds.map(Int64.init), into: &request.terms.creationExptime, else: .badToken)
+            flags.take(seconds.map(Int64.init), into: &request.parameters.creationExptime, else: .badToken)
         case UInt8(ascii: "R"):
             let seconds = DecimalNumber.strictSigned32(argument)
-            flags.take(seconds, into: &request.terms.recacheExptime, else: .badToken)
-            if flags.letters.contains("T") { request.terms.options.insert(.recachesLast) }
+            flags.take(seconds, into: &request.parameters.recacheExptime, else: .badToken)
+            if flags.letters.contains("T") { request.parameters.options.insert(.recachesLast) }
         case UInt8(ascii: "C"):
             flags.take(DecimalNumber.strictUnsigned64(argument), into: &request.unique, else: .badToken)
         case UInt8(ascii: "E"):
-            flags.take(DecimalNumber.strictUnsigned64(argument), into: &request.terms.newUnique, else: .badToken)
+            flags.take(DecimalNumber.strictUnsigned64(argument), into: &request.parameters.newUnique, else: .badToken)
         case UInt8(ascii: "D"):
             flags.take(DecimalNumber.strictUnsigned64(argument), into: &request.delta, else: .invalidMetaDelta)
         case UInt8(ascii: "J"):
-            flags.take(DecimalNumber.strictUnsigned64(argument), into: &request.terms.initial, else: .invalidInitial)
+            flags.take(
+                DecimalNumber.strictUnsigned64(argument),
+                into: &request.parameters.initial,
+                else: .invalidInitial
+            )
         default:
             return false
         }
@@ -212,7 +218,7 @@ enum MetaRequests {
     /// An `E` of 0 would make an item that no compare can match, so it counts as absent.
     @inline(__always)
     private static func demandUnique(_ request: inout Request) {
-        if request.terms.newUnique != 0 { request.terms.options.insert(.setsUnique) }
+        if request.parameters.newUnique != 0 { request.parameters.options.insert(.setsUnique) }
     }
 
     // MARK: Commands
@@ -226,7 +232,7 @@ enum MetaRequests {
         let letters = flags.letters
         request.quiet = letters.contains("q")
         request.style.wantsValue = letters.contains("v")
-        var options = request.terms.options
+        var options = request.parameters.options
         if !letters.contains("v") { options.insert(.omitsValue) }
         if letters.contains("u") { options.insert(.leavesNoTrace) }
         if letters.contains("C") { options.insert(.compares) }
@@ -234,9 +240,9 @@ enum MetaRequests {
         if letters.contains("R") { options.insert(.recaches) }
         if letters.contains("N") {
             options.insert(.creates)
-            if request.terms.newUnique != 0 { options.insert(.setsUnique) }
+            if request.parameters.newUnique != 0 { options.insert(.setsUnique) }
         }
-        request.terms.options = options
+        request.parameters.options = options
         return .accepted(consumed: consumed)
     }
 
@@ -258,7 +264,7 @@ enum MetaRequests {
             return framing.refuse(Refusal(error), consumed: consumed, skipping: valueLength &+ 2)
         }
         var keyLength = key.count
-        if request.terms.options.contains(.encodesKey) {
+        if request.parameters.options.contains(.encodesKey) {
             keyLength = Base64Key.decodedCount(request.key(in: line.line)) ?? keyLength
         }
         // A store that replaces is refused with the value that it meant to replace, whatever its mode.
@@ -290,10 +296,10 @@ enum MetaRequests {
         case .set, .replace:
             guard letters.contains("C") else { break }
             request.command = .cas
-            if letters.contains("I") { request.terms.options.insert(.invalidates) }
+            if letters.contains("I") { request.parameters.options.insert(.invalidates) }
         case .append, .prepend:
-            if request.unique != 0 { request.terms.options.insert(.compares) }
-            if letters.contains("N") { request.terms.options.insert(.creates) }
+            if request.unique != 0 { request.parameters.options.insert(.compares) }
+            if letters.contains("N") { request.parameters.options.insert(.creates) }
         default:
             break
         }
@@ -308,11 +314,11 @@ enum MetaRequests {
         if flags.isOpaqueTooLong { return refuse(.opaqueTooLong, consumed: consumed) }
         let letters = flags.letters
         request.quiet = letters.contains("q")
-        if letters.contains("C") { request.terms.options.insert(.compares) }
-        if letters.contains("x") { request.terms.options.insert(.empties) }
+        if letters.contains("C") { request.parameters.options.insert(.compares) }
+        if letters.contains("x") { request.parameters.options.insert(.empties) }
         if letters.contains("I") {
-            request.terms.options.insert(.invalidates)
-            if letters.contains("T") { request.terms.options.insert(.touches) }
+            request.parameters.options.insert(.invalidates)
+            if letters.contains("T") { request.parameters.options.insert(.touches) }
         }
         demandUnique(&request)
         return .accepted(consumed: consumed)
@@ -339,9 +345,9 @@ enum MetaRequests {
         if flags.isOpaqueTooLong { return refuse(.opaqueTooLong, consumed: consumed) }
         request.quiet = letters.contains("q")
         request.style.wantsValue = letters.contains("v")
-        if request.unique != 0 { request.terms.options.insert(.compares) }
-        if letters.contains("N") { request.terms.options.insert(.creates) }
-        if letters.contains("T") { request.terms.options.insert(.touches) }
+        if request.unique != 0 { request.parameters.options.insert(.compares) }
+        if letters.contains("N") { request.parameters.options.insert(.creates) }
+        if letters.contains("T") { request.parameters.options.insert(.touches) }
         demandUnique(&request)
         return .accepted(consumed: consumed)
     }
@@ -360,7 +366,7 @@ enum MetaRequests {
         }
         if let first, line.equals(first, "b") {
             if Base64Key.decodedCount(line.bytes(of: key)) == nil { return refuse(.badCommandLine, consumed: consumed) }
-            request.terms.options.insert(.encodesKey)
+            request.parameters.options.insert(.encodesKey)
         }
         return .accepted(consumed: consumed)
     }

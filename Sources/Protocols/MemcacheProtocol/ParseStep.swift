@@ -10,7 +10,7 @@ public enum ParseStep: Sendable {
     case refused(Refusal, consumed: Int)
     /// A store too large: delete the key's old value, then answer with the request's `refusal`.
     ///
-    /// Only key, terms and style of the request count. The data block is swallowed by the steps that follow.
+    /// Only key, parameters and style of the request count. The data block is swallowed by the steps that follow.
     case refusedStore(Request, consumed: Int)
     /// Part of a swallowed data block.
     case skip(consumed: Int)

@@ -5,7 +5,7 @@ public import ClusterCore
 ///
 /// Holds nothing that is counted or allocated. The offsets are good for as long as those bytes are. What the protocols
 /// share has one name: `ms` is a `set`, an `add`, a `cas` and so on by its mode, `md` a `delete`, `ma` an `increment`
-/// or a `decrement`; what they demand beyond that is in `terms`.
+/// or a `decrement`; what they demand beyond that is in `parameters`.
 public struct Request: Sendable {
     /// What is asked. Unknown commands never become a request.
     public enum Command: UInt8, Sendable, CaseIterable {
@@ -75,12 +75,12 @@ public struct Request: Sendable {
     /// As the protocol gave it, from the least signed to the largest unsigned number of 32 bits; `Exptime` reads it.
     /// flush_all: its delay, 0 if absent.
     public var exptime: Int64 = 0
-    /// The CAS unique that cas compares with, and others as their terms say; 0 matches no item.
+    /// The CAS unique that cas compares with, and others as their parameters say; 0 matches no item.
     public var unique: UInt64 = 0
     /// The number of incr and decr, the level of verbosity, the megabytes of cache_memlimit.
     public var delta: UInt64 = 0
     /// What is demanded beyond the command.
-    public var terms = OperationTerms()
+    public var parameters = OperationParameters()
     /// How the client wants to be answered.
     public var style = ReplyStyle()
 

@@ -15,10 +15,10 @@ package enum ControlMessage: Hashable, Sendable {
     case orderReply(id: UInt64, refusal: String)
     /// The sender's cluster keys. Travels on encrypted connections only.
     case keyRing(KeyRing)
-    /// Asks for what an examination compares, and to try UDP towards the sender. `number` is the same in all rounds of
-    /// an examination.
-    case examine(number: UInt64, round: UInt8)
-    case examined(ExaminationReply)
+    /// Asks for what a doctor check compares, and to try UDP towards the sender. `number` is the same in all rounds of
+    /// a doctor check.
+    case doctorCheck(number: UInt64, round: UInt8)
+    case doctorReply(DoctorReply)
     /// Asks the primary of slices that the sender has replicas of to let it answer reads, and tells how far it knows
     /// the log.
     case readRequest(ReadRequest)
@@ -103,7 +103,7 @@ package enum NodeOrder: UInt8, Hashable, Sendable {
     case drainByForce = 2
     case undrain = 3
     /// Removals from the ring wait no longer.
-    case releaseBrake = 4
+    case resumeRebalancing = 4
 }
 
 /// What tells one drain from all others, and how it stands.
@@ -254,13 +254,13 @@ package struct NodeReport: Hashable, Sendable {
     }
 }
 
-/// A member's answer to one round of an examination.
-package struct ExaminationReply: Hashable, Sendable {
+/// A member's answer to one round of a doctor check.
+package struct DoctorReply: Hashable, Sendable {
     package var number: UInt64
     package var round: UInt8
     /// Milliseconds since 1970 by the answering node's wall clock.
     package var unixMilliseconds: UInt64
-    /// Something came from the asking node by UDP since the examination's first round.
+    /// Something came from the asking node by UDP since the doctor check's first round.
     package var hasHeardDatagrams: Bool
     /// The answering node sends and takes gossip by UDP.
     package var usesDatagrams: Bool
@@ -336,10 +336,10 @@ extension ControlMessage {
             buffer.append(order.rawValue)
             buffer.appendShortText(by.cut(toBytes: DrainStamp.byBytesMax))
         case .orderReply(let id, _): buffer.appendInteger(id)
-        case .examine(let number, let round):
+        case .doctorCheck(let number, let round):
             buffer.appendInteger(number)
             buffer.append(round)
-        case .examined(let reply): reply.appendFields(to: &buffer)
+        case .doctorReply(let reply): reply.appendFields(to: &buffer)
         case .readRequest(let request): request.appendFields(to: &buffer)
         case .readPermit(let permit): permit.appendFields(to: &buffer)
         case .question(let id, _): buffer.appendInteger(id)
@@ -362,13 +362,13 @@ extension ControlMessage {
         case .keyRing(let ring): buffer.append(ring.encoded)
         case .question(_, let target): buffer.append(target)
         case .answer(_, let answer): buffer.append(answer.body)
-        case .examined(let reply):
+        case .doctorReply(let reply):
             buffer.appendShortText(reply.settings)
             if let all = reply.allSettings {
                 buffer.appendInteger(UInt32(all.utf8.count))
                 buffer.append(all)
             }
-        case .stopping, .order, .examine, .readRequest, .readPermit: break
+        case .stopping, .order, .doctorCheck, .readRequest, .readPermit: break
         }
     }
 
@@ -390,10 +390,10 @@ extension ControlMessage {
             guard let refusal = String(validating: try reader.rest(), as: UTF8.self) else { throw MalformedBytes() }
             self = .orderReply(id: id, refusal: refusal)
         case .keyRing: self = .keyRing(try KeyRing(encoded: try reader.rest()))
-        case .examine:
+        case .doctorCheck:
             let number = try fields.integer(UInt64.self)
-            self = .examine(number: number, round: try fields.integer())
-        case .examined: self = .examined(try ExaminationReply(&fields, text: &reader))
+            self = .doctorCheck(number: number, round: try fields.integer())
+        case .doctorReply: self = .doctorReply(try DoctorReply(&fields, text: &reader))
         case .stopping: self = .stopping
         case .readRequest: self = .readRequest(try ReadRequest(&fields))
         case .readPermit: self = .readPermit(try ReadPermit(&fields))
@@ -420,8 +420,8 @@ extension ControlMessage {
         case .order: .order
         case .orderReply: .orderReply
         case .keyRing: .keyRing
-        case .examine: .examine
-        case .examined: .examined
+        case .doctorCheck: .doctorCheck
+        case .doctorReply: .doctorReply
         case .readRequest: .readRequest
         case .readPermit: .readPermit
         case .question: .question

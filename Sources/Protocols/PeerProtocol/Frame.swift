@@ -48,8 +48,8 @@ public enum Frame {
         case accesses = 26
         case keyRing = 27
         case gossip = 28
-        case examine = 29
-        case examined = 30
+        case doctorCheck = 29
+        case doctorReply = 30
         case readRequest = 31
         case readPermit = 32
         case question = 33

@@ -23,7 +23,7 @@ public struct RequestFrame {
         /// Everything of the slices that the value names (`FlushList`), or of one tenant, whose prefix is the key; `exptime` is
         /// the delay as the client gave it.
         case flush = 14
-        /// A read that may also touch, create, and name one reader who makes the value anew, by `terms`.
+        /// A read that may also touch, create, and name one reader who makes the value anew, by `parameters`.
         case metaGet = 15
         /// What is known of an item, without a trace.
         case inspect = 16
@@ -57,7 +57,7 @@ public struct RequestFrame {
     public var exptime: Int64
     public var unique: UInt64
     public var delta: UInt64
-    public var terms: OperationTerms
+    public var parameters: OperationParameters
     public var key: UnsafeRawBufferPointer
     public var value: UnsafeRawBufferPointer
 
@@ -70,7 +70,7 @@ public struct RequestFrame {
         exptime: Int64 = 0,
         unique: UInt64 = 0,
         delta: UInt64 = 0,
-        terms: OperationTerms = OperationTerms(),
+        parameters: OperationParameters = OperationParameters(),
         key: UnsafeRawBufferPointer,
         value: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0)
     ) {
@@ -81,7 +81,7 @@ public struct RequestFrame {
         self.exptime = exptime
         self.unique = unique
         self.delta = delta
-        self.terms = terms
+        self.parameters = parameters
         self.key = key
         self.value = value
     }
@@ -105,7 +105,7 @@ public struct RequestFrame {
     public var isRead: Bool {
         switch verb {
         case .get, .inspect: true
-        case .metaGet: terms.options.isDisjoint(with: .changes)
+        case .metaGet: parameters.options.isDisjoint(with: .changes)
         case .getAndTouch, .set, .add, .replace, .append, .prepend, .compareAndSet, .increment, .decrement, .touch,
             .delete, .discard, .flush, .list:
             false
@@ -114,7 +114,7 @@ public struct RequestFrame {
 
     /// Whether a hit is answered with the item's value.
     @inlinable
-    public var returnsValue: Bool { !isCarriedOutOnce && verb != .flush && !terms.options.contains(.omitsValue) }
+    public var returnsValue: Bool { !isCarriedOutOnce && verb != .flush && !parameters.options.contains(.omitsValue) }
 
     /// Of a request that returns a value: the primary may answer `deferred` if the value is longer than this. 0: it may not.
     ///
@@ -142,12 +142,12 @@ public struct RequestFrame {
         buffer.appendInteger(unique)
         buffer.appendInteger(delta)
         buffer.append(UInt8(truncatingIfNeeded: key.count))
-        buffer.appendInteger(terms.options.rawValue)
-        if !terms.options.isEmpty {
-            buffer.appendInteger(terms.recacheExptime)
-            buffer.appendInteger(terms.creationExptime)
-            buffer.appendInteger(terms.newUnique)
-            buffer.appendInteger(terms.initial)
+        buffer.appendInteger(parameters.options.rawValue)
+        if !parameters.options.isEmpty {
+            buffer.appendInteger(parameters.recacheExptime)
+            buffer.appendInteger(parameters.creationExptime)
+            buffer.appendInteger(parameters.newUnique)
+            buffer.appendInteger(parameters.initial)
         }
         // Nodes ignore the fields that they do not know: peer protocol 15 has only the first, and 14 none.
         let hasAges = sentAt != 0 || abandonedAgeMilliseconds != 0
@@ -181,17 +181,18 @@ public struct RequestFrame {
         let length = Int(try fields.integer(UInt8.self))
         let isKey = verb == .flush ? length == 0 || length == StoredKey.prefixBytes : length > 0 || verb == .list
         guard length <= Self.keyBytesMax, isKey else { throw MalformedBytes() }
-        terms = OperationTerms()
-        terms.options = OperationTerms.Options(rawValue: try fields.integer())
-        if !terms.options.isEmpty {
-            guard terms.options.isSubset(of: .all) else { throw MalformedBytes() }
-            terms.recacheExptime = try fields.integer()
-            terms.creationExptime = try fields.integer()
-            terms.newUnique = try fields.integer()
-            terms.initial = try fields.integer()
+        parameters = OperationParameters()
+        parameters.options = OperationParameters.Options(rawValue: try fields.integer())
+        if !parameters.options.isEmpty {
+            guard parameters.options.isSubset(of: .all) else { throw MalformedBytes() }
+            parameters.recacheExptime = try fields.integer()
+            parameters.creationExptime = try fields.integer()
+            parameters.newUnique = try fields.integer()
+            parameters.initial = try fields.integer()
         }
-        // Peer protocol 15 turns an abandoned write into a removal by clearing its options, which leaves its terms here.
-        if verb == .discard, fields.remaining == Self.termsBytes + 8 { _ = try fields.bytes(Self.termsBytes) }
+        // Peer protocol 15 turns an abandoned write into a removal by clearing its options, which leaves its parameters
+        // here.
+        if verb == .discard, fields.remaining == Self.parametersBytes + 8 { _ = try fields.bytes(Self.parametersBytes) }
         if fields.remaining >= 8 { abandonableAt = try fields.integer() }
         if fields.remaining >= 4 { writer = try fields.integer() }
         if fields.remaining >= 12 {
@@ -228,12 +229,13 @@ public struct RequestFrame {
     @inlinable public static var allowanceOffset: Int { Frame.fieldsOffset + 46 }
     @inlinable static var optionsOffset: Int { Frame.fieldsOffset + 55 }
     /// What follows the options unless they are empty.
-    @inlinable static var termsBytes: Int { 28 }
+    @inlinable static var parametersBytes: Int { 28 }
 
     /// Where `abandonableAt` stands in a frame that was encoded with one.
     @inlinable
     public static func abandonableOffset(inFrame frame: UnsafeRawBufferPointer) -> Int {
-        optionsOffset + 2 + (frame.loadUnaligned(fromByteOffset: optionsOffset, as: UInt16.self) == 0 ? 0 : termsBytes)
+        optionsOffset + 2
+            + (frame.loadUnaligned(fromByteOffset: optionsOffset, as: UInt16.self) == 0 ? 0 : parametersBytes)
     }
 }
 

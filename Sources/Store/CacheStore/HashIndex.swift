@@ -9,7 +9,7 @@ import Glibc
 // The simple idea, one table for all that doubles, fails three times: the doubling stops the world; right after it half
 // of the table is empty; and a slice's items lie anywhere.
 //
-// The idea used. The circle of hashes is cut into *pages*, contiguous ranges, found by the top bits of the hash in a
+// The idea used. The hash space is cut into *pages*, contiguous ranges, found by the top bits of the hash in a
 // directory as in extendible hashing (Fagin and others, 1979). A page has one to seven *extents* of 1 KiB, sixteen
 // buckets of eight slots each, and grows by one extent at a time; at seven it becomes two pages of four. A bucket is
 // one cache line. A full bucket spills into the next one of the page, and its bit says so: a miss stops at the first
@@ -25,7 +25,7 @@ import Glibc
 // The tag is a fixed window of the hash, so that growing and splitting read slots only. Its upper bits name the page,
 // and all of them the bucket; at least 13 bits are left to tell the items of a bucket apart before their keys are compared.
 
-/// A range of the circle: where its slots are.
+/// A range of the hash space: where its slots are.
 struct Page {
     /// A bit for each bucket that has spilled into the next one.
     var spilledLow: UInt64 = 0
@@ -245,7 +245,7 @@ struct HashIndex {
         return (base + (extent &<< 10 &+ (index & 15) &<< 6)).assumingMemoryBound(to: UInt64.self)
     }
 
-    /// Where the range of a page begins, and where the next one does; the latter is 0 at the end of the circle.
+    /// Where the range of a page begins, and where the next one does; the latter is 0 at the end of the hash space.
     func range(of page: PagePointer) -> (start: UInt64, end: UInt64) {
         let shift = UInt64(64 &- Int(page.pointee.depth))
         return (UInt64(page.pointee.prefix) &<< shift, (UInt64(page.pointee.prefix) &+ 1) &<< shift)

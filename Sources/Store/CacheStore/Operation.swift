@@ -16,7 +16,7 @@ public struct Operation {
         case decrement
         case touch
         case delete
-        /// A get that may also touch, create, and name one reader who makes the value anew, by `terms`.
+        /// A get that may also touch, create, and name one reader who makes the value anew, by `parameters`.
         case metaGet
     }
 
@@ -27,20 +27,20 @@ public struct Operation {
     public var key: UnsafeRawBufferPointer
     /// The value to store, append or prepend.
     public var value: UnsafeRawBufferPointer
-    /// For set, add, replace and compareAndSet, and where `terms` create or empty an item.
+    /// For set, add, replace and compareAndSet, and where `parameters` create or empty an item.
     public var flags: UInt32
-    /// Absolute Unix seconds, 0 never; for set, add, replace, compareAndSet, touch and getAndTouch, and where `terms`
+    /// Absolute Unix seconds, 0 never; for set, add, replace, compareAndSet, touch and getAndTouch, and where `parameters`
     /// touch.
     public var expiry: UInt32
     /// The expiry lay in the past: a store is a delete that answers `stored`, a touch or getAndTouch kills the item.
     public var isExpired: Bool
-    /// The CAS unique that compareAndSet demands, and every other operation whose `terms` compare; 0 matches nothing.
+    /// The CAS unique that compareAndSet demands, and every other operation whose `parameters` compare; 0 matches nothing.
     public var unique: UInt64
     /// By how much increment and decrement change the number.
     public var delta: UInt64
     /// What is demanded beyond the kind. The expiries among them are not looked at here, but the two that follow.
-    public var terms: OperationTerms
-    /// Absolute Unix seconds, 0 never, of an item that `terms` create; 1, which has passed, where it is dead at once.
+    public var parameters: OperationParameters
+    /// Absolute Unix seconds, 0 never, of an item that `parameters` create; 1, which has passed, where it is dead at once.
     public var creationExpiry: UInt32
     /// Absolute Unix seconds: an item that expires before makes one reader the winner.
     public var recacheExpiry: UInt32
@@ -56,7 +56,7 @@ public struct Operation {
         isExpired: Bool = false,
         unique: UInt64 = 0,
         delta: UInt64 = 0,
-        terms: OperationTerms = OperationTerms(),
+        parameters: OperationParameters = OperationParameters(),
         creationExpiry: UInt32 = 0,
         recacheExpiry: UInt32 = 0
     ) {
@@ -69,7 +69,7 @@ public struct Operation {
         self.isExpired = isExpired
         self.unique = unique
         self.delta = delta
-        self.terms = terms
+        self.parameters = parameters
         self.creationExpiry = creationExpiry
         self.recacheExpiry = recacheExpiry
     }

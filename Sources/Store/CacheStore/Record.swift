@@ -10,7 +10,7 @@ import Glibc
 ///      0 word    4 last access (24 bits of seconds), key length (8)    8 version    16 expiry    20 [flags] [unique]
 ///        key, value
 ///
-/// A tombstone's `expiry` is the monotonic second of its burial. The value of an item in chunks is its length (four
+/// A tombstone's `expiry` is the monotonic second of its creation. The value of an item in chunks is its length (four
 /// bytes) and the chunks' locations (eight bytes each). A record that dies becomes a filler, so that no walk revives it.
 struct Record {
     enum Kind: UInt32 {
@@ -108,7 +108,7 @@ struct Record {
         nonmutating set { raw.storeBytes(of: newValue, toByteOffset: 8, as: UInt64.self) }
     }
 
-    /// Absolute Unix seconds, 0 never; of a tombstone the monotonic second of its burial.
+    /// Absolute Unix seconds, 0 never; of a tombstone the monotonic second of its creation.
     @inline(__always)
     var expiry: UInt32 {
         get { raw.load(fromByteOffset: 16, as: UInt32.self) }
@@ -267,7 +267,7 @@ struct RecordDraft {
     var first: UnsafeRawBufferPointer
     var second = UnsafeRawBufferPointer(start: nil, count: 0)
     var flags: UInt32 = 0
-    /// Absolute Unix seconds, 0 never; of a tombstone the monotonic second of its burial.
+    /// Absolute Unix seconds, 0 never; of a tombstone the monotonic second of its creation.
     var expiry: UInt32 = 0
     var version: UInt64
     var unique: UInt64 = 0

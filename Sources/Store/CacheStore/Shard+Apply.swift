@@ -29,7 +29,7 @@ extension Shard {
             reap(found, operation.hash, now)
             slot = nil
         }
-        let unique = operation.setsUnique ? operation.terms.newUnique : itemRules.unique(at: version)
+        let unique = operation.setsUnique ? operation.parameters.newUnique : itemRules.unique(at: version)
         let attempt = Attempt(version: version, unique: unique, now: now, slot: slot)
         let result =
             switch operation.kind {
@@ -83,7 +83,7 @@ extension Shard {
         return mayHold(valueBytes: operation.value.count) ? nil : .outOfMemory
     }
 
-    private mutating func bury(_ operation: Operation, _ attempt: Attempt) {
+    private mutating func addTombstone(_ operation: Operation, _ attempt: Attempt) {
         leaveTombstone(
             hash: operation.hash,
             key: operation.key,
@@ -93,11 +93,11 @@ extension Shard {
         )
     }
 
-    /// Buries a key of which another attempt may have left anything: its slot is looked up again.
-    private mutating func buryAfterAll(_ operation: Operation, _ attempt: Attempt) {
+    /// Adds a tombstone for a key of which another attempt may have left anything: its slot is looked up again.
+    private mutating func addTombstoneAfterAll(_ operation: Operation, _ attempt: Attempt) {
         var attempt = attempt
         attempt.slot = locate(operation.hash, operation.key)
-        bury(operation, attempt)
+        addTombstone(operation, attempt)
     }
 
     // MARK: Stores
@@ -105,7 +105,7 @@ extension Shard {
     private mutating func store(_ operation: Operation, _ attempt: Attempt) -> Decision {
         let result = storeUnlessRefused(operation, attempt)
         if case .none = result.change {
-            buryAfterAll(operation, attempt)
+            addTombstoneAfterAll(operation, attempt)
             return (result.outcome, .removed)
         }
         return result
@@ -121,10 +121,10 @@ extension Shard {
         let unique = attempt.unique
         let valueBytes = operation.value.count
         if operation.isExpired, stale == nil {
-            bury(operation, attempt)
+            addTombstone(operation, attempt)
             return (.stored(unique: unique, valueBytes: valueBytes), .removed)
         }
-        let ownMarks: ItemMarks = operation.terms.options.contains(.encodesKey) ? .encodedKey : []
+        let ownMarks: ItemMarks = operation.parameters.options.contains(.encodesKey) ? .encodedKey : []
         let content = Content(
             hash: operation.hash,
             key: operation.key,
@@ -156,7 +156,7 @@ extension Shard {
             let old = record(slot)
             if unique == 0 || unique > old.unique { return (.exists, .none) }
             if unique < old.unique {
-                guard operation.terms.options.contains(.invalidates) else { return (.exists, .none) }
+                guard operation.parameters.options.contains(.invalidates) else { return (.exists, .none) }
                 // Made from what has changed since: better than nothing, until somebody makes it anew.
                 let marks = old.marks.intersection(.won).union(.stale)
                 return storeUnlessRefused(operation, attempt, stale: (marks, old.expiry))
@@ -167,7 +167,7 @@ extension Shard {
         return storeUnlessRefused(operation, attempt)
     }
 
-    /// Makes an item where there is none, as the terms demand. Returns what successors must be told; nil where there is
+    /// Makes an item where there is none, as the parameters demand. Returns what successors must be told; nil where there is
     /// no room.
     private mutating func create(
         _ operation: Operation,
@@ -179,7 +179,7 @@ extension Shard {
     ) -> Change? {
         let expiry = operation.creationExpiry
         if expiry != 0, attempt.now.unixSeconds >= expiry {
-            bury(operation, attempt)
+            addTombstone(operation, attempt)
             return .removed
         }
         let content = Content(
@@ -200,8 +200,8 @@ extension Shard {
     private mutating func join(_ operation: Operation, _ attempt: Attempt) -> Decision {
         if let refusal = refusal(operation) { return (refusal, .none) }
         guard let slot = attempt.itemSlot else {
-            guard operation.terms.options.contains(.creates) else { return (.notStored, .none) }
-            let marks: ItemMarks = operation.terms.options.contains(.encodesKey) ? .encodedKey : []
+            guard operation.parameters.options.contains(.creates) else { return (.notStored, .none) }
+            let marks: ItemMarks = operation.parameters.options.contains(.encodesKey) ? .encodedKey : []
             let made = create(operation, attempt, value: operation.value, flags: operation.flags, marks: marks)
             guard let change = made else { return (.outOfMemory, .none) }
             return (.stored(unique: attempt.unique, valueBytes: operation.value.count), change)
@@ -237,7 +237,8 @@ extension Shard {
     /// Increment wraps at 2^64, decrement stops at 0; a shorter result is padded with spaces to the old length.
     private mutating func count(_ operation: Operation, _ attempt: Attempt) -> Decision {
         guard let slot = attempt.itemSlot else {
-            return operation.terms.options.contains(.creates) ? createCounter(operation, attempt) : (.notFound, .none)
+            return operation.parameters.options.contains(.creates)
+                ? createCounter(operation, attempt) : (.notFound, .none)
         }
         let old = view(slot, operation.hash)
         // memcached keeps what is larger in chunks, and counts in none of them.
@@ -257,10 +258,10 @@ extension Shard {
         var facts = ItemFacts(at: attempt.now)
         facts.expiryBefore = old.expiry
         facts.expiry = old.expiry
-        if operation.terms.options.contains(.touches) {
+        if operation.parameters.options.contains(.touches) {
             facts.expiry = operation.isExpired ? Self.passed : operation.expiry
             if operation.isExpired {
-                bury(operation, attempt)
+                addTombstone(operation, attempt)
                 return (.number(number, unique: unique, facts: facts), .removed)
             }
         }
@@ -297,7 +298,7 @@ extension Shard {
     }
 
     private mutating func createCounter(_ operation: Operation, _ attempt: Attempt) -> Decision {
-        let number = operation.terms.initial
+        let number = operation.parameters.initial
         let made = withUnsafeTemporaryAllocation(byteCount: DecimalNumber.digitsMax, alignment: 1) { digits in
             let digitCount = DecimalNumber.write(number, to: digits)
             return create(operation, attempt, value: UnsafeRawBufferPointer(rebasing: digits[..<digitCount]))
@@ -324,7 +325,7 @@ extension Shard {
             // The value is answered once more: a copy outlives the item until the next mutation.
             let outcome: Outcome =
                 returnsValue ? .hit(keep(view(slot, operation.hash))) : .touched(unique: unique, flags: flags)
-            bury(operation, attempt)
+            addTombstone(operation, attempt)
             return (outcome, .removed)
         }
         let state = ItemState(
@@ -344,7 +345,7 @@ extension Shard {
 
     /// A meta get that may change the item: touch it, create it, or make this reader the winner.
     private mutating func tell(_ operation: Operation, _ attempt: Attempt) -> Decision {
-        let options = operation.terms.options
+        let options = operation.parameters.options
         guard let slot = attempt.itemSlot else {
             return options.contains(.creates) ? createForReader(operation, attempt) : (.miss, .none)
         }
@@ -358,7 +359,7 @@ extension Shard {
         guard facts.isWinner || options.contains(.touches) else { return (.told(item, facts), .none) }
         if options.contains(.touches), operation.isExpired {
             let last = keep(item)
-            bury(operation, attempt)
+            addTombstone(operation, attempt)
             return (.told(last, facts), .removed)
         }
         let state = ItemState(
@@ -375,7 +376,7 @@ extension Shard {
     /// The reader who missed is the one to make the value: an empty item stands for it meanwhile.
     private mutating func createForReader(_ operation: Operation, _ attempt: Attempt) -> Decision {
         let empty = UnsafeRawBufferPointer(start: nil, count: 0)
-        let isFetched = !operation.terms.options.contains(.leavesNoTrace)
+        let isFetched = !operation.parameters.options.contains(.leavesNoTrace)
         guard let change = create(operation, attempt, value: empty, marks: .won, isFetched: isFetched) else {
             return (.miss, .none)
         }
@@ -415,24 +416,24 @@ extension Shard {
     // MARK: Deletes
 
     private mutating func remove(_ operation: Operation, _ attempt: Attempt) -> Decision {
-        if let slot = attempt.itemSlot, !operation.terms.options.isEmpty {
+        if let slot = attempt.itemSlot, !operation.parameters.options.isEmpty {
             if operation.isRefused(by: record(slot)) { return (.exists, .none) }
             // Without room for what should stay, all of it goes.
             if let change = spare(operation, attempt, slot) { return (.deleted, change) }
-            buryAfterAll(operation, attempt)
+            addTombstoneAfterAll(operation, attempt)
             return (.deleted, .removed)
         }
         let outcome: Outcome = attempt.itemSlot == nil ? .notFound : .deleted
-        bury(operation, attempt)
+        addTombstone(operation, attempt)
         return (outcome, .removed)
     }
 
     /// A delete that leaves the item, marked stale or emptied. Nil where nothing is to stay, or can.
     private mutating func spare(_ operation: Operation, _ attempt: Attempt, _ slot: SlotPointer) -> Change? {
-        let isInvalidating = operation.terms.options.contains(.invalidates)
+        let isInvalidating = operation.parameters.options.contains(.invalidates)
         if operation.isExpired { return nil }
         let old = record(slot)
-        if operation.terms.options.contains(.empties) {
+        if operation.parameters.options.contains(.empties) {
             let content = Content(
                 hash: operation.hash,
                 key: operation.key,
@@ -450,7 +451,7 @@ extension Shard {
         let state = ItemState(
             version: attempt.version,
             unique: attempt.unique,
-            expiry: operation.terms.options.contains(.touches) ? operation.expiry : old.expiry,
+            expiry: operation.parameters.options.contains(.touches) ? operation.expiry : old.expiry,
             marks: old.marks.subtracting(.won).union(.stale)
         )
         return alter(slot, operation.hash, to: state, now: attempt.now) == nil ? nil : .altered(from: before)
@@ -459,10 +460,10 @@ extension Shard {
 
 extension Operation {
     /// Whether the client gives the CAS unique; 0 is never one.
-    fileprivate var setsUnique: Bool { terms.options.contains(.setsUnique) && terms.newUnique != 0 }
+    fileprivate var setsUnique: Bool { parameters.options.contains(.setsUnique) && parameters.newUnique != 0 }
 
-    /// Whether the terms demand another CAS unique than the item has.
+    /// Whether the parameters demand another CAS unique than the item has.
     fileprivate func isRefused(by record: Record) -> Bool {
-        terms.options.contains(.compares) && (unique == 0 || unique != record.unique)
+        parameters.options.contains(.compares) && (unique == 0 || unique != record.unique)
     }
 }

@@ -9,7 +9,7 @@ extension Shard {
     /// item that is already expired or flushed here counts as stored, and the key is gone as well.
     public mutating func put(_ item: ItemView, now: Now) -> Bool {
         if item.isTombstone {
-            bury(hash: item.hash, key: item.key, version: item.version, now: now)
+            addTombstone(hash: item.hash, key: item.key, version: item.version, now: now)
             return true
         }
         releaseLimbo()
@@ -78,7 +78,7 @@ extension Shard {
     }
 
     /// Removes a key and leaves a tombstone of that version, also where the key is absent.
-    public mutating func bury(hash: UInt64, key: UnsafeRawBufferPointer, version: UInt64, now: Now) {
+    public mutating func addTombstone(hash: UInt64, key: UnsafeRawBufferPointer, version: UInt64, now: Now) {
         releaseLimbo()
         settle(row(of: hash), now: now)
         guard key.count <= StoreConfiguration.keyBytesMax else { return }

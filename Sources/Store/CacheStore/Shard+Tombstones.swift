@@ -1,6 +1,6 @@
 import ClusterCore
 
-// What deletes leave: a key and a version, in segments of their own, in the order of burial.
+// What deletes leave: a key and a version, in segments of their own, in the order of creation.
 extension Shard {
     /// Removes `old`, the item or tombstone of the key, if there is one, and leaves a tombstone. Where there is no room
     /// for one, the slice's floor takes its part. No slot is valid after it.
@@ -66,7 +66,7 @@ extension Shard {
         return !row.pointee.tombstonesHeld && age(of: record, now) >= configuration.tombstoneSeconds
     }
 
-    /// Seconds since the burial.
+    /// Seconds since the tombstone was created.
     private func age(of record: Record, _ now: Now) -> UInt32 {
         let seconds = monotonicSeconds(now)
         return seconds > record.expiry ? seconds - record.expiry : 0

@@ -1,9 +1,9 @@
 package import ClusterCore
 
-/// Spoils bytes: cuts them short, changes, inserts and repeats some, puts the front of one before the end of another, or
+/// Mutates bytes: cuts them short, changes, inserts and repeats some, puts the front of one before the end of another, or
 /// draws them at random.
 package struct ByteMutator: Sendable {
-    /// What is spoiled.
+    /// What is mutated.
     private let corpus: [[UInt8]]
     private let bytesMax: Int
 
@@ -28,14 +28,14 @@ package struct ByteMutator: Sendable {
             let from = Bool.random(using: &random) ? cut : Int.random(in: 0...other.count, using: &random)
             bytes = Array(bytes[..<cut] + other.dropFirst(from))
         default:
-            for _ in 0..<Int.random(in: 1...6, using: &random) { spoil(&bytes, &random) }
+            for _ in 0..<Int.random(in: 1...6, using: &random) { mutate(&bytes, &random) }
         }
         return Array(bytes.prefix(bytesMax))
     }
 
     private func pick(_ random: inout Xoshiro256) -> [UInt8] { corpus.randomElement(using: &random) ?? [] }
 
-    private func spoil(_ bytes: inout [UInt8], _ random: inout Xoshiro256) {
+    private func mutate(_ bytes: inout [UInt8], _ random: inout Xoshiro256) {
         guard !bytes.isEmpty else { return }
         // What tells what a thing is, most of all its length, stands in front.
         let end = Bool.random(using: &random) ? bytes.count : min(bytes.count, 80)

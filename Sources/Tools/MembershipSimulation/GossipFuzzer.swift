@@ -1,7 +1,7 @@
 import ClusterCore
 import Membership
 
-/// Real datagrams of a cluster, spoiled, for the members of that cluster: nothing may trap, and what a member keeps stays
+/// Real datagrams of a cluster, mutated, for the members of that cluster: nothing may trap, and what a member keeps stays
 /// within its limits.
 ///
 /// Nothing is encrypted here, so that much of what arrives is believed: it names members that never were. Tables fill to

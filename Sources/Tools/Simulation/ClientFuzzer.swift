@@ -5,7 +5,7 @@ import ClusterCore
 import MemcacheProtocol
 import PeerProtocol
 
-/// Spoiled conversations of clients, in text, meta and binary, for the sessions of a node that serves everything: nothing
+/// Mutated conversations of clients, in text, meta and binary, for the sessions of a node that serves everything: nothing
 /// may trap, hang, or keep more than its limit.
 package final class ClientFuzzer {
     /// What came of it so far.
@@ -70,7 +70,7 @@ package final class ClientFuzzer {
         turn.removeAll()
     }
 
-    /// Conversations to be spoiled.
+    /// Conversations to be mutated.
     package static var corpus: [[UInt8]] {
         let text = [
             "set a 5 0 3\r\none\r\nget a\r\ngets a b\r\ndelete a\r\n", "add n 0 100 2 noreply\r\n10\r\nincr n 5\r\n",
@@ -123,9 +123,9 @@ package final class ClientFuzzer {
         }
     }
 
-    private func answerErrands() {
-        for errand in plane.takeErrands() {
-            switch errand {
+    private func answerJobs() {
+        for job in plane.takeJobs() {
+            switch job {
             case .logIn(let attempt):
                 let user = attempt.password == Array("pass".utf8) ? users[0][attempt.name] : nil
                 plane.finishLogin(attempt.id, user.map { Credential(user: $0, password: nil) })
@@ -164,7 +164,7 @@ package final class ClientFuzzer {
                 counts.answeredBytes += UInt64(session.output.unsentBytes)
                 session.output.removeAll()
                 turn.removeAll()
-                answerErrands()
+                answerJobs()
                 guard session.wantsResume else { break }
                 turns += 1
                 if turns > Self.turnsMax {
@@ -177,7 +177,7 @@ package final class ClientFuzzer {
         plane.close(session)
         plane.advance(&turn)
         _ = plane.takeTouched()
-        if plane.hasErrands { failure = "an errand is left of a client that is gone" }
+        if plane.hasJobs { failure = "an errand is left of a client that is gone" }
         if plane.requestCount > 0 { failure = "\(plane.requestCount) requests are left, though nothing waits" }
     }
 }

@@ -62,25 +62,25 @@ package struct NodeRules: Hashable, Sendable {
     }
 }
 
-/// A rule that is switched off, the invariant that must break then, and a story in which it does: a check that never fails is
-/// none.
+/// A rule that is switched off, the invariant that must break then, and a scenario in which it does: a check that never
+/// fails is none.
 package struct ReplicationControl: Sendable {
     package var name: String
     package var rules: NodeRules
     package var invariant: Invariant
     /// A schedule in which the invariant breaks without the rule, and nothing does with it.
-    package var story: String
-    /// With how many loads a story is told, at most.
+    package var scheduleText: String
+    /// With how many loads a scenario is run, at most.
     package static let loadCount: UInt64 = 60
 
-    /// Where nodes answer reads from in the story.
-    package var reads: ReadPlace { (try? Schedule(story))?.scenario.reads ?? .primary }
+    /// Where nodes answer reads from in the scenario.
+    package var reads: ReadPlace { (try? Schedule(scheduleText))?.scenario.reads ?? .primary }
 
-    init(_ name: String, _ rules: NodeRules, breaks invariant: Invariant, in story: String) {
+    init(_ name: String, _ rules: NodeRules, breaks invariant: Invariant, in scheduleText: String) {
         self.name = name
         self.rules = rules
         self.invariant = invariant
-        self.story = story
+        self.scheduleText = scheduleText
     }
 
     package static let all = replication + lateWrites + cluster

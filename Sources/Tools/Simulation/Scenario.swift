@@ -3,7 +3,7 @@ import ClusterControl
 package import ClusterCore
 import PeerProtocol
 
-/// A story: a cluster, faults in order, and what must hold.
+/// A scenario: a cluster, faults in order, and what must hold.
 package struct Scenario: Sendable {
     package enum Step: Sendable {
         case run(UInt64)
@@ -26,7 +26,7 @@ package struct Scenario: Sendable {
         /// An operator's word to a node that most of the voters will not return: it goes on without them.
         case form(at: Int)
         /// An operator's word to a node that who is down leaves the ring, although many went at once.
-        case releaseBrake(at: Int)
+        case resumeRebalancing(at: Int)
         case stop(Int)
         /// Until the process has ended.
         case awaitEnd(Int, UInt64)
@@ -205,7 +205,7 @@ package struct Outcome: Sendable {
 }
 
 extension Scenario {
-    /// Runs the story with that seed; no node keeps the rules in `without`.
+    /// Runs the scenario with that seed; no node keeps the rules in `without`.
     package func run(
         seed: UInt64,
         rules: NodeRules = NodeRules(),
@@ -313,8 +313,10 @@ extension Scenario {
             }
             let outcome = world.form(at: asked)
             if outcome != .accepted { world.fail("\(world.nodes[asked].name) does not go on alone: \(outcome)") }
-        case .releaseBrake(let asked):
-            if world.releaseBrake(at: asked) == nil { world.fail("\(world.nodes[asked].name) has no brake to release") }
+        case .resumeRebalancing(let asked):
+            if world.resumeRebalancing(at: asked) == nil {
+                world.fail("\(world.nodes[asked].name) has no brake to release")
+            }
         case .stop(let index): world.stop(index)
         case .awaitEnd(let index, let limit):
             if !world.run(atMostMilliseconds: limit, until: { !world.isAlive(index) }) {
@@ -392,7 +394,7 @@ extension Scenario {
     /// design reaches. The goal is 1,000.
     private static let takeoverMillisecondsMax: UInt64 = 2000
 
-    /// The stories that are told by name.
+    /// The scenarios that are run by name.
     package static let all = basics + recoveries + restarts + ofGateways
 
     /// With clients that contend for few keys, and close their connection after 100 ms without a reply.
@@ -473,7 +475,7 @@ extension Scenario {
         Scenario(
             "two lost at once and the brake released",
             replicas: 2,
-            [.crash(1), .powerLoss(3), .run(8000), .releaseBrake(at: 0), .settle(20_000), .run(2000)]
+            [.crash(1), .powerLoss(3), .run(8000), .resumeRebalancing(at: 0), .settle(20_000), .run(2000)]
         ),
         // Each is out of the ring before it comes back, and is damped then, the second time for longer.
         Scenario(

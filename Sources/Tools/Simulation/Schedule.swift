@@ -1,11 +1,11 @@
 import ClusterCore
 
-/// A story with the seed of its load, as one line of text that can be kept, read and told again.
+/// A scenario with the seed of its load, as one line of text that can be kept, read and told again.
 ///
 ///     nodes=3 replicas=1 seed=17; crash n2; run 3000; start n2; settle 60000
 ///
 /// Options come first and may be left out; what is not named is as in `Scenario`. Steps are called as in `Scenario.Step`,
-/// nodes as in the log, and times are in milliseconds. A seed alone tells another story whenever the drawing of faults
+/// nodes as in the log, and times are in milliseconds. A seed alone gives another scenario whenever the drawing of faults
 /// changes; a schedule does not.
 package struct Schedule: Sendable {
     package var scenario: Scenario
@@ -31,7 +31,7 @@ package struct Schedule: Sendable {
         try checkNodes()
     }
 
-    /// The line that tells this story again.
+    /// The line that gives this scenario again.
     package var text: String {
         var options = ["nodes=\(scenario.nodes)", "replicas=\(scenario.replicas)"]
         if scenario.hasWitness { options.append("witness=true") }
@@ -72,7 +72,7 @@ package struct Schedule: Sendable {
         return ([options.joined(separator: " ")] + scenario.steps.map(\.text)).joined(separator: "; ")
     }
 
-    /// The same story with these steps alone; nil where one of them speaks of a node that is not there then.
+    /// The same scenario with these steps alone; nil where one of them speaks of a node that is not there then.
     package func keeping(_ steps: [Int]) -> Schedule? {
         var shorter = self
         shorter.scenario.steps = steps.map { scenario.steps[$0] }

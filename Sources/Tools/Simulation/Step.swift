@@ -1,6 +1,6 @@
 import ClusterCore
 
-// A step of a story as text, and back.
+// A step of a scenario as text, and back.
 
 extension Scenario.Step {
     /// The step as a schedule names it.
@@ -24,7 +24,7 @@ extension Scenario.Step {
         case .undrain(let node): "undrain \(name(node))"
         case .forget(let node, let asked): "forget \(name(node)) \(name(asked))"
         case .form(let asked): "form \(name(asked))"
-        case .releaseBrake(let asked): "releaseBrake \(name(asked))"
+        case .resumeRebalancing(let asked): "releaseBrake \(name(asked))"
         case .stop(let node): "stop \(name(node))"
         case .awaitEnd(let node, let limit): "awaitEnd \(name(node)) \(limit)"
         case .flushAll: "flushAll"
@@ -110,7 +110,7 @@ extension Scenario.Step {
         case "undrain": self = .undrain(try words.node())
         case "forget": self = .forget(try words.node(), at: try words.node())
         case "form": self = .form(at: try words.node())
-        case "releaseBrake": self = .releaseBrake(at: try words.node())
+        case "releaseBrake": self = .resumeRebalancing(at: try words.node())
         case "stop": self = .stop(try words.node())
         case "awaitEnd": self = .awaitEnd(try words.node(), try words.number("a time"))
         case "flushAll": self = .flushAll
@@ -189,7 +189,7 @@ extension Scenario.Step {
     var nodes: [Int] {
         switch self {
         case .start(let node), .crash(let node), .powerLoss(let node), .pause(let node), .resume(let node),
-            .drain(let node), .undrain(let node), .form(let node), .releaseBrake(let node), .stop(let node),
+            .drain(let node), .undrain(let node), .form(let node), .resumeRebalancing(let node), .stop(let node),
             .awaitEnd(let node, _), .wipe(let node), .backUp(let node), .restore(let node), .clone(let node),
             .replaceMachine(let node), .freeze(let node), .expectNoLease(let node), .expectContinued(let node),
             .compareReadItems(let node), .compareSurplus(let node),

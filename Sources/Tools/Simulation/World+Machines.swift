@@ -345,13 +345,14 @@ extension World {
         return outcome
     }
 
-    /// An operator's word to one node that who is down leaves the ring; who was told, nil where no brake was on there.
+    /// An operator's word to one node that who is down leaves the ring; who was told, nil where no rebalance pause was
+    /// on there.
     @discardableResult
-    package func releaseBrake(at asked: Int) -> BrakeRelease? {
+    package func resumeRebalancing(at asked: Int) -> RebalanceResumption? {
         guard let process = nodes[asked].process, process.isAlive else { return nil }
-        let isOn = process.control.brake.engagement != nil
+        let isOn = process.control.rebalancePause.engagement != nil
         let thread = process.threads[0]
-        let release = tell(process) { $0.releaseBrake(&$1) }
+        let release = tell(process) { $0.resumeRebalancing(&$1) }
         log("\(nodes[asked].name) is told to release the brake: \(release)")
         finishTurn(process, thread)
         return isOn ? release : nil

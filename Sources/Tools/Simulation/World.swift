@@ -460,7 +460,7 @@ package final class World {
         }
         let workers = process.workers
         process.replication.advance(
-            latencies: { workers.reduce(into: Latencies()) { $0.add($1.plane.latencyFigures) } },
+            latencies: { workers.reduce(into: Latencies()) { $0.add($1.plane.latencyStatistics) } },
             &thread.turn
         )
         let (completions, signals) = send(process, thread)

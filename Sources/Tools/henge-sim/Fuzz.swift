@@ -6,7 +6,7 @@ import MembershipSimulation
 import PeerProtocol
 import Simulation
 
-/// Spoiled datagrams and frames for the decoders and for members, and spoiled conversations for clients' sessions.
+/// Mutated datagrams and frames for the decoders and for members, and mutated conversations for clients' sessions.
 struct Fuzz: ParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Fuzzes the decoders, gossip and client sessions; fails on a crash, a hang or memory growth."
@@ -97,7 +97,7 @@ struct Fuzz: ParsableCommand {
     }
 }
 
-/// Spoiled frames for all decoders of frames.
+/// Mutated frames for all decoders of frames.
 private struct FrameFuzzer {
     private(set) var byteStrings: UInt64 = 0
     private(set) var found: UInt64 = 0

@@ -11,7 +11,7 @@ struct HengeSim: ParsableCommand {
         abstract: "Runs deterministic cluster simulations in virtual time, driven by random seeds.",
         subcommands: [
             Cluster.self, ReplicationControls.self, MembershipCampaign.self, MembershipControls.self,
-            MembershipFigures.self, LogCampaign.self, Fuzz.self,
+            MembershipBenchmarks.self, LogCampaign.self, Fuzz.self,
         ],
         defaultSubcommand: Cluster.self
     )

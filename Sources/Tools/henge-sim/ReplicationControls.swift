@@ -59,7 +59,7 @@ struct ReplicationControls: ParsableCommand {
     /// Runs the recorded schedule with one load after the other, until one breaks the invariant without the rule; with the
     /// rule nothing may break. Which load it is changes with whatever changes a time.
     private func check(_ control: ReplicationControl) throws -> Bool {
-        let schedule = try Schedule(self.schedule ?? control.story)
+        let schedule = try Schedule(self.schedule ?? control.scheduleText)
         var otherFailure: String?
         for seed in schedule.seed..<(schedule.seed + ReplicationControl.loadCount) {
             let without = schedule.scenario.run(seed: seed, rules: control.rules)

@@ -35,7 +35,7 @@ struct LiveScreen {
         var warning: String? {
             let seconds = Int(time.duration(to: .now) / .seconds(1))
             guard trouble != nil || seconds >= freshSecondsMax else { return nil }
-            return "last updated \(Figure.span(seconds: seconds)) ago; \(trouble ?? "no response"); retrying"
+            return "last updated \(CompactText.span(seconds: seconds)) ago; \(trouble ?? "no response"); retrying"
         }
     }
 

@@ -1,12 +1,12 @@
 import AdminServer
 
-/// A figure now, and its last hour in a line of bars.
+/// A metric now, and its last hour in a line of bars.
 struct HourChart: Sendable {
     static let all = [
-        HourChart(title: "requests/s", value: { $0.reads + $0.writes }, text: Figure.rate),
-        HourChart(title: "hits", value: { $0.hitRatio }, text: Figure.percent),
-        HourChart(title: "p99", value: { $0.p99.map { Double($0) } }, text: Figure.latency),
-        HourChart(title: "evictions/s", value: { $0.evictions }, text: Figure.rate),
+        HourChart(title: "requests/s", value: { $0.reads + $0.writes }, text: CompactText.rate),
+        HourChart(title: "hits", value: { $0.hitRatio }, text: CompactText.percent),
+        HourChart(title: "p99", value: { $0.p99.map { Double($0) } }, text: CompactText.latency),
+        HourChart(title: "evictions/s", value: { $0.evictions }, text: CompactText.rate),
     ]
 
     private static let seconds: UInt64 = 3600

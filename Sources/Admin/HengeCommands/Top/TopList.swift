@@ -9,7 +9,7 @@ struct TopList {
         case prefixes, tenants, events
     }
 
-    /// What rows are sorted by; a list without that figure stays as it usually is.
+    /// What rows are sorted by; a list without that metric stays as it usually is.
     enum Order: String, CaseIterable {
         /// Nodes in trouble, the busiest keys and the newest events first.
         case usual = "default"
@@ -22,7 +22,7 @@ struct TopList {
         /// What a filter looks at; nil: all cells, and the row has no name to be sorted by.
         var name: String?
         /// The greatest comes first.
-        var figures: [Order: Double] = [:]
+        var numbers: [Order: Double] = [:]
     }
 
     let kind: Kind
@@ -39,7 +39,7 @@ struct TopList {
         if order == .name {
             rows.sort { ($0.name ?? "") < ($1.name ?? "") }
         } else {
-            rows.sort { $0.figures[order, default: -1] > $1.figures[order, default: -1] }
+            rows.sort { $0.numbers[order, default: -1] > $1.numbers[order, default: -1] }
         }
     }
 
@@ -86,7 +86,7 @@ struct TopList {
         case .tenants: return try report.traffic.get().tenants.map(row)
         case .events:
             return EventText.entries(try report.events.get()).reversed().map {
-                Row(cells: [Figure.ago($0.unixMilliseconds, now: overview.unixMilliseconds)] + $0.cells)
+                Row(cells: [CompactText.ago($0.unixMilliseconds, now: overview.unixMilliseconds)] + $0.cells)
             }
         }
     }
@@ -97,19 +97,20 @@ struct TopList {
         let (requests, latency) = (rates.map { $0.reads + $0.writes }, rates?.p99.map { Double($0) })
         var state = StatusText.state(member)
         if let age = node?.ageMilliseconds {
-            state += " (\(Figure.span(seconds: Int(age / 1000))) old)"
+            state += " (\(CompactText.span(seconds: Int(age / 1000))) old)"
         } else if node?.silent == true, member.isUp {
             state += " (no reply)"
         }
         let cells: [String] = [
-            StatusText.name(member, in: overview.status), state, Figure.rate(requests), Figure.percent(rates?.hitRatio),
-            Figure.latency(microseconds: latency), StatusText.memory(member),
-            Figure.percent(rates?.processor), Figure.rate(rates?.errors), Figure.rate(rates?.evictions),
+            StatusText.name(member, in: overview.status), state, CompactText.rate(requests),
+            CompactText.percent(rates?.hitRatio),
+            CompactText.latency(microseconds: latency), StatusText.memory(member),
+            CompactText.percent(rates?.processor), CompactText.rate(rates?.errors), CompactText.rate(rates?.evictions),
             node?.connections.map { Readable.count(Int(clamping: $0)) } ?? "-",
             member.$items.map(Readable.count) ?? "-", member.$primaries.map(Readable.count) ?? "-",
-            node?.uptimeSeconds.map { Figure.span(seconds: Int(clamping: $0)) } ?? "-",
+            node?.uptimeSeconds.map { CompactText.span(seconds: Int(clamping: $0)) } ?? "-",
         ]
-        let figures: [Order: Double?] = [
+        let numbers: [Order: Double?] = [
             .usual: member.lifecycle == .left ? nil : member.isUp && node?.silent != true ? 0 : 1,
             .requests: requests, .writes: rates?.writes, .misses: rates.map { $0.reads * (1 - ($0.hitRatio ?? 1)) },
             .latency: latency, .bytes: Double(member.bytes), .cpu: rates?.processor,
@@ -118,7 +119,7 @@ struct TopList {
             cells: cells,
             tint: StatusText.tint(member) ?? (node?.silent == true ? .faint : nil),
             name: "\(member.name) \(StatusText.state(member))",
-            figures: figures.compactMapValues { $0 }
+            numbers: numbers.compactMapValues { $0 }
         )
     }
 
@@ -138,11 +139,14 @@ struct TopList {
 
     private static func row(_ traffic: TrafficReport.Row) -> Row {
         let name = traffic.name + (traffic.tenant.map { " (\($0))" } ?? "")
-        let hits = Figure.percent(traffic.reads > 0 ? min(1, traffic.hits / traffic.reads) : nil)
+        let hits = CompactText.percent(traffic.reads > 0 ? min(1, traffic.hits / traffic.reads) : nil)
         return Row(
-            cells: [Figure.rate(traffic.reads), Figure.rate(traffic.writes), hits, Figure.bytes(traffic.bytes), name],
+            cells: [
+                CompactText.rate(traffic.reads), CompactText.rate(traffic.writes), hits,
+                CompactText.bytes(traffic.bytes), name,
+            ],
             name: name,
-            figures: [
+            numbers: [
                 .requests: traffic.reads + traffic.writes, .writes: traffic.writes,
                 .misses: traffic.reads - traffic.hits, .bytes: traffic.bytes,
             ]

@@ -89,11 +89,11 @@ struct TopView: LiveView {
     private func head(_ overview: OverviewReport, columns: Int) -> [Line] {
         let status = overview.status
         let living = status.members.filter { $0.lifecycle != .left && $0.liveness != .down }
-        let memory = Figure.memory(living.map(\.bytes).reduce(0, &+), of: living.map(\.memory).reduce(0, &+))
+        let memory = CompactText.memory(living.map(\.bytes).reduce(0, &+), of: living.map(\.memory).reduce(0, &+))
         let isKnown = living.allSatisfy { $0.$bytes != nil && $0.$memory != nil }
         let facts = [
             "cluster \(status.cluster)", StatusText.nodesUp(status), "memory \(isKnown ? memory : "-")",
-            "errors \(Figure.rate(overview.total?.errors))/s", "via \(status.node)",
+            "errors \(CompactText.rate(overview.total?.errors))/s", "via \(status.node)",
         ]
         let warnings = (status.warnings ?? []).prefix(Self.warningsMax).map { Line("warning: " + $0).cut(to: columns) }
         return StatusText.verdict(status, columns: columns) + warnings + Line.facts(facts, columns: columns)

@@ -107,7 +107,7 @@ package struct Latencies: Sendable {
 }
 
 /// What passed between this node and one generation of a member.
-package struct PeerFigures: Sendable {
+package struct PeerStatistics: Sendable {
     /// How long answers waited whose last replica was the member's.
     package var waits = LatencyHistogram()
     /// Of slices that it resynced from this node.
@@ -115,7 +115,7 @@ package struct PeerFigures: Sendable {
 
     package init() {}
 
-    package mutating func add(_ other: PeerFigures) {
+    package mutating func add(_ other: PeerStatistics) {
         waits.add(other.waits)
         sentBytes += other.sentBytes
     }

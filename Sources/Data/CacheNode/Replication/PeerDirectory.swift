@@ -47,7 +47,7 @@ struct PeerDirectory: Sendable {
     /// Members to which a stream was opened since `takeStreams`.
     private var streamed: Set<PeerNumber> = []
     /// By the slot of the member's generation.
-    private var figures: [PeerFigures] = []
+    private var statistics: [PeerStatistics] = []
     /// Something is to go on without a replica, as soon as the voters have answered this node once more.
     private var wantsLease = false
     private(set) var progress = ReplicaProgress()
@@ -95,8 +95,8 @@ struct PeerDirectory: Sendable {
         let told = (nodeGeneration, slot, isReachable, isStopping)
         if let known, (known.nodeGeneration, known.slot, known.isReachable, known.isStopping) == told { return false }
         if let slot, known?.slot != slot {
-            while figures.count <= Int(slot) { figures.append(PeerFigures()) }
-            figures[Int(slot)] = PeerFigures()
+            while statistics.count <= Int(slot) { statistics.append(PeerStatistics()) }
+            statistics[Int(slot)] = PeerStatistics()
         }
         members[peer] = Peer(
             nodeGeneration: nodeGeneration,
@@ -203,15 +203,17 @@ struct PeerDirectory: Sendable {
 
     // MARK: - Statistics
 
-    func figures(of peer: PeerNumber) -> PeerFigures { slot(of: peer).map { figures[Int($0)] } ?? PeerFigures() }
+    func statistics(of peer: PeerNumber) -> PeerStatistics {
+        slot(of: peer).map { statistics[Int($0)] } ?? PeerStatistics()
+    }
 
     /// Records how long a reply waited for the replica in a slot.
     @inline(__always)
     mutating func recordWait(nanoseconds: UInt64, for slot: NodeSlot) {
-        if Int(slot) < figures.count { figures[Int(slot)].waits.record(nanoseconds: nanoseconds) }
+        if Int(slot) < statistics.count { statistics[Int(slot)].waits.record(nanoseconds: nanoseconds) }
     }
 
     mutating func recordResync(bytes: Int, to slot: NodeSlot) {
-        if Int(slot) < figures.count { figures[Int(slot)].sentBytes += UInt64(bytes) }
+        if Int(slot) < statistics.count { statistics[Int(slot)].sentBytes += UInt64(bytes) }
     }
 }

@@ -42,7 +42,7 @@ extension ShardPlane {
     }
 
     /// What passed between this shard and a member; nothing once its generation has ended.
-    package func figures(of peer: PeerNumber) -> PeerFigures { peers.figures(of: peer) }
+    package func statistics(of peer: PeerNumber) -> PeerStatistics { peers.statistics(of: peer) }
 
     /// A connection with a member ended: what was on its way to it or from it may be lost, so all streams begin anew.
     package mutating func interrupt(_ peer: PeerNumber, _ turn: inout Turn) {

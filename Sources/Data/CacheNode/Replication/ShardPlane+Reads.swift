@@ -19,7 +19,7 @@ extension ShardPlane {
     /// A read that this node's replica answers; nil where the primary is to be asked.
     mutating func readAsReplica(_ frame: RequestFrame, _ slice: Int, hash: UInt64, _ turn: inout Turn) -> Outcome? {
         guard frame.isPlainRead else { return nil }
-        let leavesNoTrace = frame.terms.options.contains(.leavesNoTrace)
+        let leavesNoTrace = frame.parameters.options.contains(.leavesNoTrace)
         let found = findAsReplica(slice, hash: hash, key: frame.key, leavesNoTrace: leavesNoTrace, &turn)
         guard let item = found else { return nil }
         if frame.verb == .get { return .hit(item) }
@@ -127,11 +127,11 @@ extension ShardPlane {
 }
 
 extension RequestFrame {
-    var isPlainRead: Bool { Self.isPlainRead(verb, terms.options) }
+    var isPlainRead: Bool { Self.isPlainRead(verb, parameters.options) }
 
     /// Whether a request is a read that changes nothing and is answered from the item alone.
     @inline(__always)
-    static func isPlainRead(_ verb: Verb, _ options: OperationTerms.Options) -> Bool {
+    static func isPlainRead(_ verb: Verb, _ options: OperationParameters.Options) -> Bool {
         verb == .get || (verb == .metaGet && options.isSubset(of: .plainRead))
     }
 }

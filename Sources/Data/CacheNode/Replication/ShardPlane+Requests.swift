@@ -90,7 +90,7 @@ extension ShardPlane {
             withRecentWrites { $0.note(hash, by: frame.writer, local, now: time) }
         }
         if change == .none {
-            guard level == .replicated, buryIfMissing(frame, hash: hash, version: version, now) else {
+            guard level == .replicated, addTombstoneIfMissing(frame, hash: hash, version: version, now) else {
                 return answer(outcome, frame, slice, hash: hash, origin: origin, &turn)
             }
             change = .removed
@@ -141,11 +141,16 @@ extension ShardPlane {
     /// Leaves a tombstone for a write that was refused because its key is missing, and returns whether it did. A replica may
     /// still have the item that this node has evicted, and the client has just tried to change that value.
     @inline(never)
-    private mutating func buryIfMissing(_ frame: RequestFrame, hash: UInt64, version: UInt64, _ now: Now) -> Bool {
+    private mutating func addTombstoneIfMissing(
+        _ frame: RequestFrame,
+        hash: UInt64,
+        version: UInt64,
+        _ now: Now
+    ) -> Bool {
         guard frame.isCarriedOutOnce, configuration.rules.replicatesRefusals,
             store.peek(hash: hash, key: frame.key, now: now) == nil
         else { return false }
-        store.bury(hash: hash, key: frame.key, version: version, now: now)
+        store.addTombstone(hash: hash, key: frame.key, version: version, now: now)
         return true
     }
 
@@ -260,7 +265,7 @@ extension ShardPlane {
             return .told(item, item.facts(now: now))
         case .metaGet:
             guard frame.isRead else { return nil }
-            let leavesNoTrace = frame.terms.options.contains(.leavesNoTrace)
+            let leavesNoTrace = frame.parameters.options.contains(.leavesNoTrace)
             let found = store.look(hash: hash, key: frame.key, leavesNoTrace: leavesNoTrace, now: now)
             guard let item = found else { return .miss }
             // Somebody is to be told to make it anew, which is a write, or may have been told.
@@ -274,7 +279,7 @@ extension ShardPlane {
 
     /// A meta get that names the CAS unique of what it has is told so, instead of the value.
     private static func told(_ outcome: Outcome, _ frame: RequestFrame) -> Outcome {
-        guard case .told(let item, var facts) = outcome, frame.terms.options.contains(.compares),
+        guard case .told(let item, var facts) = outcome, frame.parameters.options.contains(.compares),
             frame.unique == item.unique
         else { return outcome }
         facts.isKnown = true

@@ -226,7 +226,7 @@ extension ShardPlane {
             let hash = KeyHash.hash(key)
             guard Slice.index(of: hash) == slice else { throw MalformedBytes() }
             if configuration.rules.replicatesDeletes {
-                store.bury(hash: hash, key: key, version: version, now: turn.now)
+                store.addTombstone(hash: hash, key: key, version: version, now: turn.now)
             }
             written = (hash, version)
         case .altered:
@@ -310,7 +310,7 @@ extension ShardPlane {
         let hash = KeyHash.hash(item.key)
         guard Slice.index(of: hash) == slice else { return hash }
         if item.isTombstone {
-            store.bury(hash: hash, key: item.key, version: item.version, now: now)
+            store.addTombstone(hash: hash, key: item.key, version: item.version, now: now)
         } else {
             // Without room the old value is gone, which is a miss and therefore safe.
             _ = store.put(item.view(hash: hash), now: now)

@@ -111,9 +111,9 @@ struct PendingRequest<Tag> {
         case .executeIfUnchanged(let since):
             let age = context.latestInstant.milliseconds(since: since) + AbandonedWrite.tickMilliseconds
             frame.abandonedAgeMilliseconds = UInt32(clamping: sentAt == nil ? age : ClockRates.atMost(age))
-        case .executeWithoutCreating: frame.terms.options.remove(.creates)
+        case .executeWithoutCreating: frame.parameters.options.remove(.creates)
         case .deleteKey:
-            (frame.verb, frame.terms) = (.discard, OperationTerms())
+            (frame.verb, frame.parameters) = (.discard, OperationParameters())
             frame.value = UnsafeRawBufferPointer(start: nil, count: 0)
         }
         return frame

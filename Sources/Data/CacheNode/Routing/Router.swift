@@ -269,7 +269,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         if entry.pointee.frame.verb == .get {
             found = shard.pointee.store.find(hash: hash, key: key, now: turn.now)
         } else {
-            let leavesNoTrace = entry.pointee.frame.terms.options.contains(.leavesNoTrace)
+            let leavesNoTrace = entry.pointee.frame.parameters.options.contains(.leavesNoTrace)
             found = shard.pointee.store.look(hash: hash, key: key, leavesNoTrace: leavesNoTrace, now: turn.now)
             if let found, found.awaitsWinner {
                 // Who makes it anew is decided as a write is.

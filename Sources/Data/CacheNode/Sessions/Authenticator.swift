@@ -12,7 +12,7 @@ import MemcacheProtocol
 //       └───────── wrong ──────────┘◀── login ─────────┘
 //     offered: `default`, whose first line may be a login; then done
 //
-// Passwords are compared elsewhere, since that takes long: the shell takes `errands`, and says what became of them.
+// Passwords are compared elsewhere, since that takes long: the shell takes `jobs`, and says what became of them.
 
 /// How far a client has come with its login.
 enum LoginState: UInt8 {
@@ -23,13 +23,13 @@ enum LoginState: UInt8 {
 }
 
 /// What the shell does for a client while that waits.
-package enum Errand: Sendable {
+package enum BackgroundJob: Sendable {
     case logIn(LoginAttempt)
     /// Reads certificates again.
     case refreshCertificates(id: UInt64)
 }
 
-/// Logs a worker's clients in, and keeps the errands that they wait for.
+/// Logs a worker's clients in, and keeps the background jobs that they wait for.
 struct Authenticator: ~Copyable {
     /// What became of the input of a client that is not let in yet.
     enum LoginStep {
@@ -40,15 +40,15 @@ struct Authenticator: ~Copyable {
         case request(Request, consumed: Int)
     }
 
-    /// An errand under way.
-    private struct OpenErrand {
+    /// A background job under way.
+    private struct OpenJob {
         var session: ClientSession
         var place: UInt64?
         var style: ReplyStyle
     }
 
-    /// How many clients of a worker may wait for an errand, at most; others are refused.
-    static let errandsMax = 65_536
+    /// How many clients of a worker may wait for a background job, at most; others are refused.
+    static let jobsMax = 65_536
     /// The longest name of SASL's mechanisms, in bytes (RFC 4422 has 20, memcached 32).
     private static let mechanismBytesMax = 32
 
@@ -57,9 +57,9 @@ struct Authenticator: ~Copyable {
     private let hasCertificates: Bool
     /// Who may use the cache; nil: everybody.
     private(set) var users: Users?
-    private var errands: [Errand] = []
-    private var openErrands: [UInt64: OpenErrand] = [:]
-    private var errandCounter: UInt64 = 0
+    private var jobs: [BackgroundJob] = []
+    private var openJobs: [UInt64: OpenJob] = [:]
+    private var jobCounter: UInt64 = 0
 
     init(worker: UInt16, users: Users?, hasCertificates: Bool) {
         self.worker = worker
@@ -112,33 +112,33 @@ struct Authenticator: ~Copyable {
         responder.assignAccount(to: session)
     }
 
-    // MARK: - Errands
+    // MARK: - Background jobs
 
-    var hasErrands: Bool { !errands.isEmpty }
+    var hasJobs: Bool { !jobs.isEmpty }
 
-    /// Whose errand it is.
-    func session(of errand: UInt64) -> ClientSession? { openErrands[errand]?.session }
+    /// Whose job it is.
+    func session(of job: UInt64) -> ClientSession? { openJobs[job]?.session }
 
     /// What the shell is to do; it answers with `finishLogin` or `finishRefresh`.
-    mutating func takeErrands() -> [Errand] {
-        if errands.isEmpty { return [] }
-        defer { errands = [] }
-        return errands
+    mutating func takeJobs() -> [BackgroundJob] {
+        if jobs.isEmpty { return [] }
+        defer { jobs = [] }
+        return jobs
     }
 
-    /// A client waits until its errand is done, and so does all that it sent behind.
+    /// A client waits until its job is done, and so does all that it sent behind.
     private mutating func begin(
         _ session: ClientSession,
         _ style: ReplyStyle,
-        _ errand: (UInt64) -> Errand
+        _ job: (UInt64) -> BackgroundJob
     ) -> Bool {
-        guard openErrands.count < Self.errandsMax else { return false }
-        errandCounter += 1
-        let id = UInt64(worker) << 48 | errandCounter
+        guard openJobs.count < Self.jobsMax else { return false }
+        jobCounter += 1
+        let id = UInt64(worker) << 48 | jobCounter
         var format = ReplyFormat(.version)
         format.style = style
-        openErrands[id] = OpenErrand(session: session, place: session.reserve(for: format), style: style)
-        errands.append(errand(id))
+        openJobs[id] = OpenJob(session: session, place: session.reserve(for: format), style: style)
+        jobs.append(job(id))
         session.storage.pointee.state.login = .checking
         session.waitsForRequest = true
         return true
@@ -150,18 +150,18 @@ struct Authenticator: ~Copyable {
         _ scheduler: inout SessionScheduler,
         _ answer: (inout ByteBuffer, ReplyStyle) -> Void
     ) {
-        guard let errand = openErrands.removeValue(forKey: id) else { return }
-        let session = errand.session
+        guard let job = openJobs.removeValue(forKey: id) else { return }
+        let session = job.session
         session.storage.pointee.state.login = state
         if !session.isGone { scheduler.equip(session) }
-        session.fill(errand.place) { answer(&$0, errand.style) }
+        session.fill(job.place) { answer(&$0, job.style) }
         scheduler.resume(session)
     }
 
     /// What became of a login: who it is, or nil.
     mutating func finishLogin(_ id: UInt64, _ credential: Credential?, _ responder: inout Responder) {
         // Whoever failed to log in does not go on as somebody else.
-        guard let credential, let session = openErrands[id]?.session else {
+        guard let credential, let session = openJobs[id]?.session else {
             responder.metrics.counts.pointee.refusedLogins += 1
             end(id, .needed, &responder.scheduler) { ErrorReplies.write(.authenticationFailure, $1, to: &$0) }
             return

@@ -113,7 +113,7 @@ struct KeyBatch: ~Copyable {
         at room: Int
     ) -> UnsafeRawBufferPointer {
         let key = request.key(in: bytes)
-        if request.terms.options.contains(.encodesKey) { return decode(key, tenant, at: room) }
+        if request.parameters.options.contains(.encodesKey) { return decode(key, tenant, at: room) }
         return storedKey(key, tenant, at: room)
     }
 
@@ -161,11 +161,11 @@ struct KeyBatch: ~Copyable {
                     exptime: request.exptime,
                     unique: request.unique,
                     delta: request.delta,
-                    terms: request.terms,
+                    parameters: request.parameters,
                     key: storedKey(of: request, in: bytes, tenant, at: index),
                     value: request.value(in: bytes)
                 ),
-                isPlainRead: RequestFrame.isPlainRead(verb, request.terms.options),
+                isPlainRead: RequestFrame.isPlainRead(verb, request.parameters.options),
                 KeyDetails(
                     start: offset,
                     end: offset &+ length,

@@ -15,7 +15,7 @@ struct ReplyFormat {
     /// How long the value was that the client sent, in bytes.
     var sentBytes: UInt32 = 0
     /// What was demanded beyond the command.
-    var options = OperationTerms.Options(rawValue: 0)
+    var options = OperationParameters.Options(rawValue: 0)
     /// What a store was refused for while the old value goes; it is answered whatever becomes of that.
     var refusal: ErrorReply?
     /// The opaque token of a meta request: in the client's bytes, or in the request table's.
@@ -35,7 +35,7 @@ struct ReplyFormat {
         quiet = request.quiet
         style = request.style
         sentBytes = UInt32(truncatingIfNeeded: request.valueLength)
-        options = request.terms.options
+        options = request.parameters.options
         if style.opaqueLength > 0, let base = bytes.baseAddress { opaqueStart = base + Int(style.opaqueOffset) }
     }
 

@@ -29,7 +29,7 @@ struct StatisticsWriter {
     /// Stands behind the last.
     func end(to buffer: inout ByteBuffer) { done(.end, to: &buffer) }
 
-    /// Answers what has no figures. Binary has no words for it.
+    /// Answers what has no statistics. Binary has no words for it.
     func done(_ line: StatusLine, to buffer: inout ByteBuffer) {
         if style.language == .binary {
             BinaryResponse.done(style, to: &buffer)
@@ -276,7 +276,7 @@ struct StatisticsReporter {
         hasClass: Bool
     ) {
         let noMemory = counters.noMemory
-        let figures: [(StaticString, UInt64)] = [
+        let numbers: [(StaticString, UInt64)] = [
             ("number", UInt64(store.items)), ("number_hot", 0), ("number_warm", 0),
             ("number_cold", UInt64(store.items)),
             ("age_hot", 0), ("age_warm", 0), ("age", 0), ("mem_requested", UInt64(store.bytes)),
@@ -289,7 +289,7 @@ struct StatisticsReporter {
         ]
         session.write {
             if hasClass {
-                for (name, value) in figures {
+                for (name, value) in numbers {
                     writer.stat("items:\(ItemClass.number):\(name)", "\(value)", to: &$0)
                 }
             }
@@ -308,7 +308,7 @@ struct StatisticsReporter {
         let items = UInt64(store.items)
         let chunkBytes = max(1, UInt64(store.bytes) / max(1, items))
         let pageBytes: UInt64 = 1 << 20
-        let figures: [(StaticString, UInt64)] = [
+        let numbers: [(StaticString, UInt64)] = [
             ("chunk_size", chunkBytes), ("chunks_per_page", max(1, pageBytes / chunkBytes)),
             ("total_pages", (UInt64(store.memoryUsedBytes) + pageBytes - 1) / pageBytes), ("total_chunks", items),
             ("used_chunks", items), ("free_chunks", 0), ("free_chunks_end", 0), ("get_hits", counters.getHits),
@@ -318,7 +318,7 @@ struct StatisticsReporter {
         ]
         session.write {
             if hasClass {
-                for (name, value) in figures { writer.stat("\(ItemClass.number):\(name)", "\(value)", to: &$0) }
+                for (name, value) in numbers { writer.stat("\(ItemClass.number):\(name)", "\(value)", to: &$0) }
             }
             writer.stat("active_slabs", hasClass ? 1 : 0, to: &$0)
             writer.stat("total_malloced", UInt64(store.memoryUsedBytes), to: &$0)

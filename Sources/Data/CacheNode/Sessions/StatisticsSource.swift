@@ -79,7 +79,7 @@ package struct ConnectionFacts: Sendable {
     }
 }
 
-/// What the shell adds to a worker's own figures.
+/// What the shell adds to a worker's own statistics.
 package protocol StatisticsSource: AnyObject, Sendable {
     func facts() -> ProcessFacts
     /// The counters of all workers, for one tenant or, where that is 0, for everybody; `own` are those of the worker that asks.

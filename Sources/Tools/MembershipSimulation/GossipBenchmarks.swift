@@ -5,9 +5,9 @@ import Membership
 ///
 /// A cluster is formed once and settled; every sample starts from a copy of it, at a moment and with a course of chance of
 /// its own.
-package struct GossipFigures {
+package struct GossipBenchmarks {
     /// What is measured; the unit is that of `unit`.
-    package enum Figure: String, CaseIterable, Sendable {
+    package enum Benchmark: String, CaseIterable, Sendable {
         /// The start of all members with one seed, until all agree that all are up and have one ring.
         case formation
         /// How many sizes of the ring the members have shown by then, all of them together.
@@ -84,12 +84,12 @@ package struct GossipFigures {
     }
 
     /// One sample; nil where what is waited for does not come.
-    package func sample(_ figure: Figure, number: UInt64) -> Double? {
+    package func sample(_ benchmark: Benchmark, number: UInt64) -> Double? {
         var random = Xoshiro256(seed: seed &* 0x9e37_79b9 &+ number)
         var simulator = settled
         simulator.reseed(random.next())
         simulator.run(milliseconds: UInt64.random(in: 0...1000, using: &random))
-        switch figure {
+        switch benchmark {
         case .formation: return form(&random).milliseconds
         case .ringSizes: return form(&random).ringSizes
         case .join: return join(&simulator)

@@ -4,56 +4,56 @@ import Encryption
 import Membership
 import PeerProtocol
 
-// What this node does for examinations: its own (`Examiner`), and those of others.
+// What this node does for doctor checks: its own (`DoctorChecker`), and those of others.
 
 extension ControlPlane {
-    /// Begins an examination of all members. Where one runs already, that one's result is for both who ask.
-    package mutating func examine(_ call: inout ControlCall) {
-        guard requests.examiner == nil else { return }
+    /// Begins a doctor check of all members. Where one runs already, that one's result is for both who ask.
+    package mutating func runDoctorCheck(_ call: inout ControlCall) {
+        guard requests.checker == nil else { return }
         let number = drawRandom()
-        requests.examine(peers, number: number, configuration, now: call.now.instant)
-        advanceExamination(&call)
+        requests.runDoctorCheck(peers, number: number, configuration, now: call.now.instant)
+        advanceDoctorCheck(&call)
     }
 
-    /// A finished examination, once.
-    package mutating func takeExamination() -> Examination? { requests.takeExamination() }
+    /// A finished doctor check, once.
+    package mutating func takeDoctorCheck() -> DoctorCheck? { requests.takeDoctorCheck() }
 
-    /// Ends the examination where all is shown or its time is over; asks again otherwise.
-    mutating func advanceExamination(_ call: inout ControlCall) {
-        guard let examiner = requests.examiner else { return }
-        let sights = examiner.members.map { member in
-            let shown = membership.udpCheckResult(with: member.record.id, number: examiner.number)
-            return Examiner.Sight(
+    /// Ends the doctor check where all is shown or its time is over; asks again otherwise.
+    mutating func advanceDoctorCheck(_ call: inout ControlCall) {
+        guard let checker = requests.checker else { return }
+        let sights = checker.members.map { member in
+            let shown = membership.udpCheckResult(with: member.record.id, number: checker.number)
+            return DoctorChecker.Sight(
                 isConnected: peers.isReachable(Int(member.number.value)),
                 isHeardByDatagram: shown.isHeard,
                 hasHeardDatagram: shown.isAnswered
             )
         }
-        guard let (round, asked) = requests.advanceExamination(sights, now: call.now.instant) else {
-            finishExamination(call.now)
+        guard let (round, asked) = requests.advanceDoctorCheck(sights, now: call.now.instant) else {
+            finishDoctorCheck(call.now)
             return
         }
         for member in asked {
             if configuration.usesDatagrams {
                 withMembership(&call) {
-                    $0.tryDatagrams(to: member.record.id, number: examiner.number, now: $1, effects: &$2)
+                    $0.tryDatagrams(to: member.record.id, number: checker.number, now: $1, effects: &$2)
                 }
             }
-            call.turn.send(.examine(number: examiner.number, round: round), to: member.number)
+            call.turn.send(.doctorCheck(number: checker.number, round: round), to: member.number)
         }
     }
 
-    private mutating func finishExamination(_ now: Now) {
-        guard let examiner = requests.examiner else { return }
-        var result = Examination(
+    private mutating func finishDoctorCheck(_ now: Now) {
+        guard let checker = requests.checker else { return }
+        var result = DoctorCheck(
             own: membership.ownRecord,
             settings: configuration.changeable.compared,
             allSettings: configuration.changeable.all,
             usesDatagrams: configuration.usesDatagrams,
-            members: examiner.members,
+            members: checker.members,
             seeds: membership.seedContacts,
             clockDistanceMax: configuration.clockDistanceMaxMilliseconds,
-            waitedMilliseconds: examiner.waitedMilliseconds(now.instant)
+            waitedMilliseconds: checker.waitedMilliseconds(now.instant)
         )
         result.isUpgrading = upgradeView(now: now.instant).isPending
         if case .seeking(let seeking) = membership.phase { result.seeking = seeking }
@@ -64,11 +64,11 @@ extension ControlPlane {
                 result.members[place].hasKeyInUse = keys.keys(of: number)?.contains(ring.active)
             }
         }
-        requests.finishExamination(result)
+        requests.finishDoctorCheck(result)
     }
 
-    /// Another node examines this one.
-    mutating func answerExamination(
+    /// Another node checks this one.
+    mutating func answerDoctorCheck(
         _ number: UInt64,
         _ round: UInt8,
         from peer: PeerNumber,
@@ -82,9 +82,9 @@ extension ControlPlane {
             heard = membership.udpCheckResult(with: node, number: number).isHeard
             withMembership(&call) { $0.tryDatagrams(to: node, number: number, now: $1, effects: &$2) }
         }
-        let isKnown = peers[index].record.map { $0.protocolVersion >= ExaminationReply.allSettingsVersion } ?? false
-        let reply = ControlMessage.examined(
-            ExaminationReply(
+        let isKnown = peers[index].record.map { $0.protocolVersion >= DoctorReply.allSettingsVersion } ?? false
+        let reply = ControlMessage.doctorReply(
+            DoctorReply(
                 number: number,
                 round: round,
                 unixMilliseconds: clock.wall.unixMilliseconds,

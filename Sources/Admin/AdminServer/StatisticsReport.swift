@@ -1,5 +1,5 @@
 /// What a node does and has: the answer to `GET /v1/figures`. Counts are since its start. It has no keys.
-package struct FiguresReport: Codable, Hashable, Sendable {
+package struct StatisticsReport: Codable, Hashable, Sendable {
     /// Requests of one operation and place.
     package struct Latency: Codable, Hashable, Sendable {
         /// `read` or `write`.
@@ -97,7 +97,7 @@ package struct Transfer: Codable, Hashable, Sendable {
     }
 
     /// What a node sent between two of its reports, so many seconds apart.
-    package static func all(from old: FiguresReport, to new: FiguresReport, seconds: Double) -> [Transfer] {
+    package static func all(from old: StatisticsReport, to new: StatisticsReport, seconds: Double) -> [Transfer] {
         new.peers.compactMap { peer in
             let before = old.peers.first { $0.name == peer.name }?.sentBytes ?? 0
             guard peer.sentBytes > before else { return nil }
@@ -126,7 +126,7 @@ package struct Rates: Codable, Hashable, Sendable {
     package init() {}
 
     /// Between two reports of one process, so many seconds apart. What `stats reset` has set back counts as 0.
-    package init(from old: FiguresReport, to new: FiguresReport, seconds: Double) {
+    package init(from old: StatisticsReport, to new: StatisticsReport, seconds: Double) {
         func rate(_ old: UInt64, _ new: UInt64) -> Double { new >= old ? Double(new - old) / seconds : 0 }
         var buckets = [Double](repeating: 0, count: new.bounds.count + 1)
         for (before, after) in zip(old.latencies, new.latencies) {
@@ -242,7 +242,7 @@ package struct HistoryReport: Codable, Hashable, Sendable {
 package struct OverviewReport: Codable, Hashable, Sendable {
     package struct Node: Codable, Hashable, Sendable {
         package var name: String
-        /// It has not answered within 300 ms: its figures are its last ones, if there are any.
+        /// It has not answered within 300 ms: its statistics are its last ones, if there are any.
         @Reported package var silent: Bool
         /// How old those are; nil where it is not silent, or has never answered.
         package var ageMilliseconds: UInt64?
@@ -250,14 +250,14 @@ package struct OverviewReport: Codable, Hashable, Sendable {
         package var connections: UInt64?
         package var rates: Rates?
 
-        /// - Parameter ageMilliseconds: nil where `figures` are the answer to this question.
-        package init(name: String, figures: FiguresReport?, ageMilliseconds: UInt64? = nil) {
+        /// - Parameter ageMilliseconds: nil where `statistics` are the answer to this question.
+        package init(name: String, statistics: StatisticsReport?, ageMilliseconds: UInt64? = nil) {
             self.name = name
-            silent = figures == nil || ageMilliseconds != nil
+            silent = statistics == nil || ageMilliseconds != nil
             self.ageMilliseconds = ageMilliseconds
-            uptimeSeconds = figures?.$uptimeSeconds
-            connections = figures?.$connections
-            rates = figures?.rates
+            uptimeSeconds = statistics?.$uptimeSeconds
+            connections = statistics?.$connections
+            rates = statistics?.rates
         }
     }
 

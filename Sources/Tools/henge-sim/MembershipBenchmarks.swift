@@ -2,11 +2,11 @@ import ArgumentParser
 import Glibc
 import MembershipSimulation
 
-extension GossipFigures.Figure: ExpressibleByArgument {}
+extension GossipBenchmarks.Benchmark: ExpressibleByArgument {}
 extension GossipRules: ExpressibleByArgument {}
 
 /// What members need to agree, in virtual time.
-struct MembershipFigures: ParsableCommand {
+struct MembershipBenchmarks: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "membership-figures",
         abstract: "Measures how long membership takes to converge after a change."
@@ -16,7 +16,7 @@ struct MembershipFigures: ParsableCommand {
     var nodes: [Int] = []
 
     @Option(help: "Statistic to measure. Can be repeated; defaults to all.")
-    var figure: [GossipFigures.Figure] = []
+    var figure: [GossipBenchmarks.Benchmark] = []
 
     @Option(help: "Gossip rule set to simulate. Can be repeated; defaults to henge.")
     var rules: [GossipRules] = []
@@ -45,7 +45,7 @@ struct MembershipFigures: ParsableCommand {
             for rules in rules.isEmpty ? [.henge] : rules {
                 let clock = ContinuousClock()
                 var began = clock.now
-                let measure = GossipFigures(count: count, rules: rules, lossPercent: loss, seed: seed)
+                let measure = GossipBenchmarks(count: count, rules: rules, lossPercent: loss, seed: seed)
                 guard let measure else {
                     print("\(count) \(rules.rawValue): no cluster in two minutes")
                     isComplete = false
@@ -55,9 +55,9 @@ struct MembershipFigures: ParsableCommand {
                     "\(count) \(rules.rawValue) formed: \(Int(measure.formationMilliseconds)) ms;"
                         + " took \(began.duration(to: clock.now))"
                 )
-                for figure in figure.isEmpty ? GossipFigures.Figure.allCases : figure {
+                for benchmark in figure.isEmpty ? GossipBenchmarks.Benchmark.allCases : figure {
                     began = clock.now
-                    let all = (0..<samples).map { measure.sample(figure, number: $0) }
+                    let all = (0..<samples).map { measure.sample(benchmark, number: $0) }
                     let found = all.compactMap { $0 }.sorted()
                     if found.count < all.count { isComplete = false }
                     func at(_ percent: Int) -> String {
@@ -66,8 +66,8 @@ struct MembershipFigures: ParsableCommand {
                         return String(Double(Int(value * 10)) / 10)
                     }
                     print(
-                        "\(count) \(rules.rawValue) \(figure.rawValue): \(at(50)) / \(at(99)) / \(at(100))"
-                            + " \(figure.unit)\(found.count < all.count ? ", \(all.count - found.count) never" : "");"
+                        "\(count) \(rules.rawValue) \(benchmark.rawValue): \(at(50)) / \(at(99)) / \(at(100))"
+                            + " \(benchmark.unit)\(found.count < all.count ? ", \(all.count - found.count) never" : "");"
                             + " took \(began.duration(to: clock.now))"
                     )
                     fflush(nil)

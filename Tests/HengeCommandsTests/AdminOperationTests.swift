@@ -3,30 +3,31 @@ import Testing
 
 @testable import HengeCommands
 
-@Suite struct ActTests {
-    private static let acts = ["drain n3", "forget n3", "flush", "flush --tenant shop"]
+@Suite struct AdminOperationTests {
+    private static let operations = ["drain n3", "forget n3", "flush", "flush --tenant shop"]
 
-    @Test(arguments: acts) func `a dry run says what stands before the question, and does nothing`(
-        _ act: String
+    @Test(arguments: operations) func `a dry run says what stands before the question, and does nothing`(
+        _ operation: String
     ) async throws {
         let node = ScriptedNode([cluster("n1", [])], drain: .failure(.unavailable("it was begun")))
         try await serving(node) { address, _ in
             let (dry, asked) = (Recorder(), Recorder())
-            #expect(await run("\(act) --dry-run -y -n \(address)", dry.context()) == 0)
+            #expect(await run("\(operation) --dry-run -y -n \(address)", dry.context()) == 0)
             #expect(dry.output.hasSuffix("\nafter  any 1 of 3 nodes may fail\n"))
-            #expect(await run("\(act) -n \(address)", asked.context(answer: "n", terminal: true)) == 1)
+            #expect(await run("\(operation) -n \(address)", asked.context(answer: "n", terminal: true)) == 1)
             #expect(asked.output.hasPrefix(dry.output) && asked.output.contains("?"))
         }
         #expect(await node.forgotten == [])
         #expect(await node.requests == [])
     }
 
-    @Test(arguments: acts + ["form"]) func `a refusal comes before any question`(_ act: String) async throws {
+    @Test(arguments: operations + ["form"]) func `a refusal comes before any question`(_ operation: String) async throws
+    {
         var status = cluster("n1", [])
         status.leader = "n2"
         try await serving(ScriptedNode([status], objection: .refused(check: "some", detail: "not so"))) { address, _ in
             let recorder = Recorder()
-            #expect(await run("\(act) -n \(address)", recorder.context(answer: "y", terminal: true)) == 4)
+            #expect(await run("\(operation) -n \(address)", recorder.context(answer: "y", terminal: true)) == 4)
             #expect(recorder.output == "")
         }
     }

@@ -5,7 +5,7 @@ import Testing
 @testable import CacheNode
 
 /// What nodes and gateways count and log of each other.
-@Suite struct GatewayFiguresTests {
+@Suite struct GatewayStatisticsTests {
     @Test func `a request counts once, and a repeated or redirected one not at all`() throws {
         let (node, storeless) = (TestWorker(clusterVersion: .second), TestWorker(hasStore: false))
         func send(_ verb: RequestFrame.Verb, age: UInt32 = 0, to node: TestWorker) throws {

@@ -1,6 +1,6 @@
 package import ClusterCore
 
-// The brake on removals from the ring.
+// The pause of removals from the ring.
 //
 // One member that goes down is one that died: its slices are copied elsewhere. Where many go at once, it is more
 // probably a switch, or this node's own link, or its own processor; to copy what they had would load those who are left
@@ -9,14 +9,14 @@ package import ClusterCore
 
 /// Whether removals from the ring wait, and until when. An operator's own word (drain, forget, a stop) is no removal
 /// that waits.
-package struct RingBrake: Sendable {
+package struct RebalancePause: Sendable {
     /// A member of the ring that is suspect or down.
     package struct Trouble: Sendable {
         package let id: NodeID
         var name: String
         var liveness: Liveness
         var since: Instant
-        /// It holds nobody up any more: the brake was released over it.
+        /// It holds nobody up any more: rebalancing was resumed without it.
         var isReleased = false
 
         package init(_ record: MemberRecord, since: Instant) {
@@ -27,7 +27,7 @@ package struct RingBrake: Sendable {
         }
     }
 
-    /// The brake while it is on.
+    /// The rebalance pause while it is on.
     package struct Engagement: Hashable, Sendable {
         package var since: Instant
         /// When it ends by itself; nil while there is no removal that it stops.
@@ -40,7 +40,7 @@ package struct RingBrake: Sendable {
 
     /// Why it went off.
     package enum End: Hashable, Sendable {
-        /// So few are gone now that nobody would brake for them, and this node is well.
+        /// So few are gone now that nobody would pause for them, and this node is well.
         case recovered
         case elapsed
         /// At an operator's word.
@@ -51,7 +51,7 @@ package struct RingBrake: Sendable {
     let milliseconds: UInt64
     /// By id.
     private var troubles: [Trouble] = []
-    /// An end of the brake over bad health holds until health is good.
+    /// An end of the rebalance pause over bad health holds until health is good.
     private var isHealthReleased = false
     package private(set) var engagement: Engagement?
 

@@ -2,29 +2,29 @@ import ClusterCore
 package import Membership
 package import PeerProtocol
 
-// An examination of all members from one node, for `henge doctor`.
+// A doctor check of all members from one node, for `henge doctor`.
 //
 //   this node                          member
 //   ping by UDP ─────────────────────▶ answers by UDP
-//   examine over TCP ────────────────▶ pings back by UDP, answers on the same connection:
+//   request over TCP ────────────────▶ pings back by UDP, answers on the same connection:
 //   ◀──────────────────────────────── its clock, its settings, what it heard by UDP, whether its own TCP works
 //
 // Both go out again every round for those that have not shown everything, until all have or the time is over. Each way
 // of UDP is seen from the end where it arrives, so that a way that is closed is told from the one back. Nothing is
 // accused and nothing changes.
 
-/// What an examination has shown of one member.
-package struct ExaminedMember: Hashable, Sendable {
+/// What a doctor check has shown of one member.
+package struct CheckedMember: Hashable, Sendable {
     package var record: MemberRecord
     /// This node's connections to it, of all lanes, work.
     package var isConnected = false
     /// Nil: it has not answered over TCP.
-    package var reply: ExaminationReply?
+    package var reply: DoctorReply?
     /// By how many milliseconds its wall clock is ahead of this node's, by the answer that took the least time.
     package var clockMilliseconds: Int64?
-    /// Something came from it by UDP during the examination.
+    /// Something came from it by UDP during the doctor check.
     package var isHeardByDatagram = false
-    /// It took something by UDP from this node during the examination.
+    /// It took something by UDP from this node during the doctor check.
     package var hasHeardDatagram = false
     /// Nil where the cluster has no key, or it has not said which keys it has.
     package var hasKeyInUse: Bool?
@@ -37,16 +37,16 @@ package struct ExaminedMember: Hashable, Sendable {
         self.record = record
     }
 
-    /// Whether no further round can show anything; `usesDatagrams` is the examining node's.
+    /// Whether no further round can show anything; `usesDatagrams` is the checking node's.
     fileprivate func isComplete(usesDatagrams: Bool) -> Bool {
         guard let reply, isConnected, reply.isConnected else { return false }
         return !usesDatagrams || !reply.usesDatagrams || (isHeardByDatagram && hasHeardDatagram)
     }
 }
 
-/// What an examination has shown.
-package struct Examination: Hashable, Sendable {
-    /// The node that examined: its own record.
+/// What a doctor check has shown.
+package struct DoctorCheck: Hashable, Sendable {
+    /// The node that checked: its own record.
     package var own: MemberRecord
     package var settings: String
     /// All of them, as lines `key = value`.
@@ -55,7 +55,7 @@ package struct Examination: Hashable, Sendable {
     /// It has no cluster so far, and calls its seeds; nil where it is part of one.
     package var seeking: MembershipSeeking?
     /// The other members, by name.
-    package var members: [ExaminedMember] = []
+    package var members: [CheckedMember] = []
     /// Its seeds, and what became of them.
     package var seeds: [MembershipSeeking.Contact] = []
     /// Wall clocks that are further apart than so many milliseconds are worth a finding.
@@ -68,8 +68,8 @@ package struct Examination: Hashable, Sendable {
     package var condition: ClusterCondition?
 }
 
-/// An examination that this node makes, while it waits for answers.
-struct Examiner: Sendable {
+/// A doctor check that this node makes, while it waits for answers.
+struct DoctorChecker: Sendable {
     /// What is seen of a member from here.
     struct Sight: Sendable {
         var isConnected: Bool
@@ -82,25 +82,25 @@ struct Examiner: Sendable {
     private let endsAt: Instant
     /// The same in all rounds.
     let number: UInt64
-    private(set) var members: [ExaminedMember]
+    private(set) var members: [CheckedMember]
     /// When each round was sent, the first one first.
     private var sent: [Instant] = []
     private(set) var nextRound: Instant
 
-    init(_ members: [ExaminedMember], number: UInt64, _ configuration: ControlConfiguration, now: Instant) {
+    init(_ members: [CheckedMember], number: UInt64, _ configuration: ControlConfiguration, now: Instant) {
         self.members = members.sorted { $0.record.name < $1.record.name }
         self.number = number
         usesDatagrams = configuration.usesDatagrams
-        roundMilliseconds = configuration.examinationRoundMilliseconds
-        endsAt = now.advanced(byMilliseconds: configuration.examinationMilliseconds)
+        roundMilliseconds = configuration.doctorRoundMilliseconds
+        endsAt = now.advanced(byMilliseconds: configuration.doctorCheckMilliseconds)
         nextRound = now
     }
 
     /// Begins the next round.
     ///
     /// - Parameter sights: one for each of the members.
-    /// - Returns: the number of the round and who is asked in it; nil where the examination is over.
-    mutating func advance(_ sights: [Sight], now: Instant) -> (round: UInt8, asked: [ExaminedMember])? {
+    /// - Returns: the number of the round and who is asked in it; nil where the doctor check is over.
+    mutating func advance(_ sights: [Sight], now: Instant) -> (round: UInt8, asked: [CheckedMember])? {
         for (place, sight) in sights.enumerated() {
             members[place].isConnected = sight.isConnected
             if sight.isHeardByDatagram { members[place].isHeardByDatagram = true }
@@ -113,7 +113,7 @@ struct Examiner: Sendable {
         return (UInt8(sent.count - 1), asked)
     }
 
-    mutating func receive(_ reply: ExaminationReply, from peer: PeerNumber, _ now: Now) {
+    mutating func receive(_ reply: DoctorReply, from peer: PeerNumber, _ now: Now) {
         guard reply.number == number, reply.round < sent.count,
             let place = members.firstIndex(where: { $0.number == peer })
         else { return }

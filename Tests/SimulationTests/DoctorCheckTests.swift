@@ -7,7 +7,7 @@ import Testing
 @testable import Simulation
 
 /// `henge doctor` at a node of a simulated cluster.
-@Suite struct ExaminationTests {
+@Suite struct DoctorCheckTests {
     private func world(_ nodes: Int, seed: UInt64, skewMilliseconds: Int64 = 0) -> World {
         var options = WorldOptions(seed: seed)
         options.nodes = nodes
@@ -16,13 +16,13 @@ import Testing
         return World(options)
     }
 
-    private func examine(_ world: World, _ index: Int) throws -> Examination {
+    private func runDoctorCheck(_ world: World, _ index: Int) throws -> DoctorCheck {
         let process = try #require(world.nodes[index].process)
-        world.tell(process) { $0.examine(&$1) }
+        world.tell(process) { $0.runDoctorCheck(&$1) }
         world.finishTurn(process, process.threads[0])
-        var result: Examination?
+        var result: DoctorCheck?
         _ = world.run(atMostMilliseconds: 3000) {
-            result = process.control.takeExamination()
+            result = process.control.takeDoctorCheck()
             return result != nil
         }
         return try #require(result, "the examination does not end")
@@ -33,7 +33,7 @@ import Testing
         for index in 0..<4 { world.start(index) }
         world.settle(within: 30_000)
         for index in 0..<4 {
-            let result = try examine(world, index)
+            let result = try runDoctorCheck(world, index)
             #expect(result.findings == [])
             #expect(result.members.count == 3)
             for member in result.members {
@@ -49,7 +49,7 @@ import Testing
         let world = world(3, seed: 72, skewMilliseconds: 60_000)
         for index in 0..<3 { world.start(index) }
         world.settle(within: 30_000)
-        let result = try examine(world, 0)
+        let result = try runDoctorCheck(world, 0)
         for (member, index) in zip(result.members, 1...) {
             let wanted = world.nodes[index].clock.skewMilliseconds - world.nodes[0].clock.skewMilliseconds
             let found = try #require(member.clockMilliseconds)
@@ -63,7 +63,7 @@ import Testing
         for index in 0..<3 { world.start(index) }
         world.settle(within: 30_000)
         world.crash(2)
-        let result = try examine(world, 0)
+        let result = try runDoctorCheck(world, 0)
         #expect(result.findings.map(\.member) == ["n3"])
         #expect(result.findings.map(\.check) == [.liveness])
         #expect((1000..<1100).contains(result.waitedMilliseconds))
@@ -73,7 +73,7 @@ import Testing
         let world = world(3, seed: 74)
         world.start(0)
         world.run(milliseconds: 5000)
-        let result = try examine(world, 0)
+        let result = try runDoctorCheck(world, 0)
         #expect(result.members == [] && result.seeking != nil)
         let texts = result.findings.map(\.text)
         #expect(

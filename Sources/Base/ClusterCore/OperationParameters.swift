@@ -3,8 +3,8 @@
 ///
 /// Flat, and empty for classic requests. It travels to the primary as the client gave it, so that the primary's clock
 /// alone turns an expiry into a moment. All of it is inlined: a constant of another module is a call for each request.
-public struct OperationTerms: Sendable, Hashable {
-    /// Which of the terms there are.
+public struct OperationParameters: Sendable, Hashable {
+    /// Which of the parameters there are.
     public struct Options: OptionSet, Sendable, Hashable {
         public let rawValue: UInt16
 

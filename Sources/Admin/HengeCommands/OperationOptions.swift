@@ -3,7 +3,7 @@ import AdminServer
 import ArgumentParser
 
 /// Options of commands that show what they would do, and ask, before they do it.
-struct ActOptions: ParsableArguments {
+struct OperationOptions: ParsableArguments {
     @Flag(name: .long, help: "show what would happen without doing it") var dryRun = false
     @Flag(name: .shortAndLong, help: "skip the confirmation prompt") var yes = false
     @Option(name: [.customShort("o"), .customLong("output")], help: "table or json") var output = OutputForm.table
@@ -13,7 +13,7 @@ struct ActOptions: ParsableArguments {
 
     /// Whether to go on: false after a dry run. Throws for a no, and for a refusal before any question.
     ///
-    /// - Parameter role: what the act needs.
+    /// - Parameter role: what the operation needs.
     func approve(
         _ question: String,
         role: Role,

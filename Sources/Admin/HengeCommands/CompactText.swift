@@ -2,7 +2,7 @@ import ClusterCore
 private import FoundationEssentials
 
 /// Rates and times, short enough for tables. What is not known is `-`.
-enum Figure {
+enum CompactText {
     /// The last millisecond of the year 9999; what is later is shown as that.
     private static let millisecondsMax: UInt64 = 253_402_300_799_999
 
@@ -56,6 +56,6 @@ enum Figure {
         return "\(whole.dropLast()).\(String(1000 + shown % 1000).dropFirst())Z"
     }
 
-    /// Figures come from other machines, and none of them may trap on its way to an integer.
+    /// Numbers come from other machines, and none of them may trap on its way to an integer.
     private static func plausible(_ value: Double?) -> Double? { value.flatMap { (0..<1e15).contains($0) ? $0 : nil } }
 }

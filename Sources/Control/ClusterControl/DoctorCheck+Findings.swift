@@ -2,10 +2,10 @@ import ClusterCore
 import Membership
 import PeerProtocol
 
-// What an examination's results mean, and what to open or change.
+// What a doctor check's results mean, and what to open or change.
 
 /// One thing that is not as it should be, in words for whoever can change it.
-package struct ExaminationFinding: Hashable, Sendable {
+package struct DoctorFinding: Hashable, Sendable {
     /// What was looked at.
     package enum Check: String, Hashable, Sendable, CaseIterable {
         case liveness
@@ -21,14 +21,14 @@ package struct ExaminationFinding: Hashable, Sendable {
     }
 
     package var check: Check
-    /// The member that it is about; nil where it is about the examining node.
+    /// The member that it is about; nil where it is about the checking node.
     package var member: String?
     /// What is wrong, and after a colon what to do.
     package var text: String
 }
 
 /// Whether something passes one way.
-package enum ExaminedWay: String, Hashable, Sendable, CaseIterable {
+package enum CheckedWay: String, Hashable, Sendable, CaseIterable {
     case passes
     case fails
     /// It could not be seen, since the other end did not tell.
@@ -37,34 +37,34 @@ package enum ExaminedWay: String, Hashable, Sendable, CaseIterable {
     case unused
 }
 
-extension ExaminedMember {
+extension CheckedMember {
     /// TCP to the member. A connection that stands and brings no answer does not pass.
-    package var tcpOut: ExaminedWay { isConnected && reply != nil ? .passes : .fails }
+    package var tcpOut: CheckedWay { isConnected && reply != nil ? .passes : .fails }
 
     /// TCP from the member, by its word.
-    package var tcpBack: ExaminedWay {
+    package var tcpBack: CheckedWay {
         guard let reply else { return .unknown }
         return reply.isConnected ? .passes : .fails
     }
 }
 
-extension Examination {
+extension DoctorCheck {
     /// UDP to the member.
-    package func udpOut(_ member: ExaminedMember) -> ExaminedWay {
+    package func udpOut(_ member: CheckedMember) -> CheckedWay {
         guard usesDatagrams, member.reply?.usesDatagrams != false else { return .unused }
         if member.hasHeardDatagram { return .passes }
         return member.reply == nil ? .unknown : .fails
     }
 
     /// UDP from the member. Unless it was told over TCP to send some, its silence says nothing.
-    package func udpBack(_ member: ExaminedMember) -> ExaminedWay {
+    package func udpBack(_ member: CheckedMember) -> CheckedWay {
         guard usesDatagrams, member.reply?.usesDatagrams != false else { return .unused }
         if member.isHeardByDatagram { return .passes }
         return member.reply == nil ? .unknown : .fails
     }
 
     /// Whether the member's settings that should be equal are; nil where it has not told them.
-    package func hasEqualSettings(_ member: ExaminedMember) -> Bool? {
+    package func hasEqualSettings(_ member: CheckedMember) -> Bool? {
         guard member.reply != nil else { return nil }
         return differences(from: member).isEmpty
             && (isUpgrading || member.record.protocolVersion == own.protocolVersion)
@@ -72,7 +72,7 @@ extension Examination {
 
     /// The groups in which a member differs, with the words of both nodes.
     private func differences(
-        from member: ExaminedMember
+        from member: CheckedMember
     ) -> [(group: CommonSettings.Group, here: [String], there: [String])] {
         guard let reply = member.reply else { return [] }
         let ours = CommonSettings(compared: settings, all: allSettings)
@@ -86,8 +86,8 @@ extension Examination {
     }
 
     /// Everything that is not as it should be: this node's own first, then by member.
-    package var findings: [ExaminationFinding] {
-        var found: [ExaminationFinding] = []
+    package var findings: [DoctorFinding] {
+        var found: [DoctorFinding] = []
         noteSeeds(&found)
         for member in members {
             noteConnections(of: member, &found)
@@ -96,7 +96,7 @@ extension Examination {
             noteSettings(of: member, &found)
             if member.hasKeyInUse == false {
                 found.append(
-                    ExaminationFinding(
+                    DoctorFinding(
                         check: .key,
                         member: member.record.name,
                         text:
@@ -114,15 +114,15 @@ extension Examination {
                 \(member.name) cannot write the cluster log and does not vote: repair the disk or free space, then \
                 restart the node
                 """
-            found.append(ExaminationFinding(check: .disk, member: member.name, text: text))
+            found.append(DoctorFinding(check: .disk, member: member.name, text: text))
         }
         return (outage(beside: found).map { [$0] } ?? []) + found
     }
 
     /// Why clients are not served; nil if they are, or if another finding already gives the cause and the remedy.
-    private func outage(beside found: [ExaminationFinding]) -> ExaminationFinding? {
+    private func outage(beside found: [DoctorFinding]) -> DoctorFinding? {
         guard let condition, case let verdict = condition.verdict, verdict.level >= .degraded else { return nil }
-        let causes: [ExaminationFinding.Check] =
+        let causes: [DoctorFinding.Check] =
             switch condition.quorumTrouble {
             case .unreadable, .outdatedPeers, .recovering, .forked: []
             case .missing, .electing, nil:
@@ -130,11 +130,11 @@ extension Examination {
             }
         if condition.awaitedSlices == nil, found.contains(where: { causes.contains($0.check) }) { return nil }
         let text = verdict.sentence + (verdict.reason.map { " (\($0))" } ?? "")
-        return ExaminationFinding(check: .service, member: nil, text: text + (verdict.advice.map { ": " + $0 } ?? ""))
+        return DoctorFinding(check: .service, member: nil, text: text + (verdict.advice.map { ": " + $0 } ?? ""))
     }
 
-    private func noteSeeds(_ found: inout [ExaminationFinding]) {
-        func note(_ text: String) { found.append(ExaminationFinding(check: .seed, member: nil, text: text)) }
+    private func noteSeeds(_ found: inout [DoctorFinding]) {
+        func note(_ text: String) { found.append(DoctorFinding(check: .seed, member: nil, text: text)) }
         let known = Set(members.map(\.record.cluster)).union([own.cluster])
         let names = Set(members.map(\.record.name)).union([own.name])
         if let delay = seeking?.delay {
@@ -189,10 +189,10 @@ extension Examination {
         "from \(from.cluster.address) to \(to.cluster)"
     }
 
-    private func noteConnections(of member: ExaminedMember, _ found: inout [ExaminationFinding]) {
+    private func noteConnections(of member: CheckedMember, _ found: inout [DoctorFinding]) {
         let record = member.record
-        func note(_ check: ExaminationFinding.Check, _ text: String) {
-            found.append(ExaminationFinding(check: check, member: record.name, text: "\(record.name) \(text)"))
+        func note(_ check: DoctorFinding.Check, _ text: String) {
+            found.append(DoctorFinding(check: check, member: record.name, text: "\(record.name) \(text)"))
         }
         let both = "\(own.cluster) and \(record.cluster)"
         let isSilent = member.reply == nil && !member.isHeardByDatagram
@@ -228,10 +228,10 @@ extension Examination {
         }
     }
 
-    private func noteDatagrams(of member: ExaminedMember, _ found: inout [ExaminationFinding]) {
+    private func noteDatagrams(of member: CheckedMember, _ found: inout [DoctorFinding]) {
         let record = member.record
         func note(_ text: String) {
-            found.append(ExaminationFinding(check: .udp, member: record.name, text: "\(record.name): \(text)"))
+            found.append(DoctorFinding(check: .udp, member: record.name, text: "\(record.name): \(text)"))
         }
         let otherwise = ", or start all nodes with --gossip tcp"
         switch (udpOut(member), udpBack(member)) {
@@ -260,11 +260,11 @@ extension Examination {
         }
     }
 
-    private func noteClock(of member: ExaminedMember, _ found: inout [ExaminationFinding]) {
+    private func noteClock(of member: CheckedMember, _ found: inout [DoctorFinding]) {
         guard let distance = member.clockMilliseconds, distance.magnitude > clockDistanceMax else { return }
         let seconds = "\(distance.magnitude / 1000).\(distance.magnitude % 1000 / 100) s"
         found.append(
-            ExaminationFinding(
+            DoctorFinding(
                 check: .clock,
                 member: member.record.name,
                 text:
@@ -277,9 +277,9 @@ extension Examination {
         )
     }
 
-    private func noteSettings(of member: ExaminedMember, _ found: inout [ExaminationFinding]) {
+    private func noteSettings(of member: CheckedMember, _ found: inout [DoctorFinding]) {
         let name = member.record.name
-        func note(_ text: String) { found.append(ExaminationFinding(check: .settings, member: name, text: text)) }
+        func note(_ text: String) { found.append(DoctorFinding(check: .settings, member: name, text: text)) }
         if !isUpgrading, member.record.protocolVersion != own.protocolVersion {
             note(
                 """

@@ -5,8 +5,8 @@ import Testing
 
 @testable import ClusterControl
 
-/// What an examination's results mean in words.
-@Suite struct ExaminationFindingTests {
+/// What a doctor check's results mean in words.
+@Suite struct DoctorFindingTests {
     private func record(_ number: UInt32) -> MemberRecord {
         let address = IPAddress.v4(0x0a00_0000 + number)
         return MemberRecord(
@@ -20,14 +20,14 @@ import Testing
         )
     }
 
-    private func member(_ change: (inout ExaminedMember) -> Void = { _ in }) -> ExaminedMember {
-        var member = ExaminedMember(record: record(3))
+    private func member(_ change: (inout CheckedMember) -> Void = { _ in }) -> CheckedMember {
+        var member = CheckedMember(record: record(3))
         member.isConnected = true
         member.isHeardByDatagram = true
         member.hasHeardDatagram = true
         member.clockMilliseconds = -1000
         member.hasKeyInUse = true
-        member.reply = ExaminationReply(
+        member.reply = DoctorReply(
             number: 1,
             round: 0,
             unixMilliseconds: 0,
@@ -40,8 +40,8 @@ import Testing
         return member
     }
 
-    private func examination(_ members: [ExaminedMember] = []) -> Examination {
-        Examination(
+    private func doctorCheck(_ members: [CheckedMember] = []) -> DoctorCheck {
+        DoctorCheck(
             own: record(1),
             settings: "a=1 b=2",
             usesDatagrams: true,
@@ -51,12 +51,12 @@ import Testing
         )
     }
 
-    private func found(_ change: (inout ExaminedMember) -> Void) -> [String] {
-        examination([member(change)]).findings.map { "\($0.check) \($0.member ?? "") \($0.text)" }
+    private func found(_ change: (inout CheckedMember) -> Void) -> [String] {
+        doctorCheck([member(change)]).findings.map { "\($0.check) \($0.member ?? "") \($0.text)" }
     }
 
     @Test func `an outage is found although all connections work`() {
-        var result = examination([member()])
+        var result = doctorCheck([member()])
         result.condition = ClusterCondition(members: [.init(name: "n1"), .init(name: "n3")], votes: 2)
         #expect(result.findings == [])
         result.condition?.hasLease = false
@@ -70,13 +70,13 @@ import Testing
     }
 
     @Test func `a failed disk is found`() {
-        var result = examination([member()])
+        var result = doctorCheck([member()])
         result.condition = ClusterCondition(members: [.init(name: "n3", hasDiskFailed: true)], votes: 1)
         #expect(result.findings.map(\.check) == [.disk])
     }
 
     @Test func `during an upgrade only the settings of both releases are compared`() {
-        var result = examination([member { $0.reply?.settings = "version=1 a=1" }])
+        var result = doctorCheck([member { $0.reply?.settings = "version=1 a=1" }])
         result.settings = "version=2 a=1 b=2"
         result.members[0].record.protocolVersion -= 1
         #expect(result.findings.map(\.check) == [.settings, .settings])
@@ -92,7 +92,7 @@ import Testing
 
     @Test func `a file that differs is named, and what else differs too`() {
         func texts(_ settings: String) -> [String] {
-            examination([member { $0.reply?.settings = settings }]).findings.map(\.text)
+            doctorCheck([member { $0.reply?.settings = settings }]).findings.map(\.text)
         }
         let texts1 = texts("a=1 b=2 tokens-file=77")
         #expect(texts1.count == 1 && texts1[0].hasPrefix("n3's tokens file differs from n1's"), "\(texts1)")
@@ -137,7 +137,7 @@ import Testing
             $0.isConnected = false
             $0.reply = nil
         }
-        let report = examination([out])
+        let report = doctorCheck([out])
         #expect(
             report.findings.map(\.text) == ["n3 is unreachable over TCP: open TCP from 10.0.0.1 to 10.0.0.3:11212"]
         )
@@ -147,7 +147,7 @@ import Testing
             $0.reply = nil
             $0.hasHeardDatagram = false
         }
-        #expect(examination([silent]).udpOut(silent) == .unknown)
+        #expect(doctorCheck([silent]).udpOut(silent) == .unknown)
         #expect(
             found { $0.reply?.isConnected = false } == [
                 "tcp n3 n3 cannot reach n1 over TCP: open TCP from 10.0.0.3 to 10.0.0.1:11212"
@@ -159,7 +159,7 @@ import Testing
 
     @Test func `who shows no life is one finding, not five`() {
         let lines = found {
-            $0 = ExaminedMember(record: record(3))
+            $0 = CheckedMember(record: record(3))
             $0.record.liveness = .down
         }
         #expect(
@@ -194,7 +194,7 @@ import Testing
     }
 
     @Test func `where gossip goes over TCP alone, UDP is not missed`() {
-        var alone = examination([member { $0.isHeardByDatagram = false }])
+        var alone = doctorCheck([member { $0.isHeardByDatagram = false }])
         alone.usesDatagrams = false
         #expect(alone.findings == [])
         #expect(alone.udpBack(alone.members[0]) == .unused)
@@ -212,7 +212,7 @@ import Testing
                 answer: answer
             )
         }
-        var joined = examination([member()])
+        var joined = doctorCheck([member()])
         joined.seeds = [
             contact("n1.test:11212", 1, .itself), contact("n3.test:11212", 3, .silent),
             contact("old:11212", nil, .unresolved),

@@ -9,9 +9,9 @@ import NodeRuntime
 import Reactor
 import Synchronization
 
-/// This node's figures over time: rates of the last seconds, traffic of the last minute, and an hour of history.
-final class FiguresRecorder: Sendable {
-    private typealias Reading = (report: FiguresReport, at: Instant)
+/// This node's statistics over time: rates of the last seconds, traffic of the last minute, and an hour of history.
+final class StatisticsRecorder: Sendable {
+    private typealias Reading = (report: StatisticsReport, at: Instant)
 
     /// Some 100 bytes each.
     private static let samplesMax = Int(3600 / HistoryReport.intervalSeconds)
@@ -63,7 +63,7 @@ final class FiguresRecorder: Sendable {
         HistoryReport(node: name, samples: samples.withLock { $0.filter { $0.unixSeconds > since } })
     }
 
-    func figures() async -> FiguresReport { read(await node.members()).report }
+    func statistics() async -> StatisticsReport { read(await node.members()).report }
 
     func traffic() -> TrafficReport {
         let (sum, seconds) = lastMinute.withLock { traffic in
@@ -114,9 +114,9 @@ final class FiguresRecorder: Sendable {
         return now
     }
 
-    private func counts(_ peers: [MemberView]) -> FiguresReport {
+    private func counts(_ peers: [MemberView]) -> StatisticsReport {
         let facts = node.shared.facts()
-        var report = FiguresReport(node: name, unixMilliseconds: SystemClock.read().unixMilliseconds)
+        var report = StatisticsReport(node: name, unixMilliseconds: SystemClock.read().unixMilliseconds)
         report.uptimeSeconds = facts.process.uptimeSeconds
         report.processorMicroseconds = facts.process.userMicroseconds + facts.process.systemMicroseconds
         report.connections = facts.process.connections
@@ -129,7 +129,7 @@ final class FiguresRecorder: Sendable {
         report.misses = facts.commands.getMisses
         report.bounds = LatencyHistogram.bounds
         report.latencies = Latencies.Kind.allCases.map { kind in
-            FiguresReport.Latency(
+            StatisticsReport.Latency(
                 operation: kind.operation,
                 place: kind.place,
                 counts: facts.latencies[kind].buckets,
@@ -137,16 +137,20 @@ final class FiguresRecorder: Sendable {
                 errors: facts.latencies.errors(of: kind)
             )
         }
-        let reported = node.shared.gateways.figures.latencies
-        var gateways = FiguresReport.Gateways()
+        let reported = node.shared.gateways.statistics.latencies
+        var gateways = StatisticsReport.Gateways()
         gateways.hits = facts.commands.gatewayHits
         gateways.misses = facts.commands.gatewayMisses
         gateways.writes = facts.commands.gatewayWrites
         gateways.errors = reported.reads.errors + reported.writes.errors
         gateways.counts = zip(reported.reads.histogram.buckets, reported.writes.histogram.buckets).map(+)
         report.gateways = gateways
-        report.peers = zip(peers, node.shared.figures(of: peers.map(\.number))).map { peer, figures in
-            FiguresReport.Peer(name: peer.record.name, waits: figures.waits.buckets, sentBytes: figures.sentBytes)
+        report.peers = zip(peers, node.shared.statistics(of: peers.map(\.number))).map { peer, statistics in
+            StatisticsReport.Peer(
+                name: peer.record.name,
+                waits: statistics.waits.buckets,
+                sentBytes: statistics.sentBytes
+            )
         }
         return report
     }

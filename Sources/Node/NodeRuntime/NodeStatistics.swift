@@ -5,8 +5,8 @@ package import ClusterCore
 import Synchronization
 import TLS
 
-/// Figures of a node for whoever shows them.
-package struct NodeFigures: Sendable {
+/// Statistics of a node for whoever shows them.
+package struct NodeStatistics: Sendable {
     package var process: ProcessFacts
     package var commands: CommandCounters
     /// How long this node's clients waited.
@@ -47,8 +47,8 @@ package struct NodeFigures: Sendable {
 }
 
 extension SharedState {
-    /// The node's figures now; each shard's lock is held for a moment.
-    package func facts() -> NodeFigures {
+    /// The node's statistics now; each shard's lock is held for a moment.
+    package func facts() -> NodeStatistics {
         let source = RuntimeStatistics(shared: self)
         var store = StoreStatistics()
         var longestPauseNanoseconds: UInt64 = 0
@@ -62,7 +62,7 @@ extension SharedState {
             buffers.add(worker.counters.loadBuffers())
             commands.add(worker.counters.load())
         }
-        return NodeFigures(
+        return NodeStatistics(
             process: source.facts(),
             commands: commands,
             latencies: latencies,
@@ -96,9 +96,9 @@ extension SharedState {
     package func takeSamples() -> [RequestSamples] { workers.flatMap { $0.counters.takeSamples() } }
 
     /// What passed between this node and each of these members.
-    package func figures(of peers: [PeerNumber]) -> [PeerFigures] {
-        var sums = peers.map { _ in PeerFigures() }
-        shards?.withEach { for (place, peer) in peers.enumerated() { sums[place].add($0.figures(of: peer)) } }
+    package func statistics(of peers: [PeerNumber]) -> [PeerStatistics] {
+        var sums = peers.map { _ in PeerStatistics() }
+        shards?.withEach { for (place, peer) in peers.enumerated() { sums[place].add($0.statistics(of: peer)) } }
         return sums
     }
 

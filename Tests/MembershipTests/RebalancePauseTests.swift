@@ -4,14 +4,14 @@ import Testing
 
 @testable import Membership
 
-@Suite struct `The ring's brake` {
+@Suite struct `The rebalance pause` {
     private static let window: UInt64 = 4000
 
-    /// A brake, and what it is shown.
+    /// A rebalance pause, and what it is shown.
     private struct Course {
-        var brake = RingBrake(milliseconds: 30_000)
+        var rebalancePause = RebalancePause(milliseconds: 30_000)
         var now = Instant(nanoseconds: 1 << 40)
-        var found: [RingBrake.Trouble] = []
+        var found: [RebalancePause.Trouble] = []
 
         mutating func wait(_ milliseconds: UInt64) { now = now.advanced(byMilliseconds: milliseconds) }
 
@@ -27,12 +27,12 @@ import Testing
                 cluster: GossipSimulator.endpoint(1),
                 admin: GossipSimulator.endpoint(1)
             )
-            found.append(RingBrake.Trouble(record, since: now))
+            found.append(RebalancePause.Trouble(record, since: now))
             found.sort { $0.id < $1.id }
         }
 
         mutating func look(_ ringSize: Int, isUnwell: Bool = false, isDue: Bool = false) -> MembershipEvent? {
-            brake.advance(
+            rebalancePause.advance(
                 found: found,
                 ringSize: ringSize,
                 isUnwell: isUnwell,
@@ -47,12 +47,12 @@ import Testing
         (1, 1, false), (1, 2, false), (1, 3, false), (2, 3, true), (2, 5, true), (2, 6, false), (3, 9, false),
         (4, 9, true),
     ])
-    func `two or more, and over a third, brake`(lost: Int, ringSize: Int, isBraked: Bool) {
+    func `two or more, and over a third, pause rebalancing`(lost: Int, ringSize: Int, isRebalancePaused: Bool) {
         var course = Course()
         for number in 1...lost { course.lose(UInt64(number)) }
         let names = (1...lost).map { "n\($0)" }
-        #expect(course.look(ringSize) == (isBraked ? .braked(lost: names, ringSize: ringSize) : nil))
-        #expect((course.brake.engagement != nil) == isBraked)
+        #expect(course.look(ringSize) == (isRebalancePaused ? .braked(lost: names, ringSize: ringSize) : nil))
+        #expect((course.rebalancePause.engagement != nil) == isRebalancePaused)
     }
 
     @Test func `who goes one after the other does not go at once`() {
@@ -80,9 +80,9 @@ import Testing
         course.lose(1, .down)
         course.lose(2, .down)
         #expect(course.look(5) == nil)
-        #expect(course.brake.engagement?.until == nil)
+        #expect(course.rebalancePause.engagement?.until == nil)
         #expect(course.look(5, isDue: true) == nil)
-        #expect(course.brake.engagement?.until == course.now.advanced(byMilliseconds: 30_000))
+        #expect(course.rebalancePause.engagement?.until == course.now.advanced(byMilliseconds: 30_000))
         course.wait(29_999)
         #expect(course.look(5, isDue: true) == nil)
         course.wait(1)
@@ -117,11 +117,11 @@ import Testing
 
     @Test func `the operator's word holds until who was gone has come back and goes again`() {
         var course = Course()
-        #expect(course.brake.release() == nil)
+        #expect(course.rebalancePause.release() == nil)
         course.lose(1)
         course.lose(2)
         #expect(course.look(4) != nil)
-        #expect(course.brake.release() == .brakeEnded(.released))
+        #expect(course.rebalancePause.release() == .brakeEnded(.released))
         course.lose(1, .down)
         course.lose(2, .down)
         #expect(course.look(4, isDue: true) == nil)
