@@ -21,7 +21,7 @@ private final class Reception {
         _ password: String,
         name: String = "app",
         from address: UInt32? = 1
-    ) -> LoginDesk.Verdict {
+    ) -> LoginDesk.LoginDecision {
         lastID += 1
         let attempt = LoginAttempt(
             id: lastID,

@@ -21,11 +21,11 @@ import Testing
 
     private struct Node {
         var items: [UInt64: UInt64] = [:]
-        var mark = SliceMark()
+        var watermark = StreamWatermark()
 
         mutating func write(_ hash: UInt64, version: UInt64, isDelete: Bool) {
             if hash == 0 { items = [:] } else { items[hash] = isDelete ? nil : version }
-            mark.add(hash ^ KeyHash.mix(version))
+            watermark.add(hash ^ KeyHash.mix(version))
         }
     }
 
@@ -38,14 +38,14 @@ import Testing
             switch step {
             case .writeFirst, .writeSecond, .deleteFirst, .flush:
                 let hash: UInt64 = step == .flush ? 0 : step == .writeSecond ? 2 : 1
-                list.record(hash, at: primary.mark, &head)
+                list.record(hash, at: primary.watermark, &head)
                 primary.write(hash, version: UInt64(index + 1), isDelete: step == .deleteFirst)
                 if !isAway { replica = primary }
-            case .writeElsewhere: for _ in 0..<3 { list.record(9, at: SliceMark(), &otherHead) }
+            case .writeElsewhere: for _ in 0..<3 { list.record(9, at: StreamWatermark(), &otherHead) }
             case .replicaLeaves: isAway = true
             case .failover: (primary, replica, isAway, head) = (replica, primary, true, ChangedKeys.Head())
             case .replicaReturns:
-                if let hashes = list.hashes(since: replica.mark, until: primary.mark, head) {
+                if let hashes = list.hashes(since: replica.watermark, until: primary.watermark, head) {
                     for hash in hashes { replica.items[hash] = primary.items[hash] }
                     guard replica.items == primary.items else { return nil }
                     repaired += hashes.count

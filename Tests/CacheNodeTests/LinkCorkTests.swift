@@ -5,7 +5,7 @@ import Testing
 /// When frames to other nodes wait for the next turn.
 @Suite struct LinkCorkTests {
     /// What becomes of frames in turns that follow each other, with so many events each, and a quarter of the limit long.
-    private func verdicts(_ eventCounts: [Int], bytes: Int = 100) -> [LinkCork.Verdict] {
+    private func decisions(_ eventCounts: [Int], bytes: Int = 100) -> [LinkCork.CorkDecision] {
         var cork = LinkCork()
         func begin(_ turn: Int) -> Instant { Instant(nanoseconds: UInt64(turn) * LinkCork.nanosecondsMax / 4) }
         return eventCounts.enumerated().map { turn, count in
@@ -14,20 +14,20 @@ import Testing
     }
 
     @Test func `a worker with one thing to do at a time sends at once`() {
-        #expect(verdicts([1, 1, 0]) == [.send, .send, .send])
+        #expect(decisions([1, 1, 0]) == [.send, .send, .send])
     }
 
     @Test func `a busy worker sends as soon as it finds nothing to do`() {
-        #expect(verdicts([2, 1, 0, 1]) == [.wait, .wait, .send, .send])
+        #expect(decisions([2, 1, 0, 1]) == [.wait, .wait, .send, .send])
     }
 
     @Test func `one that is never idle sends when the oldest frame has waited for long enough`() {
-        #expect(verdicts([9, 9, 9, 9, 9]) == [.wait, .wait, .wait, .limit, .wait])
+        #expect(decisions([9, 9, 9, 9, 9]) == [.wait, .wait, .wait, .limit, .wait])
     }
 
     @Test func `nothing waits where there is nothing, or much`() {
-        #expect(verdicts([9], bytes: 0) == [.send])
-        #expect(verdicts([9], bytes: LinkCork.bytesMax - 1) == [.wait])
-        #expect(verdicts([9], bytes: LinkCork.bytesMax) == [.limit])
+        #expect(decisions([9], bytes: 0) == [.send])
+        #expect(decisions([9], bytes: LinkCork.bytesMax - 1) == [.wait])
+        #expect(decisions([9], bytes: LinkCork.bytesMax) == [.limit])
     }
 }

@@ -8,11 +8,11 @@ import Testing
 @Suite struct OutStreamsTests {
     private let now = TestCluster.start
 
-    /// Streams 1 and 2, offered to the nodes of the same numbers at the empty mark.
+    /// Streams 1 and 2, offered to the nodes of the same numbers at the empty watermark.
     private func offered() -> OutStreams {
         var streams = OutStreams()
         for id: UInt16 in [1, 2] {
-            streams.open(UInt64(id), to: id, peer: PeerNumber(UInt32(id)), at: SliceMark(), now: now.instant)
+            streams.open(UInt64(id), to: id, peer: PeerNumber(UInt32(id)), at: StreamWatermark(), now: now.instant)
         }
         return streams
     }
@@ -23,9 +23,9 @@ import Testing
 
     @Test func `an accepted offer is outdated if the slice was written to meanwhile`() {
         var streams = offered()
-        let written = SliceMark(position: 1, sum: 1)
-        #expect(streams.acknowledge(acknowledgement(position: 0), at: 0, mark: written) == .outdated)
-        #expect(streams.acknowledge(acknowledgement(position: 0), at: 1, mark: SliceMark()) == .acknowledged)
+        let written = StreamWatermark(position: 1, sum: 1)
+        #expect(streams.acknowledge(acknowledgement(position: 0), at: 0, watermark: written) == .outdated)
+        #expect(streams.acknowledge(acknowledgement(position: 0), at: 1, watermark: StreamWatermark()) == .acknowledged)
         #expect(streams.all.map(\.isFlowing) == [false, true])
         #expect(streams.overdueOffer(after: 10, now: now.instant.advanced(byMilliseconds: 9)) == nil)
         #expect(streams.overdueOffer(after: 10, now: now.instant.advanced(byMilliseconds: 10)) == 0)
@@ -37,7 +37,11 @@ import Testing
         resync.noteSent(sequence: 5)
         streams.setResync(resync, at: 0)
         func acknowledge(_ sequence: UInt64, position: UInt64? = nil) -> OutStreams.Progress {
-            streams.acknowledge(acknowledgement(sequence: sequence, position: position), at: 0, mark: SliceMark())
+            streams.acknowledge(
+                acknowledgement(sequence: sequence, position: position),
+                at: 0,
+                watermark: StreamWatermark()
+            )
         }
         #expect([acknowledge(4), acknowledge(5)] == [.acknowledged, .needsBatch])
         streams.finishResync(at: 0)
@@ -52,8 +56,9 @@ import Testing
         var turn = Turn(Context(now: now, leaseUntil: .distantFuture))
         var encodings = 0
         for index in [0, 1] {
-            _ = streams.acknowledge(acknowledgement(position: 0), at: index, mark: SliceMark())
-            streams.sendWrite(0, mark: SliceMark(), request: nil, requester: nil, answerer: 0, &turn) { buffer in
+            _ = streams.acknowledge(acknowledgement(position: 0), at: index, watermark: StreamWatermark())
+            streams.sendWrite(0, watermark: StreamWatermark(), request: nil, requester: nil, answerer: 0, &turn) {
+                buffer in
                 encodings += 1
                 buffer.appendInteger(UInt64(1))
                 return .flush

@@ -75,7 +75,7 @@ import Testing
         #expect(try ask(0, requestID: 7)?.isWinner == true)
         #expect(try ask(0, requestID: 8, ageMilliseconds: 3) == nil, "another has won")
         let again = try #require(try ask(0, requestID: 7, ageMilliseconds: 3))
-        #expect(again.isWinner && again.marks.isEmpty)
+        #expect(again.isWinner && again.metaFlags.isEmpty)
         try cluster.settle([1, 0])
         #expect(try ask(1, requestID: 8, ageMilliseconds: 3) == nil)
         #expect(try ask(1, requestID: 7, ageMilliseconds: 3)?.isWinner == true, "the next holder knows it too")

@@ -201,7 +201,7 @@ import Testing
             #expect(cluster.content(1) == cluster.content(0), "\(verb)")
         }
         #expect(cluster.answers(0).count == 6)
-        #expect(cluster.marks(1, keys[0]) == [.stale, .won])
+        #expect(cluster.metaFlags(1, keys[0]) == [.stale, .won])
     }
 
     @Test func `an item that was altered elsewhere never shows an older value`() throws {
@@ -380,7 +380,7 @@ import Testing
             slice: slice,
             epoch: cluster.table[slice].epoch,
             stream: 1,
-            mark: SliceMark(position: 7, sum: 7)
+            watermark: StreamWatermark(position: 7, sum: 7)
         )
         cluster.change(1) { shard, turn in
             let third = PeerNumber(3)

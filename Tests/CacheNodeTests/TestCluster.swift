@@ -421,10 +421,10 @@ final class TestCluster {
         }
     }
 
-    /// The marks of a key in a node's store; nil where it has none.
-    func marks(_ index: Int, _ key: [UInt8]) -> ItemMarks? {
+    /// The meta flags of a key in a node's store; nil where it has none.
+    func metaFlags(_ index: Int, _ key: [UInt8]) -> MetaFlags? {
         look(index) { shard in
-            key.withUnsafeBytes { shard.store.peek(hash: KeyHash.hash($0), key: $0, now: now)?.marks }
+            key.withUnsafeBytes { shard.store.peek(hash: KeyHash.hash($0), key: $0, now: now)?.metaFlags }
         }
     }
 

@@ -13,7 +13,7 @@ import Testing
     }
 
     /// Stores an item that is marked, as a replica would.
-    private func put(_ key: String, _ marks: ItemMarks, expiry: UInt32 = 0, in bench: inout Bench) -> Entry {
+    private func put(_ key: String, _ metaFlags: MetaFlags, expiry: UInt32 = 0, in bench: inout Bench) -> Entry {
         bench.version += 1
         let entry = Entry(
             key: Array(key.utf8),
@@ -22,7 +22,7 @@ import Testing
             expiry: expiry,
             version: bench.version,
             unique: bench.version,
-            marks: marks
+            metaFlags: metaFlags
         )
         let isStored = CacheStoreTests.put(
             entry,
@@ -97,12 +97,12 @@ import Testing
         #expect(bench.peeked("a") == told(answer).item && bench.value("a") == "")
         #expect(bench.peeked("a")?.unique == bench.version)
         let second = bench.run(request)
-        #expect(second.change == .none && told(second.answer).facts.marks == .won)
+        #expect(second.change == .none && told(second.answer).facts.metaFlags == .won)
         #expect(!told(second.answer).facts.isWinner && !told(second.answer).facts.isCreated)
         // Nobody else is in its way, and whoever makes it ends the waiting.
         #expect(bench.answer(Request(.add, "a", "early")) == .notStored)
         #expect(bench.answer(Request(.set, "a", "value")) == .stored(bench.version, bytes: 5))
-        #expect(told(bench.answer(request)).facts.marks == [])
+        #expect(told(bench.answer(request)).facts.metaFlags == [])
         #expect(bench.value("a", at: 1_030_000) == "value")
     }
 
@@ -115,10 +115,10 @@ import Testing
         #expect(bench.value("a") == nil && bench.peeked("a")?.isTombstone == true)
     }
 
-    /// Who is told to make a value anew: an item's marks and expiry, what is asked at second 1000, and whether it wins.
+    /// Who is told to make a value anew: an item's meta flags and expiry, what is asked at second 1000, and whether it wins.
     struct Chance: Sendable, CustomTestStringConvertible {
         var testDescription: String
-        var marks: ItemMarks = []
+        var metaFlags: MetaFlags = []
         var expiry: UInt32 = 0
         var options: OperationParameters.Options = .recaches
         var newExpiry: UInt32 = 0
@@ -127,11 +127,11 @@ import Testing
 
     @Test(
         arguments: [
-            Chance(testDescription: "what is stale needs a winner", marks: .stale, options: [], wins: true),
-            Chance(testDescription: "one is enough", marks: [.stale, .won], options: [], wins: false),
+            Chance(testDescription: "what is stale needs a winner", metaFlags: .stale, options: [], wins: true),
+            Chance(testDescription: "one is enough", metaFlags: [.stale, .won], options: [], wins: false),
             Chance(testDescription: "what is fresh needs none", options: [], wins: false),
             Chance(testDescription: "what dies soon needs one", expiry: 1029, wins: true),
-            Chance(testDescription: "what dies soon needs but one", marks: .won, expiry: 1029, wins: false),
+            Chance(testDescription: "what dies soon needs but one", metaFlags: .won, expiry: 1029, wins: false),
             Chance(testDescription: "what lives long enough needs none", expiry: 1030, wins: false),
             Chance(testDescription: "what never dies needs none", wins: false),
             Chance(
@@ -159,20 +159,20 @@ import Testing
     )
     func `one reader is told to make anew what is stale or dies soon`(chance: Chance) {
         var bench = Bench()
-        let before = put("a", chance.marks, expiry: chance.expiry, in: &bench)
+        let before = put("a", chance.metaFlags, expiry: chance.expiry, in: &bench)
         var request = Request(.metaGet, "a", expiry: chance.newExpiry, parameters: chance.options)
         request.recacheExpiry = 1030
         let (answer, change) = bench.run(request)
         let facts = told(answer).facts
         #expect(facts.isWinner == chance.wins)
-        #expect(facts.marks == chance.marks && facts.expiryBefore == chance.expiry)
+        #expect(facts.metaFlags == chance.metaFlags && facts.expiryBefore == chance.expiry)
         let after = bench.peeked("a")
         if chance.wins || chance.options.contains(.touches) {
             #expect(change == .altered(from: before.version) && after?.version == bench.version)
         } else {
             #expect(change == .none && after == before)
         }
-        #expect(after?.marks == (chance.wins ? chance.marks.union(.won) : chance.marks))
+        #expect(after?.metaFlags == (chance.wins ? chance.metaFlags.union(.won) : chance.metaFlags))
         #expect(after?.unique == before.unique && after?.value == before.value && after?.flags == 7)
         // The next one never wins.
         #expect(!told(bench.answer(request)).facts.isWinner || !chance.wins)
@@ -185,7 +185,7 @@ import Testing
         #expect(touched.change == .altered(from: before.version))
         #expect(told(touched.answer).facts.expiryBefore == 1500 && told(touched.answer).facts.expiry == 2000)
         #expect(told(touched.answer).item == bench.peeked("a"))
-        #expect(bench.peeked("a")?.expiry == 2000 && bench.peeked("a")?.marks == .encodedKey)
+        #expect(bench.peeked("a")?.expiry == 2000 && bench.peeked("a")?.metaFlags == .encodedKey)
         let last = bench.run(Request(.metaGet, "a", isExpired: true, parameters: .touches))
         #expect(last.change == .removed && told(last.answer).item.value == before.value)
         #expect(bench.value("a") == nil)
@@ -218,20 +218,20 @@ import Testing
         }
         // The old expiry stays, and whoever was told to make it anew is still at it.
         #expect(bench.peeked("a")?.expiry == (difference < 0 ? 1500 : 3000))
-        #expect(bench.peeked("a")?.marks == (difference < 0 ? [.stale, .won] : []))
+        #expect(bench.peeked("a")?.metaFlags == (difference < 0 ? [.stale, .won] : []))
         #expect(bench.value("a") == "late" && bench.peeked("a")?.unique == bench.version)
         request.unique = 0
         #expect(bench.answer(request) == .exists)
     }
 
     @Test(arguments: [Operation.Kind.set, .replace, .compareAndSet, .append, .prepend])
-    func `whatever replaces a value ends its marks, and a store sets its own`(kind: Operation.Kind) {
+    func `whatever replaces a value ends its meta flags, and a store sets its own`(kind: Operation.Kind) {
         var bench = Bench()
         let isJoining = kind == .append || kind == .prepend
         for options in [.encodesKey, []] as [OperationParameters.Options] {
             let old = put("a", .all, in: &bench)
             #expect(bench.run(Request(kind, "a", "new", unique: old.unique, parameters: options)).change == .stored)
-            #expect(bench.peeked("a")?.marks == (options.isEmpty || isJoining ? [] : .encodedKey))
+            #expect(bench.peeked("a")?.metaFlags == (options.isEmpty || isJoining ? [] : .encodedKey))
         }
     }
 
@@ -243,7 +243,7 @@ import Testing
         request.creationExpiry = 1060
         #expect(bench.run(request) == (.stored(bench.version, bytes: 3), .stored))
         let made = bench.peeked("a")
-        #expect(made?.flags == 9 && made?.expiry == 1060 && made?.marks == .encodedKey)
+        #expect(made?.flags == 9 && made?.expiry == 1060 && made?.metaFlags == .encodedKey)
         request.value = Array("two".utf8)
         request.creationExpiry = 2000
         #expect(bench.run(request) == (.stored(bench.version, bytes: 6), .stored))
@@ -286,9 +286,9 @@ import Testing
         #expect(bench.answer(Request(.decrement, "m", delta: 5)) == .notFound)
     }
 
-    @Test func `a counter may be touched, and keeps its marks as long as it has room`() {
+    @Test func `a counter may be touched, and keeps its meta flags as long as it has room`() {
         var bench = Bench()
-        for (value, marks) in [("8", ItemMarks.all), ("9", [])] {
+        for (value, metaFlags) in [("8", MetaFlags.all), ("9", [])] {
             var old = put("n", .all, in: &bench)
             old.value = Array(value.utf8)
             bench.version += 1
@@ -299,9 +299,9 @@ import Testing
             var facts = ItemFacts()
             facts.expiry = 1090
             #expect(result == (.number(value == "8" ? 9 : 10, bench.version, facts), .stored))
-            #expect(bench.peeked("n")?.expiry == 1090 && bench.peeked("n")?.marks == marks)
+            #expect(bench.peeked("n")?.expiry == 1090 && bench.peeked("n")?.metaFlags == metaFlags)
             let isFetched = told(bench.answer(Request(.metaGet, "n", parameters: .leavesNoTrace))).facts.isFetched
-            #expect(isFetched == !marks.isEmpty)
+            #expect(isFetched == !metaFlags.isEmpty)
         }
         #expect(bench.run(Request(.decrement, "n", isExpired: true, delta: 1, parameters: .touches)).change == .removed)
         #expect(bench.value("n") == nil)
@@ -327,7 +327,7 @@ import Testing
             )
         )
         var wanted = old
-        (wanted.version, wanted.unique, wanted.marks) = (bench.version, bench.version, [.stale, .encodedKey])
+        (wanted.version, wanted.unique, wanted.metaFlags) = (bench.version, bench.version, [.stale, .encodedKey])
         #expect(bench.peeked("a") == wanted)
         // The expiry changes only where that is asked for, and the CAS unique may be given.
         var request = Request(.delete, "a", expiry: 1600, parameters: [.invalidates, .touches, .setsUnique])
@@ -351,12 +351,12 @@ import Testing
         arguments: [
             (.empties, 0, [], nil), ([.empties, .setsUnique], 12, [], 12), ([.empties, .setsUnique], 0, [], nil),
             ([.empties, .invalidates], 0, .stale, 0), ([.empties, .invalidates, .setsUnique], 12, .stale, 12),
-        ] as [(OperationParameters.Options, UInt64, ItemMarks, UInt64?)]
+        ] as [(OperationParameters.Options, UInt64, MetaFlags, UInt64?)]
     )
     func `an emptied item keeps its CAS unique, unless it is invalidated or given one`(
         options: OperationParameters.Options,
         newUnique: UInt64,
-        marks: ItemMarks,
+        metaFlags: MetaFlags,
         unique: UInt64?
     ) {
         var bench = Bench()
@@ -370,7 +370,7 @@ import Testing
             flags: 70_000,
             version: bench.version,
             unique: unique.map { $0 == 0 ? bench.version : $0 } ?? old.unique,
-            marks: marks
+            metaFlags: metaFlags
         )
         #expect(bench.peeked("a") == wanted)
     }
@@ -392,26 +392,26 @@ import Testing
         #expect(bench.answer(Request(.set, "a", "1", parameters: .setsUnique)) == .stored(bench.version, bytes: 1))
     }
 
-    @Test func `marks cost no byte, and stay through touches and moves`() {
+    @Test func `meta flags cost no byte, and stay through touches and moves`() {
         var bench = Bench(configuration: StoreConfiguration(memoryBytes: 1 << 20))
         var bytes: [Int] = []
-        for marks in [[], .all] as [ItemMarks] {
-            _ = put("a", marks, in: &bench)
+        for metaFlags in [[], .all] as [MetaFlags] {
+            _ = put("a", metaFlags, in: &bench)
             bytes.append(bench.shard.statistics.bytes)
         }
         #expect(bytes[0] == bytes[1])
-        var marked: [String: ItemMarks] = [:]
+        var marked: [String: MetaFlags] = [:]
         for index in 0..<400 {
-            let marks = ItemMarks(rawValue: UInt8(index % 8))
-            marked["k\(index)"] = marks
-            _ = put("k\(index)", marks, in: &bench)
+            let metaFlags = MetaFlags(rawValue: UInt8(index % 8))
+            marked["k\(index)"] = metaFlags
+            _ = put("k\(index)", metaFlags, in: &bench)
             if index % 3 == 0 { _ = bench.run(Request(.touch, "k\(index)", expiry: index % 2 == 0 ? 9000 : 0)) }
             _ = bench.value("k\(index)")
         }
         let moved = bench.shard.statistics.movedBytes
         for index in 0..<20_000 { _ = bench.run(Request(.set, "other \(index)", String(repeating: "v", count: 60))) }
         #expect(bench.shard.statistics.movedBytes > moved + 10_000)
-        for (key, marks) in marked { #expect(bench.peeked(key)?.marks == marks, "\(key)") }
+        for (key, metaFlags) in marked { #expect(bench.peeked(key)?.metaFlags == metaFlags, "\(key)") }
         #expect(bench.shard.faults().isEmpty)
     }
 
@@ -430,7 +430,7 @@ import Testing
         #expect(told(answer).item.value == request.value && change == .altered(from: before))
         // The CAS unique has a place of its own now.
         #expect(bench.shard.statistics.bytes == bytes + 8 && bench.shard.statistics.movedBytes == 0)
-        #expect(bench.peeked("large")?.marks == .all && bench.peeked("large")?.unique == before)
+        #expect(bench.peeked("large")?.metaFlags == .all && bench.peeked("large")?.unique == before)
         #expect(bench.shard.faults().isEmpty)
     }
 
@@ -463,7 +463,7 @@ import Testing
         }
         if held == .flushed { bench.shard.flush(slice: 5, version: 200) }
         var new = old
-        (new.version, new.unique, new.marks) = (200, 150, [.stale, .won])
+        (new.version, new.unique, new.metaFlags) = (200, 150, [.stale, .won])
         new.expiry = held == .expired ? 1000 : 1500
         alter(new, from: 100, in: &bench.shard, hash: hash, now: now)
         #expect(bench.peeked("a") == (held == .same ? new : nil))

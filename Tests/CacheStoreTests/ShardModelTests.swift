@@ -145,7 +145,7 @@ import Testing
                     expiry: stream.chance(30) ? now.unixSeconds + 5 : 0,
                     version: version,
                     unique: version - 1,
-                    marks: ItemMarks(rawValue: UInt8.random(in: 0...7, using: &stream.random))
+                    metaFlags: MetaFlags(rawValue: UInt8.random(in: 0...7, using: &stream.random))
                 )
                 let isOversize = entry.value.count > configuration.itemBytesMax
                 let isStored = put(entry, into: &shard, hash: hasher(key), now: now)

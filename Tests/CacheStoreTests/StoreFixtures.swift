@@ -10,7 +10,7 @@ struct Entry: Hashable {
     var version: UInt64
     var unique: UInt64 = 0
     var isTombstone = false
-    var marks: ItemMarks = []
+    var metaFlags: MetaFlags = []
 }
 
 extension Entry {
@@ -23,7 +23,7 @@ extension Entry {
             version: view.version,
             unique: view.unique,
             isTombstone: view.isTombstone,
-            marks: view.marks
+            metaFlags: view.metaFlags
         )
     }
 }
@@ -195,7 +195,7 @@ extension Entry {
                         unique: unique,
                         hash: hash,
                         isTombstone: isTombstone,
-                        marks: marks
+                        metaFlags: metaFlags
                     )
                 )
             }

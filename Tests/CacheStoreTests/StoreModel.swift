@@ -73,7 +73,7 @@ struct StoreModel {
         var facts = ItemFacts()
         (facts.expiryBefore, facts.expiry) = (entry.expiry, entry.expiry)
         facts.valueBytes = UInt32(entry.value.count)
-        facts.marks = entry.marks
+        facts.metaFlags = entry.metaFlags
         if let access = accesses[entry.key] {
             facts.idleSeconds = now.unixSeconds - access.last
             facts.isFetched = access.isFetched
@@ -96,8 +96,8 @@ struct StoreModel {
         let setsUnique = parameters.contains(.setsUnique) && request.parameters.newUnique != 0
         let unique = setsUnique ? request.parameters.newUnique : version
         let isRefused = parameters.contains(.compares) && request.unique != old?.unique
-        let ownMarks: ItemMarks = parameters.contains(.encodesKey) ? .encodedKey : []
-        func fresh(_ value: [UInt8], flags: UInt32, expiry: UInt32, marks: ItemMarks = []) -> Entry {
+        let ownMetaFlags: MetaFlags = parameters.contains(.encodesKey) ? .encodedKey : []
+        func fresh(_ value: [UInt8], flags: UInt32, expiry: UInt32, metaFlags: MetaFlags = []) -> Entry {
             Entry(
                 key: key,
                 value: value,
@@ -105,16 +105,16 @@ struct StoreModel {
                 expiry: expiry,
                 version: version,
                 unique: unique,
-                marks: marks
+                metaFlags: metaFlags
             )
         }
         func store() -> (Answer, Change) {
-            let entry = fresh(request.value, flags: request.flags, expiry: request.expiry, marks: ownMarks)
+            let entry = fresh(request.value, flags: request.flags, expiry: request.expiry, metaFlags: ownMetaFlags)
             set(key, request.isExpired ? nil : entry, now: now)
             return (.stored(unique, bytes: request.value.count), request.isExpired ? .removed : .stored)
         }
-        func create(_ value: [UInt8], flags: UInt32 = 0, marks: ItemMarks = [], isFetched: Bool = false) -> Change {
-            let entry = fresh(value, flags: flags, expiry: request.creationExpiry, marks: marks)
+        func create(_ value: [UInt8], flags: UInt32 = 0, metaFlags: MetaFlags = [], isFetched: Bool = false) -> Change {
+            let entry = fresh(value, flags: flags, expiry: request.creationExpiry, metaFlags: metaFlags)
             let isDead = entry.expiry != 0 && now.unixSeconds >= entry.expiry
             set(key, isDead ? nil : entry, isFetched: isFetched, now: now)
             return isDead ? .removed : .stored
@@ -145,14 +145,14 @@ struct StoreModel {
             guard parameters.contains(.invalidates), request.unique != 0, request.unique < old.unique else {
                 return (.exists, .none)
             }
-            let marks = ownMarks.union(.stale).union(old.marks.intersection(.won))
-            set(key, fresh(request.value, flags: request.flags, expiry: old.expiry, marks: marks), now: now)
+            let metaFlags = ownMetaFlags.union(.stale).union(old.metaFlags.intersection(.won))
+            set(key, fresh(request.value, flags: request.flags, expiry: old.expiry, metaFlags: metaFlags), now: now)
             return (.stored(unique, bytes: request.value.count), .stored)
         case .append, .prepend:
             if isTooLarge { return (.tooLarge, .none) }
             guard let old else {
                 guard parameters.contains(.creates) else { return (.notStored, .none) }
-                let change = create(request.value, flags: request.flags, marks: ownMarks)
+                let change = create(request.value, flags: request.flags, metaFlags: ownMetaFlags)
                 return (.stored(unique, bytes: request.value.count), change)
             }
             if isRefused { return (.exists, .none) }
@@ -191,7 +191,7 @@ struct StoreModel {
                 }
             }
             let fits = digits.count == old.value.count
-            let entry = fresh(digits, flags: old.flags, expiry: facts.expiry, marks: fits ? old.marks : [])
+            let entry = fresh(digits, flags: old.flags, expiry: facts.expiry, metaFlags: fits ? old.metaFlags : [])
             set(key, entry, isFetched: fits && accesses[key]?.isFetched == true, now: now)
             return (.number(result, unique, facts), .stored)
         case .touch, .getAndTouch:
@@ -223,7 +223,7 @@ struct StoreModel {
             }
             item.version = version
             if parameters.contains(.invalidates) {
-                item.marks = item.marks.union(.stale).subtracting(.won)
+                item.metaFlags = item.metaFlags.union(.stale).subtracting(.won)
                 item.unique = unique
                 if parameters.contains(.touches) { item.expiry = request.expiry }
             }
@@ -235,8 +235,8 @@ struct StoreModel {
                 var facts = ItemFacts()
                 facts.expiry = request.creationExpiry
                 (facts.isWinner, facts.isCreated) = (true, true)
-                let change = create([], marks: .won, isFetched: !parameters.contains(.leavesNoTrace))
-                return (.told(fresh([], flags: 0, expiry: request.creationExpiry, marks: .won), facts), change)
+                let change = create([], metaFlags: .won, isFetched: !parameters.contains(.leavesNoTrace))
+                return (.told(fresh([], flags: 0, expiry: request.creationExpiry, metaFlags: .won), facts), change)
             }
             var item = old
             var facts = facts(old, now: now)
@@ -247,9 +247,9 @@ struct StoreModel {
             facts.expiry = item.expiry
             let end = parameters.contains(.recachesLast) ? item.expiry : old.expiry
             let isDue = parameters.contains(.recaches) && end != 0 && end < request.recacheExpiry
-            if !old.marks.contains(.won), old.marks.contains(.stale) || isDue {
+            if !old.metaFlags.contains(.won), old.metaFlags.contains(.stale) || isDue {
                 facts.isWinner = true
-                item.marks.insert(.won)
+                item.metaFlags.insert(.won)
             }
             if item == old, !parameters.contains(.touches) { return (.told(old, facts), .none) }
             if parameters.contains(.touches), request.isExpired {

@@ -47,7 +47,7 @@ import Testing
 
     @Test func `settings that are being adopted are a planned change, and no warning`() {
         let adopting = condition { ($0.settingsBeingAdopted, $0.settingsWarnings) = ("replicas=2", ["differs"]) }
-        #expect(adopting.verdict.level == .changing && adopting.warnings == [])
+        #expect(adopting.health.level == .changing && adopting.warnings == [])
     }
 
     @Test(arguments: [true, false])
@@ -55,8 +55,8 @@ import Testing
         let waiting = condition {
             ($0.withoutPrimary, $0.hasLease, $0.awaitedSlices) = (5, hasLease, .init(names: ["n4"], seconds: 12))
         }
-        #expect(waiting.verdict.level == (hasLease ? .degraded : .down))
-        #expect(waiting.verdict.advice?.hasPrefix("start n4; otherwise, in 12 s") == true)
+        #expect(waiting.health.level == (hasLease ? .degraded : .down))
+        #expect(waiting.health.advice?.hasPrefix("start n4; otherwise, in 12 s") == true)
     }
 
     @Test func `a missing zone is a warning if one was expected or others have one`() {

@@ -16,7 +16,7 @@ import Testing
     ) -> KeptStore.Decision {
         let origin = StoreCheckpoint.Origin(
             nodeGeneration: NodeGeneration(node: NodeID(high: 1, low: 1), generation: 1),
-            branch: branch ?? table.branches.mark,
+            branch: branch ?? table.branches.branchID,
             appliedIndex: index,
             clusterMilliseconds: 50_000
         )
@@ -27,7 +27,7 @@ import Testing
     @Test func `items are used only with the log that they were checked against`() {
         let discarded = KeptStore.Decision.discard(reason: "the cluster has continued with another log")
         #expect(decision() == .use)
-        #expect(decision(branch: table.branches.mark + 1) == discarded)
+        #expect(decision(branch: table.branches.branchID + 1) == discarded)
         #expect(decision(index: 1) == discarded)
     }
 

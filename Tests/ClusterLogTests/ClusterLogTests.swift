@@ -289,7 +289,12 @@ import Testing
             isLed: true,
             weight: nil
         )
-        log.receive(ClusterLogMessage(branch: log.mark, .lineage(lineage)), from: other, now: now, effects: &effects)
+        log.receive(
+            ClusterLogMessage(branch: log.branchID, .lineage(lineage)),
+            from: other,
+            now: now,
+            effects: &effects
+        )
         pass(100)
         #expect(log.leaseUntil > now)
         // A process that was started anew has served nobody.

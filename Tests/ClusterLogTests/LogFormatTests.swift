@@ -22,7 +22,12 @@ import Testing
     /// What the log sends in reply to a message of the second node.
     private func replies(to content: ClusterLogContent, _ log: inout ClusterLog) -> Int {
         var effects: [ClusterLogEffect] = []
-        log.receive(ClusterLogMessage(branch: log.mark, content), from: nodeGenerations[1], now: now, effects: &effects)
+        log.receive(
+            ClusterLogMessage(branch: log.branchID, content),
+            from: nodeGenerations[1],
+            now: now,
+            effects: &effects
+        )
         return effects.count { if case .send = $0 { true } else { false } }
     }
 

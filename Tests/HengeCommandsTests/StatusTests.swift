@@ -7,7 +7,7 @@ import Testing
     @Test(arguments: [
         (HealthReport.Level.ok, 0, 0), (.changing, 0, 0), (.atRisk, 0, 3), (.degraded, 3, 3), (.down, 3, 3),
     ])
-    func `the exit code follows the verdict alone`(_ level: HealthReport.Level, _ code: Int, _ strict: Int) async throws
+    func `the exit code follows the health alone`(_ level: HealthReport.Level, _ code: Int, _ strict: Int) async throws
     {
         let status = cluster("n1", [member("n1"), member("n2", .up, .down)]).judged(level)
         try await serving(ScriptedNode([status])) { address, _ in

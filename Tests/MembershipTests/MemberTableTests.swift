@@ -10,7 +10,7 @@ extension MemberTable {
         let members = peers.filter { !$0.record.isTombstone }
         return peers.map(\.record.id) == peers.map(\.record.id).sorted()
             && pending
-                == indices { $0.outbox != nil || $0.suspicion != nil || $0.verdict != nil }
+                == indices { $0.outbox != nil || $0.suspicion != nil || $0.pendingDown != nil }
             && firstExpiry == peers.compactMap(\.expires).min() ?? .distantFuture
             && hashSum == members.reduce(0) { $0 &+ $1.record.hash }
             && memberCount == members.count
@@ -44,7 +44,9 @@ extension MemberTable {
                     switch field {
                     case 0: $0.outbox = isThere ? Outbox(next: instant) : nil
                     case 1: $0.suspicion = isThere ? Suspicion(since: instant) : nil
-                    case 2: $0.verdict = isThere ? Verdict(record: $0.record, ageSeconds: 0, deadline: instant) : nil
+                    case 2:
+                        $0.pendingDown =
+                            isThere ? PendingDown(record: $0.record, ageSeconds: 0, deadline: instant) : nil
                     default: $0.expires = isThere ? instant : nil
                     }
                 }

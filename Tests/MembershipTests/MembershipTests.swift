@@ -407,7 +407,7 @@ private func shown(_ values: [Double]) -> String {
             let time = simulator.run(limitMilliseconds: 40_000) { $0.agrees(up: count) }
             #expect(time != nil, "seed \(seed)")
             times.append(time ?? .infinity)
-            // Nobody loses sight of a node of its own side while the verdicts of the other come in.
+            // Nobody loses sight of a node of its own side while the reports of the other come in.
             for (index, node) in simulator.nodes.enumerated() {
                 for (_, event) in node.events.dropFirst(events[index]) {
                     if case .down(_, let name) = event { Issue.record("seed \(seed): \(index) saw \(name) go down") }

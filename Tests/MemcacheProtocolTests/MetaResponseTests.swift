@@ -40,13 +40,13 @@ import Testing
         }
     }
 
-    @Test func `marks come in memcached's order`() {
-        let cases: [(ItemMarks, Bool, String)] = [
+    @Test func `meta flags come in memcached's order`() {
+        let cases: [(MetaFlags, Bool, String)] = [
             ([], false, ""), ([], true, " W"), (.stale, true, " X W"), ([.stale, .won], false, " Z X"),
             (.won, false, " Z"), (.encodedKey, false, ""),
         ]
-        for (marks, isWinner, text) in cases {
-            #expect(written { MetaResponse.marks(marks, isWinner: isWinner, to: &$0) } == text)
+        for (metaFlags, isWinner, text) in cases {
+            #expect(written { MetaResponse.metaFlags(metaFlags, isWinner: isWinner, to: &$0) } == text)
         }
     }
 

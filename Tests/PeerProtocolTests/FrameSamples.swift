@@ -128,8 +128,8 @@ enum FrameSamples {
         ] + orders.map { .order(id: random.next(), $0, by: text(30, &random)) }
     }
 
-    static func mark(_ random: inout Xoshiro256) -> SliceMark {
-        SliceMark(position: version(&random), sum: random.next())
+    static func watermark(_ random: inout Xoshiro256) -> StreamWatermark {
+        StreamWatermark(position: version(&random), sum: random.next())
     }
 
     /// Messages about slices.
@@ -138,17 +138,17 @@ enum FrameSamples {
             InventoryEntry(hash: random.next(), version: random.next())
         }
         return [
-            .offer(slice: slice(&random), epoch: epoch(&random), stream: random.next(), mark: mark(&random)),
+            .offer(slice: slice(&random), epoch: epoch(&random), stream: random.next(), watermark: watermark(&random)),
             .resyncRequest(slice: slice(&random), stream: random.next(), inventory: inventory),
             .offer(
                 slice: slice(&random),
                 epoch: 1,
                 stream: 2,
-                mark: mark(&random),
+                watermark: watermark(&random),
                 size: SliceSize(items: 3, bytes: 4)
             ),
             .pull(slice: slice(&random), stream: 1, PullRequest(bytesMax: 9, cursors: 5..<77, inventory: inventory)),
-            .pull(slice: slice(&random), stream: random.next(), PullRequest(bytesMax: 1, base: mark(&random))),
+            .pull(slice: slice(&random), stream: random.next(), PullRequest(bytesMax: 1, base: watermark(&random))),
             .refusal(slice: slice(&random), stream: random.next()),
             .end(slice: slice(&random), stream: random.next()),
         ]
@@ -304,7 +304,7 @@ enum FrameSamples {
                     flags: UInt32(truncatingIfNeeded: random.next()),
                     frequency: UInt8.random(in: 0...3, using: &random),
                     isTombstone: isTombstone,
-                    marks: ItemMarks(rawValue: UInt8.random(in: 0...7, using: &random)),
+                    metaFlags: MetaFlags(rawValue: UInt8.random(in: 0...7, using: &random)),
                     key: key,
                     value: value
                 ).append(to: &buffer)
@@ -328,7 +328,7 @@ enum FrameSamples {
             slice: slice(&random),
             stream: random.next(),
             sequence: random.next(),
-            mark: mark(&random),
+            watermark: watermark(&random),
             request: Bool.random(using: &random) ? CarriedOut(requestID: random.next() | 1, head) : nil,
             requester: Bool.random(using: &random) ? requester(&random) : nil,
             kind: kind,
@@ -340,7 +340,7 @@ enum FrameSamples {
             buffer.appendInteger(version(&random))
             appendItem(to: &buffer, &random)
         case .snapshotEnd:
-            SliceMarks(
+            SliceVersions(
                 newest: version(&random),
                 floor: version(&random),
                 flushVersion: version(&random),
@@ -367,7 +367,7 @@ func rewritten(_ kind: Frame.Kind, _ body: UnsafeRawBufferPointer) throws(Malfor
             slice: entry.slice,
             stream: entry.stream,
             sequence: entry.sequence,
-            mark: entry.mark,
+            watermark: entry.watermark,
             request: entry.request,
             requester: entry.requester,
             kind: entry.kind,
@@ -379,7 +379,7 @@ func rewritten(_ kind: Frame.Kind, _ body: UnsafeRawBufferPointer) throws(Malfor
         case .altered:
             buffer.appendInteger(try reader.version())
             try WireItem(&reader).append(to: &buffer)
-        case .snapshotEnd: try SliceMarks(&reader).append(to: &buffer)
+        case .snapshotEnd: try SliceVersions(&reader).append(to: &buffer)
         default: break
         }
         buffer.append(try reader.rest())

@@ -190,7 +190,7 @@ import Testing
         facts.expiry = 1060
         facts.idleSeconds = 3
         facts.valueBytes = 70_000
-        facts.marks = [.stale, .encodedKey]
+        facts.metaFlags = [.stale, .encodedKey]
         facts.isFetched = true
         facts.isWinner = true
         for facts in [facts, nil] {
@@ -284,17 +284,17 @@ import Testing
     }
 
     @Test(arguments: [0, 1, 2])
-    func `marks that leave no room for a later version are malformed`(_ field: Int) throws {
+    func `meta flags that leave no room for a later version are malformed`(_ field: Int) throws {
         for (value, isAllowed) in [(UInt64.max >> 1, true), (1 << 63, false), (.max, false)] {
             var buffer = ByteBuffer()
-            SliceMarks(
+            SliceVersions(
                 newest: field == 0 ? value : 1,
                 floor: field == 1 ? value : 1,
                 flushVersion: field == 2 ? value : 1,
                 flushAt: 1
             ).append(to: &buffer)
             var reader = ByteReader(buffer.bytes)
-            #expect(((try? SliceMarks(&reader)) != nil) == isAllowed, "\(value)")
+            #expect(((try? SliceVersions(&reader)) != nil) == isAllowed, "\(value)")
         }
     }
 

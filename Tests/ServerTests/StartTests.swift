@@ -66,7 +66,7 @@ import Testing
         let taken = try Socket.listen(on: Endpoint(loopback, port: 0))
         defer { Socket.close(taken) }
         let port = try Socket.localEndpoint(of: taken).port
-        let places: [Listeners.Place] = [
+        let places: [Listeners.ListenAddress] = [
             .unix(path: scratch.path + "/a.sock"), .admin(HostAndPort(host: "127.0.0.1", port: port)),
         ]
         let listeners = Listeners(inherited: [:], wanted: places, clientBacklog: 1)

@@ -71,7 +71,7 @@ package final class AdminGate: Sendable {
     /// What those are shown who come by TLS.
     package var certificates: TLSContext? { state.withLock { $0.certificates } }
 
-    enum Verdict: Hashable {
+    enum Admission: Hashable {
         /// By that name in `changes`.
         case admitted(String)
         /// `isLate`: to be said after `penaltyMilliseconds`.
@@ -89,7 +89,7 @@ package final class AdminGate: Sendable {
         role: Role,
         showsKeys: Bool = false,
         now: Instant
-    ) -> Verdict {
+    ) -> Admission {
         guard case .address(let address) = origin else {
             guard case .socket(let user) = origin else { preconditionFailure("an origin of no kind") }
             return .admitted("user \(user)")
@@ -105,7 +105,7 @@ package final class AdminGate: Sendable {
         }
         return state.withLock { state in
             guard let holder = Self.holder(authorization, state.tokens) else {
-                let place = GuessCounter.Place(address)
+                let place = GuessCounter.Guesser(address)
                 state.guesses.note(place, now)
                 return .refused(
                     Self.refusal(401, "Unknown token", "authentication failed: no such token on this node"),

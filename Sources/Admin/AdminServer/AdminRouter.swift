@@ -140,7 +140,7 @@ package struct AdminRouter: Sendable {
             from: "\(request.origin)",
             result: "done"
         )
-        let verdict = gate.admit(
+        let admission = gate.admit(
             request.origin,
             authorization: request.authorization,
             // A forced restart may empty the cache.
@@ -148,7 +148,7 @@ package struct AdminRouter: Sendable {
             showsKeys: route.showsKeys,
             now: now.instant
         )
-        switch verdict {
+        switch admission {
         case .admitted(let who):
             change.who = who
             // Whoever comes by the socket is trusted with everything, so with a name too: many are root, or nobody here.

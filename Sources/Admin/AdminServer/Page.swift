@@ -1,7 +1,7 @@
 // The page at `/` of the admin port.
 //
 // It is made of the files in CDashboard/Files, which browsers get unchanged. It asks the node that it came from and
-// nobody else: no framework, no font, no picture from outside, and a policy that forbids all of that. Verdict, rates
+// nobody else: no framework, no font, no picture from outside, and a policy that forbids all of that. Health, rates
 // and previews are the node's; the page judges nothing.
 //
 //     /v1/live ──▶ live.js ──▶ state.js ──▶ views: verdict.js, ring.js, nodes.js, … ──▶ dom.js ──▶ the document

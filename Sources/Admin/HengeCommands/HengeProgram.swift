@@ -8,7 +8,7 @@ package import Settings
 // well. Commands parse with swift-argument-parser and then run in a `CommandContext`, which is all they see of the
 // world, so that tests run them whole. Whoever waits for something asks the cluster, never the connection: a task ends
 // by what the cluster says of it (`DrainFollower`), and a command that is interrupted leaves it running.
-// No command judges: the verdict, previews and rates are the node's, and here they are only fitted to the terminal.
+// No command judges: the health, previews and rates are the node's, and here they are only fitted to the terminal.
 
 /// The program `henge`, but for the node itself, which the context's `start` runs.
 package enum HengeProgram {

@@ -11,7 +11,7 @@ struct StatusText {
     /// Also addresses, zones and weights; the table is whole then, however wide.
     var isWide = false
 
-    /// The verdict, a line for each member, the slices, the tasks. Where rows are short, members that are up give way.
+    /// The health, a line for each member, the slices, the tasks. Where rows are short, members that are up give way.
     func lines(rowsMax: Int = .max) -> [Line] {
         let (head, foot) = (head, foot)
         let room = rowsMax - head.count - foot.count - 1
@@ -28,7 +28,7 @@ struct StatusText {
             "partition \(status.partition)", "ring \(status.ring.hash.description.prefix(8))",
             status.clusterId.map { "id \($0)" }, status.clusterVersion.map { "cluster version \($0)" },
         ]
-        return Self.verdict(status, columns: columns) + Line.facts(facts.compactMap { $0 }, columns: columns)
+        return Self.healthLines(status, columns: columns) + Line.facts(facts.compactMap { $0 }, columns: columns)
     }
 
     private func table(_ members: [MemberStatus]) -> [Line] {
@@ -89,7 +89,7 @@ struct StatusText {
     // MARK: - Parts
 
     /// How the node says that the cluster stands, why, what may fail, and what to do.
-    static func verdict(_ status: ClusterStatus, columns: Int) -> [Line] {
+    static func healthLines(_ status: ClusterStatus, columns: Int) -> [Line] {
         guard let health = status.health else {
             let text = "\(status.node) has stopped, or runs an older release that does not report health"
             return Line.sentence(text, label: "health unknown: ", .yellow, columns: columns)

@@ -9,7 +9,7 @@ package struct GuessCounter: Sendable {
     package static let placesMax = 4096
 
     /// Whoever shares an address, or is on this host.
-    package enum Place: Hashable, Sendable {
+    package enum Guesser: Hashable, Sendable {
         case here
         case address(IPAddress)
 
@@ -29,10 +29,10 @@ package struct GuessCounter: Sendable {
     }
 
     private struct Source: Hashable {
-        var place: Place
+        var place: Guesser
         var user: [UInt8]
 
-        init(place: Place, user: String) {
+        init(place: Guesser, user: String) {
             self.place = place
             // Longer names are nobody's.
             self.user = Array(user.utf8.prefix(Users.nameBytesMax + 1))
@@ -44,12 +44,12 @@ package struct GuessCounter: Sendable {
 
     package init(limit: Int = guessesMax) { self.limit = limit }
 
-    package func isOver(_ place: Place, user: String = "", _ now: Instant) -> Bool {
+    package func isOver(_ place: Guesser, user: String = "", _ now: Instant) -> Bool {
         guard let guesses = guesses[Source(place: place, user: user)] else { return false }
         return guesses.count >= limit && now.milliseconds(since: guesses.since) < Self.milliseconds
     }
 
-    package mutating func note(_ place: Place, user: String = "", _ now: Instant) {
+    package mutating func note(_ place: Guesser, user: String = "", _ now: Instant) {
         let source = Source(place: place, user: user)
         if let known = guesses[source], now.milliseconds(since: known.since) < Self.milliseconds {
             guesses[source]?.count += 1

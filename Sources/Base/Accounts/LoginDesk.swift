@@ -35,7 +35,7 @@ package struct LoginDesk: Sendable {
     /// How many wrong passwords may come from one address in a minute, for all users together.
     package static let addressGuessesMax = 100
 
-    package enum Verdict: Hashable, Sendable {
+    package enum LoginDecision: Hashable, Sendable {
         case accepted(Credential)
         case refused
         case waits
@@ -46,7 +46,7 @@ package struct LoginDesk: Sendable {
         package var password: [UInt8]
         package var candidates: [Credential]
         fileprivate var digest: [UInt8]
-        fileprivate var place: GuessCounter.Place
+        fileprivate var place: GuessCounter.Guesser
         fileprivate var name: String
 
         /// Compares; takes some 80 ms for each candidate, and as long for a user that there is not.
@@ -81,9 +81,9 @@ package struct LoginDesk: Sendable {
     private var known: [[UInt8]: Credential] = [:]
     private var userGuesses = GuessCounter()
     private var addressGuesses = GuessCounter(limit: addressGuessesMax)
-    private var waiting: [GuessCounter.Place: Deque<Waiting>] = [:]
+    private var waiting: [GuessCounter.Guesser: Deque<Waiting>] = [:]
     /// Whose turn is next.
-    private var turns: Deque<GuessCounter.Place> = []
+    private var turns: Deque<GuessCounter.Guesser> = []
     private var waitingCount = 0
     private var isComparing = false
 
@@ -99,10 +99,10 @@ package struct LoginDesk: Sendable {
         known = known.filter { users.admits($0.value) }
     }
 
-    package mutating func submit(_ attempt: LoginAttempt, now: Instant) -> Verdict {
+    package mutating func submit(_ attempt: LoginAttempt, now: Instant) -> LoginDecision {
         let digest = digest(attempt)
         if let credential = known[digest] { return .accepted(credential) }
-        let place = GuessCounter.Place(attempt.address)
+        let place = GuessCounter.Guesser(attempt.address)
         guard !addressGuesses.isOver(place, now), !userGuesses.isOver(place, user: attempt.name, now),
             waitingCount < Self.waitingMax,
             attempt.password.count <= PasswordHash.passwordBytesMax
@@ -151,7 +151,7 @@ package struct LoginDesk: Sendable {
     }
 
     /// Takes those out that wait no longer.
-    private mutating func take(_ isMeant: (GuessCounter.Place, Waiting) -> Bool) -> [LoginAttempt] {
+    private mutating func take(_ isMeant: (GuessCounter.Guesser, Waiting) -> Bool) -> [LoginAttempt] {
         var taken: [LoginAttempt] = []
         for place in turns {
             guard let all = waiting[place] else { continue }

@@ -42,7 +42,7 @@ package struct ClusterRules: RuleSet {
     package var failsUnknownWrites = true
     /// A store serves nothing after its checkpoint.
     package var checkpointEndsService = true
-    /// Kept items come with their slice's mark.
+    /// Kept items come with their slice's watermark.
     package var checkpointKeepsMarks = true
     /// Kept items come with the epoch of their slice's last empty start.
     package var checkpointKeepsEmptyEpochs = true

@@ -59,8 +59,8 @@ public struct OperationParameters: Sendable, Hashable {
     }
 }
 
-/// What an item is marked with, wherever it goes.
-public struct ItemMarks: OptionSet, Sendable, Hashable {
+/// The meta flags of an item, which go wherever it goes.
+public struct MetaFlags: OptionSet, Sendable, Hashable {
     public let rawValue: UInt8
 
     @inlinable
@@ -69,13 +69,13 @@ public struct ItemMarks: OptionSet, Sendable, Hashable {
     }
 
     /// Invalidated, and served until somebody has made it anew.
-    @inlinable public static var stale: ItemMarks { ItemMarks(rawValue: 1 << 0) }
+    @inlinable public static var stale: MetaFlags { MetaFlags(rawValue: 1 << 0) }
     /// A reader was told that it is the one to make the value anew.
-    @inlinable public static var won: ItemMarks { ItemMarks(rawValue: 1 << 1) }
+    @inlinable public static var won: MetaFlags { MetaFlags(rawValue: 1 << 1) }
     /// The key came encoded in base64.
-    @inlinable public static var encodedKey: ItemMarks { ItemMarks(rawValue: 1 << 2) }
+    @inlinable public static var encodedKey: MetaFlags { MetaFlags(rawValue: 1 << 2) }
 
-    @inlinable public static var all: ItemMarks { [.stale, .won, .encodedKey] }
+    @inlinable public static var all: MetaFlags { [.stale, .won, .encodedKey] }
 }
 
 /// What a meta command tells of an item beside its value, flags and CAS unique.
@@ -91,7 +91,7 @@ public struct ItemFacts: Sendable, Hashable {
     /// How long the value is, also where it does not come along.
     public var valueBytes: UInt32 = 0
     /// As they were before this request.
-    public var marks: ItemMarks
+    public var metaFlags: MetaFlags
     /// Whether the item was read before, since it was stored.
     public var isFetched = false
     /// Whether this reader is the one to make the value anew.
@@ -103,7 +103,7 @@ public struct ItemFacts: Sendable, Hashable {
 
     @inlinable
     public init() {
-        marks = []
+        metaFlags = []
     }
 
     @inlinable

@@ -72,7 +72,7 @@ package struct ReplicationRules: RuleSet {
     package var boundsLinkBacklog = true
     /// A node that regains its lease serves only when its shards have carried out all earlier commands.
     package var leaseAwaitsShards = true
-    /// A replica is resynced from the changed keys only if these are all the writes since its mark.
+    /// A replica is resynced from the changed keys only if these are all the writes since its watermark.
     package var repairsFromCompleteList = true
     /// A node asks for no more resync data than its window allows.
     package var resyncsWithinWindow = true

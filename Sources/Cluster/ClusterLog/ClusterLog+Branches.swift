@@ -70,10 +70,10 @@ package struct Arrival: Sendable {
 
 extension ClusterLog {
     /// Names the branch that this node is in, or comes to; 0 where it has heard of none.
-    var mark: UInt64 { table.branches.mark != 0 ? table.branches.mark : arrival?.branch ?? 0 }
+    var branchID: UInt64 { table.branches.branchID != 0 ? table.branches.branchID : arrival?.branch ?? 0 }
 
     func send(_ content: ClusterLogContent, to receiver: NodeID, _ effects: inout [ClusterLogEffect]) {
-        effects.append(.send(ClusterLogMessage(branch: mark, content, stamp: stamp(for: receiver)), to: receiver))
+        effects.append(.send(ClusterLogMessage(branch: branchID, content, stamp: stamp(for: receiver)), to: receiver))
     }
 
     /// Whether a quorum answers.
@@ -262,10 +262,11 @@ extension ClusterLog {
         _ effects: inout [ClusterLogEffect]
     ) {
         // Who hears no majority comes by itself.
-        guard lineage.isLed, let other = lineage.branches.last, mark != 0, other.mark != mark, !branching.isOver
+        guard lineage.isLed, let other = lineage.branches.last, branchID != 0, other.branchID != branchID,
+            !branching.isOver
         else { return }
         let isLonely = now.milliseconds(since: branching.majorityHeard) >= Self.lonelyMilliseconds
-        var logSwitch = LogSwitch(cause: .split, contact: sender.node, branch: other.mark, version: stamp?.version)
+        var logSwitch = LogSwitch(cause: .split, contact: sender.node, branch: other.branchID, version: stamp?.version)
         if appliedIndex == 0 {
             guard contactedVoters.isEmpty, isLonely else { return }
             // The branch that it was coming to is gone as well. What was written since these two parted is not known.
@@ -297,7 +298,7 @@ extension ClusterLog {
         {
             return own > other
         }
-        let other = lineage.branches.last?.mark ?? 0
+        let other = lineage.branches.last?.branchID ?? 0
         guard let weight = table.branches.weight(against: other) else {
             effects.append(.weigh(against: other, after: parting.sharedIndex))
             return false

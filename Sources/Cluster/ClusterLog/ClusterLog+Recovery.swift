@@ -49,13 +49,13 @@ extension ClusterLog {
         _ effects: inout [ClusterLogEffect]
     ) -> Bool {
         guard let stamp = message.stamp, configuration.newestVersion > .first else { return true }
-        let isComparable = message.branch == mark && configuration.clusterRules.detectsForks
+        let isComparable = message.branch == branchID && configuration.clusterRules.detectsForks
         let finding = isComparable ? forks.compare(stamp, from: sender.node, own: id, table) : .unknown
         let isForked = finding == .forked
         survey.note(
             stamp,
             from: sender,
-            isSameLog: message.branch == mark && !isForked,
+            isSameLog: message.branch == branchID && !isForked,
             isForked: isForked,
             now: present
         )
@@ -66,12 +66,12 @@ extension ClusterLog {
         if losesFork(to: stamp, of: sender.node), !branching.isOver {
             let writes: LogSwitch.Writes = mayHaveServed(beside: stamp) ? .all : .nothing
             leave(
-                LogSwitch(cause: .fork, contact: sender.node, branch: mark, version: stamp.version, writes: writes),
+                LogSwitch(cause: .fork, contact: sender.node, branch: branchID, version: stamp.version, writes: writes),
                 &effects
             )
         } else if stamp.disputed == nil {
             // The sender may be unable to see the fork itself.
-            var reply = ClusterLogMessage(branch: mark, .inquiry(0), stamp: self.stamp(for: sender.node))
+            var reply = ClusterLogMessage(branch: branchID, .inquiry(0), stamp: self.stamp(for: sender.node))
             reply.stamp?.disputed = stamp.applied
             effects.append(.send(reply, to: sender.node))
         }
@@ -114,7 +114,7 @@ extension ClusterLog {
         guard isVoter, lacksAppliedEntry, raft.last.term > appliedTerm, !branching.isOver, let source = feed.source,
             now.milliseconds(since: leaderKnownAt) >= Self.conflictMilliseconds
         else { return }
-        leave(LogSwitch(cause: .fork, contact: source, branch: mark, version: nil, writes: .nothing), &effects)
+        leave(LogSwitch(cause: .fork, contact: source, branch: branchID, version: nil, writes: .nothing), &effects)
     }
 
     // MARK: Without a quorum

@@ -243,7 +243,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         var table = SliceTable(sliceCount: configuration.sliceCount)
             .branched(by: founder, at: 0, present: [], emptied: [])
         if let start {
-            table.adopt(ClusterProfile(version: start.version, id: table.branches.mark, settings: start.settings))
+            table.adopt(ClusterProfile(version: start.version, id: table.branches.branchID, settings: start.settings))
         }
         return StoredLog(.founding(voters: voters, state: state(of: table)))
     }
@@ -380,7 +380,7 @@ package struct ClusterLog: ~Copyable, Sendable {
     ) {
         present = now
         guard unreadable == nil, accept(message, from: sender, &effects) else { return }
-        if message.branch != mark, message.branch != 0, mark != 0 {
+        if message.branch != branchID, message.branch != 0, branchID != 0 {
             branching.strangers.insert(sender.node)
             receiveStranger(message, from: sender, now, &effects)
             finish(now, &effects)

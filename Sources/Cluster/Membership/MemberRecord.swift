@@ -135,15 +135,15 @@ extension MemberRecord {
             if generation < other.generation { result = other }
         } else {
             if isStatedBefore(other) { result = other }
-            let verdict: Liveness
+            let mergedLiveness: Liveness
             if liveness == .forgotten || other.liveness == .forgotten {
-                verdict = .forgotten
+                mergedLiveness = .forgotten
             } else if incarnation == other.incarnation {
-                verdict = max(liveness, other.liveness)
+                mergedLiveness = max(liveness, other.liveness)
             } else {
-                verdict = incarnation > other.incarnation ? liveness : other.liveness
+                mergedLiveness = incarnation > other.incarnation ? liveness : other.liveness
             }
-            result.liveness = verdict
+            result.liveness = mergedLiveness
         }
         result.sawThree = sawThree || other.sawThree
         return result

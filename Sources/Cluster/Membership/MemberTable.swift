@@ -8,7 +8,7 @@ struct Peer: Sendable {
     /// Exists exactly while the record says `suspect`.
     var suspicion: Suspicion?
     /// Others have marked down a member that is alive by this node's record; it is asked before that counts.
-    var verdict: Verdict?
+    var pendingDown: PendingDown?
     /// When a tombstone is dropped; exists exactly while the record is one.
     var expires: Instant?
     /// When it went down, by this node's clock and the age that others told.
@@ -27,11 +27,11 @@ struct Peer: Sendable {
     }
 
     /// Whether something is to be done about it at some time, besides its expiry.
-    fileprivate var isPending: Bool { outbox != nil || suspicion != nil || verdict != nil }
+    fileprivate var isPending: Bool { outbox != nil || suspicion != nil || pendingDown != nil }
 }
 
 /// A `down` that waits for the subject's own answer.
-struct Verdict: Sendable {
+struct PendingDown: Sendable {
     var record: MemberRecord
     /// How long the others have held it for down.
     var ageSeconds: UInt32
@@ -71,7 +71,7 @@ struct Outbox: Sendable {
 struct MemberTable: Sendable {
     /// Records change through `replaceRecord`, what is only known here through `edit`.
     private(set) var peers: [Peer] = []
-    /// The places of those with an outbox, a suspicion or a verdict, in ascending order: few, at most times.
+    /// The places of those with an outbox, a suspicion or a pending `down`, in ascending order: few, at most times.
     private(set) var pending: [Int] = []
     /// When the first tombstone is dropped.
     private(set) var firstExpiry = Instant.distantFuture
@@ -125,7 +125,7 @@ struct MemberTable: Sendable {
         edit(index) {
             $0.outbox = nil
             $0.suspicion = nil
-            $0.verdict = nil
+            $0.pendingDown = nil
             $0.expires = nil
         }
         discount(index)

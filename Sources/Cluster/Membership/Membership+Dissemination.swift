@@ -56,7 +56,7 @@ struct JoinSettle: Sendable {
 }
 
 extension Membership {
-    /// Own news, or a verdict of this node: to all at once in a small cluster, by gossip in a large one.
+    /// Own news, or a `down` report of this node: to all at once in a small cluster, by gossip in a large one.
     ///
     /// `isFarewell`: to all at once in any cluster. Who ends cannot stay for the rounds that gossip takes, and must know
     /// who has heard it.

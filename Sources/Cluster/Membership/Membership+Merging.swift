@@ -75,11 +75,11 @@ extension Membership {
             sender != record.id, !merged.isTombstone
         {
             // Others have marked down whom this node does not even suspect: after a split, whole sides come in like that.
-            // The subject is asked, with the verdict aboard, and has a probe's time to refute before it counts.
-            if table.peers[index].verdict == nil {
+            // The subject is asked, with the `down` report aboard, and has a probe's time to refute before it counts.
+            if table.peers[index].pendingDown == nil {
                 let deadline = now.advanced(byMilliseconds: configuration.probeEndMilliseconds)
-                let verdict = Verdict(record: merged, ageSeconds: ageSeconds, deadline: deadline)
-                table.edit(index) { $0.verdict = verdict }
+                let pendingDown = PendingDown(record: merged, ageSeconds: ageSeconds, deadline: deadline)
+                table.edit(index) { $0.pendingDown = pendingDown }
                 probes.removeAll { $0.subject == record.id }
                 startProbe(of: record.id, now: now, effects: &effects)
             }
@@ -140,10 +140,10 @@ extension Membership {
         let isNewEvidence = isRestart || record.incarnation != known.incarnation
         if isNewEvidence { table.edit(index) { $0.lost = nil } }
         if isNewEvidence || record.liveness != known.liveness { table.edit(index) { $0.suspicion = nil } }
-        if let verdict = table.peers[index].verdict,
-            isRestart || record.incarnation > verdict.record.incarnation || !record.isLiving
+        if let pendingDown = table.peers[index].pendingDown,
+            isRestart || record.incarnation > pendingDown.record.incarnation || !record.isLiving
         {
-            table.edit(index) { $0.verdict = nil }
+            table.edit(index) { $0.pendingDown = nil }
         }
         settle(index, ageSeconds: ageSeconds, now: now)
         if record.isTombstone {
@@ -187,7 +187,7 @@ extension Membership {
         table.edit(index) { peer in
             if peer.record.isTombstone {
                 peer.suspicion = nil
-                peer.verdict = nil
+                peer.pendingDown = nil
                 // One that goes still has to acknowledge nothing; what waits for it is dropped.
                 peer.outbox = nil
                 if peer.expires == nil { peer.expires = now.advanced(byMilliseconds: left) }

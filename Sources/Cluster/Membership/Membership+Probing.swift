@@ -96,8 +96,8 @@ extension Membership {
         var entries: [GossipEntry] = []
         if !configuration.rules.tellsSuspectFirst {
             // News spreads as all other does.
-        } else if let verdict = peer.verdict {
-            entries = [.record(verdict.record, ageSeconds: verdict.ageSeconds)]
+        } else if let pendingDown = peer.pendingDown {
+            entries = [.record(pendingDown.record, ageSeconds: pendingDown.ageSeconds)]
         } else if peer.record.liveness != .alive {
             entries = [entry(for: peer, now: now)]
         }
@@ -322,19 +322,20 @@ extension Membership {
             }
         }
         for index in table.pending.reversed() {
-            guard let verdict = table.peers[index].verdict, verdict.deadline <= now else { continue }
+            guard let pendingDown = table.peers[index].pendingDown, pendingDown.deadline <= now else { continue }
             let record = table.peers[index].record
-            table.edit(index) { $0.verdict = nil }
+            table.edit(index) { $0.pendingDown = nil }
             apply(
-                record.merged(with: verdict.record),
+                record.merged(with: pendingDown.record),
                 at: index,
                 by: nil,
                 now: now,
-                ageSeconds: verdict.ageSeconds,
+                ageSeconds: pendingDown.ageSeconds,
                 effects: &effects
             )
         }
-        // Counted after the verdicts, which take opinions away; marking a member down takes none, for a suspect had none.
+        // Counted after the pending `down` reports, which take opinions away; marking a member down takes none, for a
+        // suspect had none.
         let opinions = opinionCount
         for index in table.pending {
             guard let suspicion = table.peers[index].suspicion, deadline(of: suspicion, opinions: opinions) <= now
@@ -379,7 +380,7 @@ extension Membership {
         for index in table.pending {
             table.edit(index) {
                 $0.suspicion?.since = now
-                $0.verdict?.deadline = now.advanced(byMilliseconds: configuration.probeEndMilliseconds)
+                $0.pendingDown?.deadline = now.advanced(byMilliseconds: configuration.probeEndMilliseconds)
             }
         }
         let least = Suspicion.leastMilliseconds(members: table.memberCount + 1, configuration: configuration)

@@ -11,8 +11,8 @@
 // slower. Measured lateness adds to that: a node that paused blames nobody for what it slept through.
 //
 // What is known of a member is a record, and records merge (`MemberRecord.merged(with:)`): the owner's statement and
-// the others' verdict apart, each by maximum. So the order in which news arrives does not matter, and nodes whose
-// hashes over all records are equal know the same. Every ping and ack carries that hash; a difference leads to a pull
+// the liveness that others report apart, each by maximum. So the order in which news arrives does not matter, and nodes
+// whose hashes over all records are equal know the same. Every ping and ack carries that hash; a difference leads to a pull
 // at once, both ways. In a small cluster the origin of an update tells it to all directly, until acknowledged; in a
 // large one it travels by gossip. Pulls repair whatever either way loses; in a large cluster they carry the hash by 128
 // parts of the id space (`MemberTable.bucketSums`), and only the parts that differ come back.
@@ -276,7 +276,7 @@ package struct Membership: Sendable {
         let opinions = opinionCount
         for index in table.pending {
             if let next = table.peers[index].outbox?.next { deadline = min(deadline, next) }
-            if let next = table.peers[index].verdict?.deadline { deadline = min(deadline, next) }
+            if let next = table.peers[index].pendingDown?.deadline { deadline = min(deadline, next) }
             if let suspicion = table.peers[index].suspicion {
                 deadline = min(deadline, self.deadline(of: suspicion, opinions: opinions))
             }

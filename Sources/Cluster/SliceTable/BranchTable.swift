@@ -22,10 +22,12 @@ package struct Branch: Hashable, Comparable, Sendable {
     package var bootstrapTime: UInt64 { sharedIndex == 0 ? founder.generation : 0 }
 
     /// Names the branch in messages; above 0.
-    package var mark: UInt64 {
-        var mark = KeyHash.mix(sharedIndex + 1)
-        for part in [founder.node.high, founder.node.low, founder.generation] { mark = KeyHash.mix(mark ^ part) + 1 }
-        return mark | 1
+    package var branchID: UInt64 {
+        var branchID = KeyHash.mix(sharedIndex + 1)
+        for part in [founder.node.high, founder.node.low, founder.generation] {
+            branchID = KeyHash.mix(branchID ^ part) + 1
+        }
+        return branchID | 1
     }
 }
 
@@ -33,7 +35,7 @@ package struct Branch: Hashable, Comparable, Sendable {
 package struct BranchTable: Hashable, Sendable {
     /// What this branch has, as it was when it met another.
     package struct Weight: Hashable, Sendable {
-        /// The other branch's mark.
+        /// The other branch's id.
         package var other: UInt64
         package var slices: UInt32
     }
@@ -63,7 +65,7 @@ package struct BranchTable: Hashable, Sendable {
     init(_ branches: [Branch]) { all = Array(branches.suffix(Self.branchesMax)) }
 
     /// Names the present branch; 0 before there is any.
-    package var mark: UInt64 { all.last?.mark ?? 0 }
+    package var branchID: UInt64 { all.last?.branchID ?? 0 }
 
     package func weight(against other: UInt64) -> UInt32? { weights.first { $0.other == other }?.slices }
 

@@ -6,7 +6,7 @@
 //      └────────────────────────── the log names another ◀──────────────────┘
 //
 // Every node that has a replica, or is to have one, gets a *stream* of the primary's writes. It begins with what the primary
-// has (`SliceMark`): who has the same follows at once, who has not is sent what it lacks first. Answers wait for the
+// has (`StreamWatermark`): who has the same follows at once, who has not is sent what it lacks first. Answers wait for the
 // replicas that the log names; `ServingState` knows which these are and when the node may do what.
 //
 // The store, the bytes and the connections are the owner's. It asks `next` what to do until there is nothing, after news
@@ -14,8 +14,8 @@
 
 package import ClusterCore
 
-/// How far a node is in a slice's writes. Where two marks are equal, so is the content.
-package struct SliceMark: Hashable, Sendable {
+/// How far a node is in a slice's writes. Where two watermarks are equal, so is the content.
+package struct StreamWatermark: Hashable, Sendable {
     /// The number of writes so far.
     package private(set) var position: UInt64 = 0
     /// Over all of them.
@@ -35,7 +35,7 @@ package struct SliceMark: Hashable, Sendable {
         sum &+= KeyHash.mix(hash ^ KeyHash.mix(position))
     }
 
-    /// Content that is between two marks is like nobody else's.
+    /// Content that is between two watermarks is like nobody else's.
     ///
     /// - Parameters:
     ///   - stream: that `nodeGeneration` opened last, or that is followed.
@@ -157,7 +157,7 @@ package struct SliceKeeper: Sendable {
     }
 
     private var servingState = ServingState()
-    package private(set) var mark = SliceMark()
+    package private(set) var watermark = StreamWatermark()
     package private(set) var followers: [Follower] = []
     private var leader: Leader?
     /// A replica may have answered clients by itself up to here, though it has not said so.
@@ -173,8 +173,8 @@ package struct SliceKeeper: Sendable {
     package init() {}
 
     /// For content that an earlier process has left.
-    package init(mark: SliceMark, emptyEpoch: UInt32) {
-        self.mark = mark
+    package init(watermark: StreamWatermark, emptyEpoch: UInt32) {
+        self.watermark = watermark
         servingState = ServingState(emptyEpoch: emptyEpoch)
     }
 
@@ -208,7 +208,7 @@ package struct SliceKeeper: Sendable {
 
     /// Answers up to this position need not wait: every replica that counts has it.
     package func acknowledgedPosition(_ view: SliceView) -> UInt64 {
-        var least = mark.position
+        var least = watermark.position
         for replica in awaitedReplicas(view) {
             least = min(least, follower(replica)?.acknowledged ?? 0)
         }
@@ -220,7 +220,7 @@ package struct SliceKeeper: Sendable {
     /// A replica whose stream begins anew has acknowledged nothing, though answers have waited for it before.
     private func answeredPosition(_ view: SliceView) -> UInt64 {
         let areAllKnown = awaitedReplicas(view).allSatisfy { follower($0)?.acknowledged != nil }
-        return areAllKnown ? max(acknowledgedPosition(view), answeredByReplica) : mark.position
+        return areAllKnown ? max(acknowledgedPosition(view), answeredByReplica) : watermark.position
     }
 
     /// Whether a replica has said that it has everything up to a position.
@@ -236,7 +236,7 @@ package struct SliceKeeper: Sendable {
     package mutating func apply(_ view: SliceView) -> Bool {
         let isEmptied = servingState.apply(view)
         if isEmptied {
-            mark = SliceMark()
+            watermark = StreamWatermark()
             leader = nil
         }
         if servingState.servingEpoch == 0, !servingState.isNext(view) { followers = [] }
@@ -268,7 +268,7 @@ package struct SliceKeeper: Sendable {
             // Where its stream broke, what it knows counts on the whole time (`isDoubtful`).
             guard let acknowledged = follower(replica)?.acknowledged else { return situation.isLate }
             let isOverdue = situation.isLate || (situation.hasWaited && situation.late.contains(replica))
-            return isOverdue && acknowledged < mark.position && !situation.progressing.contains(replica)
+            return isOverdue && acknowledged < watermark.position && !situation.progressing.contains(replica)
         }
         for index in followers.indices where followers[index].awaitedFrom != nil {
             guard !view.isPrimary || isLate(followers[index].replica) else { continue }
@@ -278,7 +278,7 @@ package struct SliceKeeper: Sendable {
         if let late = awaited.first(where: isLate) { return propose(.drop, late, view, situation) }
         guard view.isPrimary else {
             guard let nextPrimary = view.row.primary, !situation.hasUnanswered, servingState.mayRelease(view),
-                acknowledgedPosition(view) == mark.position
+                acknowledgedPosition(view) == watermark.position
             else { return nil }
             return .release(to: nextPrimary, epoch: release(view))
         }
@@ -373,13 +373,13 @@ package struct SliceKeeper: Sendable {
     /// A write took effect here, and goes to all followers. `isAnsweredByReplica`: a replica may tell a client of it.
     package mutating func write(_ hash: UInt64, isAnsweredByReplica: Bool = false) {
         precondition(servingState.servingEpoch > 0, "a write where the slice is not served")
-        mark.add(hash)
-        if isAnsweredByReplica { answeredByReplica = mark.position }
+        watermark.add(hash)
+        if isAnsweredByReplica { answeredByReplica = watermark.position }
     }
 
     /// Writes are not counted until the next stream is opened: nobody follows, and none is waited for.
     package mutating func stopCounting(as nodeGeneration: NodeGeneration) {
-        mark.invalidate(lastStream, of: nodeGeneration, isFollower: false)
+        watermark.invalidate(lastStream, of: nodeGeneration, isFollower: false)
     }
 
     /// A follower has everything up to a position; the first time, it has all that was there before the stream too.
@@ -396,8 +396,8 @@ package struct SliceKeeper: Sendable {
             return false
         }
         let isFirst = followers[index].acknowledged == nil
-        followers[index].acknowledged = max(followers[index].acknowledged ?? 0, min(position, mark.position))
-        if position == mark.position { servingState.noteEqual(replica, view) }
+        followers[index].acknowledged = max(followers[index].acknowledged ?? 0, min(position, watermark.position))
+        if position == watermark.position { servingState.noteEqual(replica, view) }
         return isFirst
     }
 
@@ -415,7 +415,7 @@ package struct SliceKeeper: Sendable {
         of epoch: UInt32,
         by nodeGeneration: NodeGeneration,
         in slot: NodeSlot?,
-        at other: SliceMark,
+        at other: StreamWatermark,
         _ view: SliceView
     ) -> OfferAnswer {
         guard view.own != nil, servingState.servingEpoch == 0, servingState.takesStream(of: epoch, view) else {
@@ -430,10 +430,10 @@ package struct SliceKeeper: Sendable {
                 || (epoch == leader.epoch && nodeGeneration == leader.nodeGeneration && stream > leader.stream)
             guard isLater else { return .refused }
         }
-        let isEqual = other == mark
+        let isEqual = other == watermark
         leader = Leader(nodeGeneration: nodeGeneration, epoch: epoch, stream: stream, isComplete: isEqual)
         brokenAt = nil
-        if !isEqual { mark.invalidate(stream, of: nodeGeneration, isFollower: true) }
+        if !isEqual { watermark.invalidate(stream, of: nodeGeneration, isFollower: true) }
         return isEqual ? .equal : .lacking
     }
 
@@ -450,24 +450,24 @@ package struct SliceKeeper: Sendable {
     /// - Returns: the position that it has now; nil while it lacks what was there before.
     package mutating func take(_ hash: UInt64) -> UInt64? {
         guard leader?.isComplete == true else { return nil }
-        mark.add(hash)
-        return mark.position
+        watermark.add(hash)
+        return watermark.position
     }
 
-    /// Everything has come that the leader had up to a mark.
-    package mutating func complete(_ other: SliceMark) {
+    /// Everything has come that the leader had up to a watermark.
+    package mutating func complete(_ other: StreamWatermark) {
         leader?.isComplete = true
-        mark = other
+        watermark = other
     }
 
     /// What came is not what was sent, or cannot be taken: this node follows nobody, and is like nobody.
     package mutating func abandonStream() {
         guard let leader else { return }
-        mark.invalidate(leader.stream, of: leader.nodeGeneration, isFollower: true)
+        watermark.invalidate(leader.stream, of: leader.nodeGeneration, isFollower: true)
         self.leader = nil
     }
 
-    /// The primary has ended the stream. The mark still describes the content, so a later resync can start from it.
+    /// The primary has ended the stream. The watermark still describes the content, so a later resync can start from it.
     package mutating func leaveStream() { leader = nil }
 
     /// The connection from a node broke.

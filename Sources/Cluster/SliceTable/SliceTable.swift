@@ -86,7 +86,7 @@ package struct SliceTable: Hashable, Sendable {
     }
 
     /// The cluster's id; nil without a log. At cluster version 1 it is derived from the bootstrap.
-    package var clusterID: UInt64? { profile?.id ?? branches.all.first?.mark }
+    package var clusterID: UInt64? { profile?.id ?? branches.all.first?.branchID }
 
     /// The newest generation of a node that any entry has named; 0 if none has. It never falls along one log.
     package func newestGeneration(of node: NodeID) -> UInt64 {

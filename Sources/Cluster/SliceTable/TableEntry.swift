@@ -14,7 +14,7 @@ package enum TableEntry: Hashable, Sendable {
     case over(NodeGeneration)
     /// Slices of which no replica is left, or that nobody had yet, begin with nothing.
     case startEmpty([SliceAssignment], knownIndex: UInt64)
-    /// Another branch of the log was met, which is named by its mark; so many slices this one has. The first such entry
+    /// Another branch of the log was met, which is named by its id; so many slices this one has. The first such entry
     /// counts, so that both sides compare the same numbers whenever they look.
     case weigh(UInt64, slices: UInt32)
     /// A generation that was in another branch comes to this one, with nothing. Slices that were written there are

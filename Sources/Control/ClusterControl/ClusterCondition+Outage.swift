@@ -1,6 +1,6 @@
 import ClusterCore
 
-// The verdicts for states in which some clients are not served. `status` and `doctor` both show them, so each one names
+// The health in states in which some clients are not served. `status` and `doctor` both show them, so each one names
 // the cause and the remedy itself, and none refers to either command for the explanation.
 
 extension ClusterCondition {
@@ -12,9 +12,9 @@ extension ClusterCondition {
     }
 
     /// Nil if all clients are served.
-    var outage: Verdict? {
+    var outage: ClusterHealth? {
         if case .unreadable(let detail) = quorumTrouble {
-            return Verdict(
+            return ClusterHealth(
                 level: .down,
                 sentence: "this node cannot read the cluster log, so it neither serves nor votes",
                 reason: detail,
@@ -26,7 +26,7 @@ extension ClusterCondition {
                 start the seed nodes or, if they are running, check --seeds, the cluster key and the cluster port; \
                 run 'henge form' if they are permanently lost
                 """
-            return Verdict(
+            return ClusterHealth(
                 level: isYoung ? .changing : .down,
                 sentence: "not part of a cluster yet",
                 reason: seeking,
@@ -37,12 +37,12 @@ extension ClusterCondition {
             return awaiting(awaitedSlices)
         }
         if isYoung, !hasLease || withoutPrimary > 0 {
-            return Verdict(level: .changing, sentence: "the cluster is starting")
+            return ClusterHealth(level: .changing, sentence: "the cluster is starting")
         }
         if !hasLease { return withoutLease }
         if withoutPrimary > 0 { return withoutPrimaries }
         if failsRequests {
-            return Verdict(
+            return ClusterHealth(
                 level: .degraded,
                 sentence: "requests timed out on this node in the last few seconds",
                 reason: Self.joined(trouble, slowness)
@@ -51,7 +51,7 @@ extension ClusterCondition {
             )
         }
         if awaitsReplicas {
-            return Verdict(
+            return ClusterHealth(
                 level: .degraded,
                 sentence: "this node does not accept clients yet",
                 reason: Self.joined("it waits until its replicas are in sync and all voters joined", trouble, slowness),
@@ -86,20 +86,20 @@ extension ClusterCondition {
         return "reduce the disk load on \(Self.list(slowDisks)), or restart henge there with a faster --data-dir"
     }
 
-    // MARK: - Verdicts
+    // MARK: - Health
 
-    private var withoutLease: Verdict {
+    private var withoutLease: ClusterHealth {
         let count = "\(living.count) of \(members.count) nodes \(living.count == 1 ? "is" : "are") reachable"
         let quorum = "a quorum needs \(votes / 2 + 1) of \(votes) voters"
-        func down(_ sentence: String, _ reason: String?, _ advice: String) -> Verdict {
-            Verdict(
+        func down(_ sentence: String, _ reason: String?, _ advice: String) -> ClusterHealth {
+            ClusterHealth(
                 level: .down,
                 sentence: "no quorum: " + sentence,
                 reason: Self.joined(reason, slowness, "writes fail and reads miss on this node"),
                 advice: advice
             )
         }
-        func silent(_ names: [String], _ word: String) -> Verdict {
+        func silent(_ names: [String], _ word: String) -> ClusterHealth {
             let who = Self.list(names: names)
             return down(
                 absent.isEmpty ? "this node cannot reach the voters" : count,
@@ -156,13 +156,13 @@ extension ClusterCondition {
         if case .missing = trouble { true } else { false }
     }
 
-    private func awaiting(_ awaited: AwaitedSlices) -> Verdict {
+    private func awaiting(_ awaited: AwaitedSlices) -> ClusterHealth {
         let who = Self.list(names: awaited.names)
         let (sentence, outcome) =
             hasLease
             ? ("\(Readable.count(withoutPrimary)) slices have no primary", "the slices start empty")
             : ("no quorum", "this node continues alone, with an empty cache")
-        return Verdict(
+        return ClusterHealth(
             level: isYoung ? .changing : hasLease ? .degraded : .down,
             sentence: "\(sentence): waiting for the saved store of \(who)",
             reason: """
@@ -173,7 +173,7 @@ extension ClusterCondition {
         )
     }
 
-    private var withoutPrimaries: Verdict {
+    private var withoutPrimaries: ClusterHealth {
         let duration = unheldMilliseconds > 0 ? " for \(Readable.tenths(Double(unheldMilliseconds) / 1000)) s" : ""
         let hasOnlyWitnesses = living.allSatisfy { members[$0].isWitness }
         let cause =
@@ -187,7 +187,7 @@ extension ClusterCondition {
             } else {
                 diskRemedy ?? "run 'henge status --wait'; restart the leader if the slices have no primary after 15 s"
             }
-        return Verdict(
+        return ClusterHealth(
             level: .degraded,
             sentence: "\(Readable.count(withoutPrimary)) slices have no primary\(duration)",
             reason:
@@ -196,11 +196,11 @@ extension ClusterCondition {
         )
     }
 
-    private var stuckJoining: Verdict? {
+    private var stuckJoining: ClusterHealth? {
         let stuck = members.filter { $0.isLiving && $0.isStuckJoining }
         if stuck.isEmpty { return nil }
         let (names, cutOff) = (Self.list(stuck), stuck.filter { !$0.isConnected })
-        return Verdict(
+        return ClusterHealth(
             level: .degraded,
             sentence: "\(names) cannot finish joining and \(stuck.count == 1 ? "serves" : "serve") no clients",
             reason: cutOff.isEmpty

@@ -9,7 +9,7 @@ import SliceTable
 extension ControlPlane {
     func send(_ request: ReadRequest, to slot: NodeSlot, _ turn: inout Turn) {
         // Slots mean other nodes in another log.
-        guard !localLog.isBeingReplaced, request.branch == log.table.branches.mark,
+        guard !localLog.isBeingReplaced, request.branch == log.table.branches.branchID,
             let number = peers.number(of: log.table.nodeGeneration(in: slot)), number != Self.own,
             peers[number].isControlConnected
         else { return }
@@ -17,7 +17,7 @@ extension ControlPlane {
     }
 
     func receive(_ request: ReadRequest, from index: Int, _ call: inout ControlCall) {
-        guard !localLog.isBeingReplaced, request.branch == log.table.branches.mark,
+        guard !localLog.isBeingReplaced, request.branch == log.table.branches.branchID,
             let slot = log.table.slot(of: peers[index].nodeGeneration)
         else { return }
         call.send(.readRequest(request, from: PeerNumber(UInt32(index)), slot: slot))

@@ -27,7 +27,7 @@ extension ControlPlane {
     package var clusterID: UInt64? { log.table.clusterID ?? recovery.memory.clusterID }
 
     /// Equal on nodes that follow one log; 0 without a log.
-    package var logIdentity: UInt64 { log.table.branches.mark }
+    package var logIdentity: UInt64 { log.table.branches.branchID }
 
     package func quorumTrouble(now: Instant) -> QuorumTrouble? {
         if let text = log.unreadable { return .unreadable(text) }

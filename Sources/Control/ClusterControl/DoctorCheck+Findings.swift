@@ -121,7 +121,7 @@ extension DoctorCheck {
 
     /// Why clients are not served; nil if they are, or if another finding already gives the cause and the remedy.
     private func outage(beside found: [DoctorFinding]) -> DoctorFinding? {
-        guard let condition, case let verdict = condition.verdict, verdict.level >= .degraded else { return nil }
+        guard let condition, case let health = condition.health, health.level >= .degraded else { return nil }
         let causes: [DoctorFinding.Check] =
             switch condition.quorumTrouble {
             case .unreadable, .outdatedPeers, .recovering, .forked: []
@@ -129,8 +129,8 @@ extension DoctorCheck {
                 condition.seeking != nil ? [.seed] : condition.hasLease ? [.tcp, .liveness] : [.tcp]
             }
         if condition.awaitedSlices == nil, found.contains(where: { causes.contains($0.check) }) { return nil }
-        let text = verdict.sentence + (verdict.reason.map { " (\($0))" } ?? "")
-        return DoctorFinding(check: .service, member: nil, text: text + (verdict.advice.map { ": " + $0 } ?? ""))
+        let text = health.sentence + (health.reason.map { " (\($0))" } ?? "")
+        return DoctorFinding(check: .service, member: nil, text: text + (health.advice.map { ": " + $0 } ?? ""))
     }
 
     private func noteSeeds(_ found: inout [DoctorFinding]) {

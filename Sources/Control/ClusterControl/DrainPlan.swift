@@ -25,7 +25,7 @@ package struct DrainPlan: Sendable {
     package var seconds: Int
     package var takers: [Taker] = []
     /// How the cluster stands afterwards.
-    package var after: Verdict
+    package var after: ClusterHealth
 
     /// Makes a ring, which takes milliseconds: not for the control thread.
     package init(of member: MemberView, _ snapshot: ClusterSnapshot, replicas: Int) {
@@ -54,7 +54,7 @@ package struct DrainPlan: Sendable {
         for slice in 0..<Slice.count where known.insert(ring.owners(of: slice)).inserted {
             condition.placements.append(Set(ring.owners(of: slice).map { places[Int($0)] }))
         }
-        after = condition.verdict
+        after = condition.health
     }
 
     /// These members, with the voters that they would choose.

@@ -28,7 +28,7 @@ package struct KeptStore: Sendable {
     /// - Parameter table: the first one in which this generation has a slot.
     func decide(_ table: SliceTable, now: Now, rules: ClusterRules = .all) -> Decision {
         // Epochs of different logs cannot be compared, so an empty start there might not remove the items.
-        let isSameLog = table.branches.mark == origin.branch && table.appliedIndex >= origin.appliedIndex
+        let isSameLog = table.branches.branchID == origin.branch && table.appliedIndex >= origin.appliedIndex
         guard isSameLog || !rules.checkpointNeedsSameLog else {
             return .discard(reason: "the cluster has continued with another log")
         }

@@ -119,7 +119,7 @@ extension ItemView {
             flags: flags,
             frequency: frequency,
             isTombstone: isTombstone,
-            marks: marks,
+            metaFlags: metaFlags,
             key: key,
             value: value
         )
@@ -139,7 +139,7 @@ extension WireItem {
             hash: hash,
             frequency: frequency,
             isTombstone: isTombstone,
-            marks: marks
+            metaFlags: metaFlags
         )
     }
 }
@@ -149,6 +149,6 @@ extension ListedItem {
         self.init(key: StoredKey.shown(item.key))
         (valueBytes, flags, expiry, unique) = (UInt32(item.value.count), item.flags, item.expiry, item.unique)
         lastAccess = now.unixSeconds - item.idleSeconds(now: now)
-        (isFetched, isEncoded) = (item.isFetched, item.marks.contains(.encodedKey))
+        (isFetched, isEncoded) = (item.isFetched, item.metaFlags.contains(.encodedKey))
     }
 }

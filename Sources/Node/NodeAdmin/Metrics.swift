@@ -29,7 +29,7 @@ enum Metrics {
         var page = Page()
         if let condition {
             snapshot.unavailable = condition.unserved
-            let level = condition.verdict.level
+            let level = condition.health.level
             page.family(
                 "henge_health",
                 "gauge",

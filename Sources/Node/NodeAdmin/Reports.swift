@@ -20,9 +20,9 @@ extension DoctorReport.Way {
 
 extension HealthReport {
     init(_ condition: ClusterCondition) {
-        let verdict = condition.verdict
+        let health = condition.health
         let level: Level =
-            switch verdict.level {
+            switch health.level {
             case .ok: .ok
             case .changing: .changing
             case .atRisk: .atRisk
@@ -31,11 +31,11 @@ extension HealthReport {
             }
         self.init(
             level: level,
-            sentence: verdict.sentence,
-            reason: verdict.reason,
-            advice: verdict.advice,
+            sentence: health.sentence,
+            reason: health.reason,
+            advice: health.advice,
             losses: condition.survivableLosses,
-            reserve: verdict.reserve
+            reserve: health.failureTolerance
         )
     }
 }

@@ -22,10 +22,10 @@ final class Logins: Sendable {
     func adopt(_ users: Users) { desk.withLock { $0.adopt(users) } }
 
     /// Answers at once where that needs no comparison; else the worker that the attempt is of hears of it.
-    func submit(_ attempt: LoginAttempt) -> LoginDesk.Verdict {
-        let verdict = desk.withLock { $0.submit(attempt, now: SystemClock.monotonic()) }
-        if verdict == .waits { waker.wake() }
-        return verdict
+    func submit(_ attempt: LoginAttempt) -> LoginDesk.LoginDecision {
+        let decision = desk.withLock { $0.submit(attempt, now: SystemClock.monotonic()) }
+        if decision == .waits { waker.wake() }
+        return decision
     }
 
     /// Runs until the loop is told to stop.

@@ -17,7 +17,7 @@ package struct DefaultPorts {
         for (key, usual, _) in given.spareDefaults?.ports ?? [] {
             // Without a cluster key, the cluster port is on loopback.
             let loopback = try Endpoint(resolving: HostAndPort(host: "127.0.0.1", port: usual.port))
-            let place: Listeners.Place = key == "admin.listen" ? .admin(usual) : .tcp(loopback)
+            let place: Listeners.ListenAddress = key == "admin.listen" ? .admin(usual) : .tcp(loopback)
             guard let descriptor = try place.bind(mayBeInUse: true) else {
                 for descriptor in sockets.values { Socket.close(descriptor) }
                 (resolved, sockets) = (try given.asSecondInstance(), [:])

@@ -10,7 +10,7 @@ import Synchronization
 /// Binds the sockets of a node, or takes those that the previous process had at the same places.
 package final class Listeners: ClientListenerSource {
     /// A place to listen at.
-    package enum Place: Sendable {
+    package enum ListenAddress: Sendable {
         case tcp(Endpoint)
         case udp(Endpoint)
         case admin(HostAndPort)
@@ -37,10 +37,10 @@ package final class Listeners: ClientListenerSource {
         func checkAddress() throws(CommandError) {
             switch self {
             case .tcp(let endpoint), .udp(let endpoint):
-                if let descriptor = try Place.tcp(Endpoint(endpoint.address, port: 0)).bind() {
+                if let descriptor = try ListenAddress.tcp(Endpoint(endpoint.address, port: 0)).bind() {
                     Socket.close(descriptor)
                 }
-            case .admin(let address): try Place.tcp(try Endpoint(resolving: address)).checkAddress()
+            case .admin(let address): try ListenAddress.tcp(try Endpoint(resolving: address)).checkAddress()
             case .unix(let path):
                 do throws(SystemError) {
                     try LocalListener.check(path: path)
@@ -85,7 +85,7 @@ package final class Listeners: ClientListenerSource {
     private let clientBacklog: Int32
 
     /// Closes the inherited sockets that are not wanted any more.
-    package init(inherited: [String: Int32], wanted: [Place], clientBacklog: Int) {
+    package init(inherited: [String: Int32], wanted: [ListenAddress], clientBacklog: Int) {
         self.clientBacklog = Int32(clientBacklog)
         let names = Set(wanted.map(\.name))
         for (name, descriptor) in inherited where !names.contains(name) { Self.close(descriptor, named: name) }
@@ -100,7 +100,10 @@ package final class Listeners: ClientListenerSource {
     /// Binds the places that were not inherited. Connections wait in the kernel until the sockets are handed out.
     ///
     /// - Parameter mayBeInUse: whether a place is to be skipped if its port is in use.
-    package func bind(_ places: [Place], mayBeInUse: (Place) -> Bool = { _ in false }) throws(CommandError) {
+    package func bind(
+        _ places: [ListenAddress],
+        mayBeInUse: (ListenAddress) -> Bool = { _ in false }
+    ) throws(CommandError) {
         for place in places where sockets.withLock({ $0.unused[place.name] == nil }) {
             let descriptor = try place.bind(mayBeInUse: mayBeInUse(place))
             sockets.withLock { $0.unused[place.name] = descriptor }
@@ -114,21 +117,23 @@ package final class Listeners: ClientListenerSource {
     }
 
     /// All places of a node or gateway with these settings.
-    static func places(_ settings: NodeSettings, _ configuration: RuntimeConfiguration) -> [Place] {
+    static func places(_ settings: NodeSettings, _ configuration: RuntimeConfiguration) -> [ListenAddress] {
         let cluster = configuration.clusterListen
-        var places: [Place] = (settings.gossip == .tcp ? [] : [.udp(cluster)]) + [.tcp(cluster)]
+        var places: [ListenAddress] = (settings.gossip == .tcp ? [] : [.udp(cluster)]) + [.tcp(cluster)]
         if settings.isGateway { places = [] }
-        places += configuration.clientPlaces.map(Place.init)
+        places += configuration.clientPlaces.map(ListenAddress.init)
         if !settings.adminSocket.isEmpty { places.append(.unix(path: settings.adminSocket)) }
-        return places + [settings.adminListen, settings.metricsListen].compactMap { $0.map(Place.admin) }
+        return places + [settings.adminListen, settings.metricsListen].compactMap { $0.map(ListenAddress.admin) }
     }
 
     /// The sockets that were handed out. They are all open as long as the node accepts clients.
     package var inUse: [String: Int32] { sockets.withLock { $0.used } }
 
-    private func take(_ place: Place) -> Int32? { sockets.withLock { $0.unused.removeValue(forKey: place.name) } }
+    private func take(_ place: ListenAddress) -> Int32? {
+        sockets.withLock { $0.unused.removeValue(forKey: place.name) }
+    }
 
-    private func use(_ descriptor: Int32, at place: Place) -> Int32 {
+    private func use(_ descriptor: Int32, at place: ListenAddress) -> Int32 {
         sockets.withLock { $0.used[place.name] = descriptor }
         return descriptor
     }
@@ -162,15 +167,15 @@ package final class Listeners: ClientListenerSource {
         switch place {
         case .open(let endpoint), .secured(let endpoint): return ClientListener(descriptor: try listen(on: endpoint))
         case .local(let path, let mode):
-            let inherited = take(Place(place)).map { LocalListener(inherited: $0, path: path, mode: mode) }
+            let inherited = take(ListenAddress(place)).map { LocalListener(inherited: $0, path: path, mode: mode) }
             let listener = if let inherited { inherited } else { try LocalListener(path: path, mode: mode) }
-            _ = use(listener.descriptor, at: Place(place))
+            _ = use(listener.descriptor, at: ListenAddress(place))
             return ClientListener(listener)
         }
     }
 
     package func adminListener(at place: AdminPlace, mode: UInt32) throws(ListenError) -> AdminListener {
-        let own: Place =
+        let own: ListenAddress =
             switch place {
             case .address(let address), .secured(let address): .admin(address)
             case .socket(let path): .unix(path: path)
@@ -184,14 +189,14 @@ package final class Listeners: ClientListenerSource {
     package func queueClients(at places: [ClientPlace]) throws(SystemError) {
         for place in places {
             _ = try listener(at: place)
-            let name = Place(place).name
+            let name = ListenAddress(place).name
             sockets.withLock { sockets in sockets.unused[name] = sockets.used.removeValue(forKey: name) }
         }
     }
 
     /// Closes the client ports until their listeners are asked for.
     package func refuseClients(at places: [ClientPlace]) {
-        for place in places.map(Place.init) {
+        for place in places.map(ListenAddress.init) {
             if let descriptor = take(place) { Self.close(descriptor, named: place.name) }
         }
     }

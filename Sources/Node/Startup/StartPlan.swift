@@ -18,7 +18,7 @@ package struct StartPlan {
     package let access: AccessFiles
     package let configuration: RuntimeConfiguration
     /// Where the process listens.
-    package let places: [Listeners.Place]
+    package let places: [Listeners.ListenAddress]
 
     /// - Parameters:
     ///   - directory: nil for a gateway.
@@ -49,7 +49,7 @@ package struct StartPlan {
     }
 
     /// The places, except sockets in a data directory that the start has yet to create.
-    package var placesToBind: [Listeners.Place] {
+    package var placesToBind: [Listeners.ListenAddress] {
         guard !settings.isGateway, Glibc.access(settings.dataDirectory, F_OK) != 0 else { return places }
         let directory = settings.dataDirectory.split(separator: "/")
         return places.filter { place in

@@ -6,7 +6,11 @@ enum BinaryRequests {
     ///
     /// What is wrong with it is answered from the header alone, and its body is skipped as it comes. Where the lengths
     /// contradict each other, nobody knows where the next packet begins, so the answer is the last.
-    static func parse(_ bytes: UnsafeRawBufferPointer, _ request: inout Request, _ framing: inout Framing) -> Verdict {
+    static func parse(
+        _ bytes: UnsafeRawBufferPointer,
+        _ request: inout Request,
+        _ framing: inout Framing
+    ) -> ParseOutcome {
         if bytes.count < BinaryHeader.byteCount { return framing.wait(for: BinaryHeader.byteCount) }
         let header = BinaryHeader(bytes)
         guard header.magic == BinaryHeader.requestMagic else { return framing.close() }
@@ -64,7 +68,7 @@ enum BinaryRequests {
         _ error: ErrorReply,
         _ header: BinaryHeader,
         _ framing: inout Framing
-    ) -> Verdict {
+    ) -> ParseOutcome {
         framing.refuse(
             Refusal(error, style: style(of: header)),
             consumed: BinaryHeader.byteCount,
@@ -76,7 +80,7 @@ enum BinaryRequests {
         _ error: ErrorReply,
         _ header: BinaryHeader,
         _ framing: inout Framing
-    ) -> Verdict {
+    ) -> ParseOutcome {
         framing.refuseAndClose(Refusal(error, style: style(of: header)), consumed: BinaryHeader.byteCount)
     }
 
@@ -85,7 +89,7 @@ enum BinaryRequests {
         _ request: inout Request,
         _ bytes: UnsafeRawBufferPointer,
         _ framing: inout Framing
-    ) -> Verdict {
+    ) -> ParseOutcome {
         request.quiet = false
         let keyEnd = request.valueOffset
         if bytes.count < keyEnd { return framing.wait(for: keyEnd) }

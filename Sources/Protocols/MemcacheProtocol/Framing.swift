@@ -1,6 +1,6 @@
 /// What a protocol's parser found at the front: as `ParseStep`, but that the request is where the parser was told to
 /// write it. It is large, and copying it from call to call took longer than reading it.
-enum Verdict {
+enum ParseOutcome {
     case needMore(hint: Int)
     case accepted(consumed: Int)
     case refused(Refusal, consumed: Int)
@@ -25,24 +25,24 @@ struct Framing: Sendable {
         self.itemBytesMax = itemBytesMax
     }
 
-    mutating func wait(for count: Int) -> Verdict {
+    mutating func wait(for count: Int) -> ParseOutcome {
         wantedCount = count
         return .needMore(hint: count)
     }
 
-    mutating func close() -> Verdict {
+    mutating func close() -> ParseOutcome {
         isClosed = true
         return .close
     }
 
     /// Answers and goes on `skipped` bytes behind those that are consumed.
-    mutating func refuse(_ refusal: Refusal, consumed: Int, skipping skipped: Int) -> Verdict {
+    mutating func refuse(_ refusal: Refusal, consumed: Int, skipping skipped: Int) -> ParseOutcome {
         swallowCount = skipped
         return .refused(refusal, consumed: consumed)
     }
 
     /// Answers, for the last time.
-    mutating func refuseAndClose(_ refusal: Refusal, consumed: Int) -> Verdict {
+    mutating func refuseAndClose(_ refusal: Refusal, consumed: Int) -> ParseOutcome {
         isClosed = true
         var last = refusal
         last.closes = true

@@ -25,7 +25,7 @@ enum MetaRequests {
         consumed: Int,
         _ request: inout Request,
         _ framing: inout Framing
-    ) -> Verdict {
+    ) -> ParseOutcome {
         request.command = command
         request.style.language = .meta
         switch command {
@@ -48,7 +48,7 @@ enum MetaRequests {
         }
     }
 
-    private static func refuse(_ error: ErrorReply, consumed: Int) -> Verdict {
+    private static func refuse(_ error: ErrorReply, consumed: Int) -> ParseOutcome {
         .refused(Refusal(error), consumed: consumed)
     }
 
@@ -223,7 +223,7 @@ enum MetaRequests {
 
     // MARK: Commands
 
-    private static func parseGet(_ line: inout LineCursor, _ request: inout Request, consumed: Int) -> Verdict {
+    private static func parseGet(_ line: inout LineCursor, _ request: inout Request, consumed: Int) -> ParseOutcome {
         guard let key = line.next(),
             let flags = readFlags(&line, key: key, &request, tokenCount: 2)
         else { return refuse(.badCommandLine, consumed: consumed) }
@@ -251,7 +251,7 @@ enum MetaRequests {
         _ request: inout Request,
         consumed: Int,
         _ framing: inout Framing
-    ) -> Verdict {
+    ) -> ParseOutcome {
         guard let key = line.next(), let length = line.next(),
             let valueLength = TextRequests.blockLength(line.bytes(of: length)),
             let flags = readFlags(&line, key: key, &request, tokenCount: 3)
@@ -306,7 +306,7 @@ enum MetaRequests {
         return nil
     }
 
-    private static func parseDelete(_ line: inout LineCursor, _ request: inout Request, consumed: Int) -> Verdict {
+    private static func parseDelete(_ line: inout LineCursor, _ request: inout Request, consumed: Int) -> ParseOutcome {
         guard let key = line.next(),
             let flags = readFlags(&line, key: key, &request, tokenCount: 2)
         else { return refuse(.badCommandLine, consumed: consumed) }
@@ -328,7 +328,7 @@ enum MetaRequests {
         _ line: inout LineCursor,
         _ request: inout Request,
         consumed: Int
-    ) -> Verdict {
+    ) -> ParseOutcome {
         request.delta = 1
         guard let key = line.next(),
             let flags = readFlags(&line, key: key, &request, tokenCount: 2)
@@ -353,7 +353,7 @@ enum MetaRequests {
     }
 
     /// Of its flags only `b` means something, and only as the first. No other is wrong, as long as it begins like one.
-    private static func parseDebug(_ line: inout LineCursor, _ request: inout Request, consumed: Int) -> Verdict {
+    private static func parseDebug(_ line: inout LineCursor, _ request: inout Request, consumed: Int) -> ParseOutcome {
         guard let key = line.next(), key.count <= ProtocolLimits.keyBytesMax else {
             return refuse(.badCommandLine, consumed: consumed)
         }

@@ -26,7 +26,7 @@ public enum MetaCode: UInt8, Sendable, CaseIterable {
     }
 }
 
-/// Writes the pieces of meta answers: a code, what the client wants to be told, marks, the line end, perhaps a value
+/// Writes the pieces of meta answers: a code, what the client wants to be told, meta flags, the line end, perhaps a value
 /// and another line end.
 public enum MetaResponse {
     @inlinable
@@ -107,9 +107,9 @@ public enum MetaResponse {
 
     /// ` Z`, ` X` and ` W`, in this order: somebody else won before, the value is stale, this reader has won.
     @inlinable
-    public static func marks(_ marks: ItemMarks, isWinner: Bool, to buffer: inout ByteBuffer) {
-        if marks.contains(.won) { buffer.append(" Z") }
-        if marks.contains(.stale) { buffer.append(" X") }
+    public static func metaFlags(_ metaFlags: MetaFlags, isWinner: Bool, to buffer: inout ByteBuffer) {
+        if metaFlags.contains(.won) { buffer.append(" Z") }
+        if metaFlags.contains(.stale) { buffer.append(" X") }
         if isWinner { buffer.append(" W") }
     }
 

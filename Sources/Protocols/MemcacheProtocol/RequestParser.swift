@@ -101,9 +101,9 @@ public struct RequestParser: Sendable {
         framing.wantedCount = 0
         if language == .unknown { language = bytes[0] == BinaryHeader.requestMagic ? .binary : .text }
         var request = Request(.noop)
-        let verdict =
+        let outcome =
             language == .text ? parseLine(base, bytes, &request) : BinaryRequests.parse(bytes, &request, &framing)
-        switch verdict {
+        switch outcome {
         case .accepted(let consumed): return .request(request, consumed: consumed)
         case .needMore(let hint): return .needMore(hint: hint)
         case .refused(let refusal, let consumed): return .refused(refusal, consumed: consumed)
@@ -117,7 +117,7 @@ public struct RequestParser: Sendable {
         _ base: UnsafeRawPointer,
         _ bytes: UnsafeRawBufferPointer,
         _ request: inout Request
-    ) -> Verdict {
+    ) -> ParseOutcome {
         let searchStart = min(scannedCount, bytes.count)
         guard let newline = memchr(base + searchStart, 0x0a, bytes.count &- searchStart) else {
             scannedCount = bytes.count

@@ -9,7 +9,7 @@ enum TextRequests {
         consumed: Int,
         _ request: inout Request,
         _ framing: inout Framing
-    ) -> Verdict {
+    ) -> ParseOutcome {
         var line = LineCursor(bytes, from: 0, to: lineEnd)
         guard bytes[0] != 0x20, let name = line.next() else { return unknown(line, consumed: consumed, &framing) }
         guard let command = command(name, in: line) else {
@@ -100,7 +100,7 @@ enum TextRequests {
         return nil
     }
 
-    private static func unknown(_ line: LineCursor, consumed: Int, _ framing: inout Framing) -> Verdict {
+    private static func unknown(_ line: LineCursor, consumed: Int, _ framing: inout Framing) -> ParseOutcome {
         // A browser, or a page that makes one send commands as the body of a POST.
         if let last = line.last, line.starts(last, "HTTP/") { return framing.close() }
         return .refused(Refusal(.unknownCommand, quiet: line.endsInNoreply(behind: 0)), consumed: consumed)
@@ -109,7 +109,7 @@ enum TextRequests {
     // MARK: Retrieval
 
     /// One key too long refuses the line as a whole; `noreply` is a key like others.
-    private static func parseKeys(_ line: inout LineCursor, consumed: Int, _ request: inout Request) -> Verdict {
+    private static func parseKeys(_ line: inout LineCursor, consumed: Int, _ request: inout Request) -> ParseOutcome {
         guard let first = line.next() else { return badLine(consumed) }
         if first.count > ProtocolLimits.keyBytesMax { return badLine(consumed) }
         var last = first
@@ -143,7 +143,7 @@ enum TextRequests {
         _ line: inout LineCursor,
         consumed: Int,
         _ request: inout Request
-    ) -> Verdict {
+    ) -> ParseOutcome {
         guard let exptime = line.next() else { return badLine(consumed) }
         if line.rest.count == 0 { return badLine(consumed) }
         guard let seconds = DecimalNumber.strictSigned32(line.bytes(of: exptime)) else {
@@ -161,7 +161,7 @@ enum TextRequests {
         consumed: Int,
         _ request: inout Request,
         _ framing: inout Framing
-    ) -> Verdict {
+    ) -> ParseOutcome {
         // 1. Without a length nothing can be skipped: what follows is read as commands, and noreply does not count.
         guard let key = line.next(), let flags = line.next(), let exptime = line.next(), let length = line.next(),
             let valueLength = blockLength(line.bytes(of: length))
@@ -216,7 +216,7 @@ enum TextRequests {
         _ bytes: UnsafeRawBufferPointer,
         quiet: Bool,
         _ framing: inout Framing
-    ) -> Verdict {
+    ) -> ParseOutcome {
         let blockEnd = request.valueOffset &+ request.valueLength
         let whole = blockEnd &+ 2
         if bytes.count < whole { return framing.wait(for: whole) }
@@ -232,13 +232,13 @@ enum TextRequests {
         _ valueLength: Int,
         consumed: Int,
         _ framing: inout Framing
-    ) -> Verdict {
+    ) -> ParseOutcome {
         framing.refuse(Refusal(error, quiet: request.quiet), consumed: consumed, skipping: valueLength &+ 2)
     }
 
     // MARK: Other commands with a key
 
-    private static func parseDelta(_ line: inout LineCursor, consumed: Int, _ request: inout Request) -> Verdict {
+    private static func parseDelta(_ line: inout LineCursor, consumed: Int, _ request: inout Request) -> ParseOutcome {
         guard let key = line.next(), let delta = line.next() else { return badLine(consumed) }
         let quiet = line.endsInNoreply(behind: key.end)
         if key.count > ProtocolLimits.keyBytesMax { return badLine(consumed, quiet: quiet) }
@@ -250,7 +250,7 @@ enum TextRequests {
         return .accepted(consumed: consumed)
     }
 
-    private static func parseTouch(_ line: inout LineCursor, consumed: Int, _ request: inout Request) -> Verdict {
+    private static func parseTouch(_ line: inout LineCursor, consumed: Int, _ request: inout Request) -> ParseOutcome {
         guard let key = line.next(), let exptime = line.next() else { return badLine(consumed) }
         let quiet = line.endsInNoreply(behind: key.end)
         if key.count > ProtocolLimits.keyBytesMax { return badLine(consumed, quiet: quiet) }
@@ -263,7 +263,7 @@ enum TextRequests {
     }
 
     /// Old clients send a time after the key, which is ignored with all else that follows.
-    private static func parseDelete(_ line: inout LineCursor, consumed: Int, _ request: inout Request) -> Verdict {
+    private static func parseDelete(_ line: inout LineCursor, consumed: Int, _ request: inout Request) -> ParseOutcome {
         guard let key = line.next() else { return badLine(consumed) }
         let quiet = line.endsInNoreply(behind: key.end)
         if key.count > ProtocolLimits.keyBytesMax { return badLine(consumed, quiet: quiet) }
@@ -281,7 +281,7 @@ enum TextRequests {
 
     // MARK: Commands without a key
 
-    private static func parseFlush(_ line: inout LineCursor, consumed: Int, _ request: inout Request) -> Verdict {
+    private static func parseFlush(_ line: inout LineCursor, consumed: Int, _ request: inout Request) -> ParseOutcome {
         request.quiet = line.endsInNoreply(behind: 0)
         let last = line.last
         guard let delay = line.next() else { return .accepted(consumed: consumed) }
@@ -294,7 +294,11 @@ enum TextRequests {
         return .accepted(consumed: consumed)
     }
 
-    private static func parseVerbosity(_ line: inout LineCursor, consumed: Int, _ request: inout Request) -> Verdict {
+    private static func parseVerbosity(
+        _ line: inout LineCursor,
+        consumed: Int,
+        _ request: inout Request
+    ) -> ParseOutcome {
         guard let level = line.next() else { return badLine(consumed) }
         request.quiet = line.endsInNoreply(behind: 0)
         guard let number = DecimalNumber.lenientUnsigned32(line.bytes(of: level)) else {
@@ -304,7 +308,11 @@ enum TextRequests {
         return .accepted(consumed: consumed)
     }
 
-    private static func parseMemoryLimit(_ line: inout LineCursor, consumed: Int, _ request: inout Request) -> Verdict {
+    private static func parseMemoryLimit(
+        _ line: inout LineCursor,
+        consumed: Int,
+        _ request: inout Request
+    ) -> ParseOutcome {
         request.quiet = line.endsInNoreply(behind: 0)
         guard let limit = line.next(), let megabytes = DecimalNumber.lenientUnsigned64(line.bytes(of: limit)) else {
             return .refused(Refusal(.unknownCommand, quiet: request.quiet), consumed: consumed)
@@ -319,7 +327,7 @@ enum TextRequests {
         return .accepted(consumed: consumed)
     }
 
-    private static func badLine(_ consumed: Int, quiet: Bool = false) -> Verdict {
+    private static func badLine(_ consumed: Int, quiet: Bool = false) -> ParseOutcome {
         .refused(Refusal(.badCommandLine, quiet: quiet), consumed: consumed)
     }
 }

@@ -48,7 +48,7 @@ package struct PeerAnswer: Hashable, Sendable {
 package struct ReadRequest: Hashable, Sendable {
     /// The sender's clock, from which on the permit lasts; nil where it wants none, and only tells how far it knows the log.
     package var askedAt: Instant?
-    /// Up to here the sender has applied the log, in the branch with that mark.
+    /// Up to here the sender has applied the log, in the branch with that id.
     package var appliedIndex: UInt64
     package var branch: UInt64
 

@@ -12,7 +12,7 @@ public struct WireItem {
     /// How often it was read of late, 0 to 3.
     public var frequency: UInt8
     public var isTombstone: Bool
-    public var marks: ItemMarks
+    public var metaFlags: MetaFlags
     public var key: UnsafeRawBufferPointer
     public var value: UnsafeRawBufferPointer
 
@@ -24,7 +24,7 @@ public struct WireItem {
         flags: UInt32,
         frequency: UInt8 = 0,
         isTombstone: Bool,
-        marks: ItemMarks = [],
+        metaFlags: MetaFlags = [],
         key: UnsafeRawBufferPointer,
         value: UnsafeRawBufferPointer
     ) {
@@ -34,7 +34,7 @@ public struct WireItem {
         self.flags = flags
         self.frequency = frequency
         self.isTombstone = isTombstone
-        self.marks = marks
+        self.metaFlags = metaFlags
         self.key = key
         self.value = value
     }
@@ -45,7 +45,7 @@ public struct WireItem {
         buffer.appendInteger(unique)
         buffer.appendInteger(expiry)
         buffer.appendInteger(flags)
-        buffer.append((isTombstone ? 1 : 0) | frequency << 1 | marks.rawValue << 3)
+        buffer.append((isTombstone ? 1 : 0) | frequency << 1 | metaFlags.rawValue << 3)
         buffer.append(UInt8(truncatingIfNeeded: key.count))
         buffer.appendInteger(UInt32(truncatingIfNeeded: value.count))
         buffer.append(key)
@@ -59,8 +59,8 @@ public struct WireItem {
         expiry = try reader.integer()
         flags = try reader.integer()
         let bits = try reader.integer(UInt8.self)
-        marks = ItemMarks(rawValue: bits >> 3)
-        guard marks.isSubset(of: .all) else { throw MalformedBytes() }
+        metaFlags = MetaFlags(rawValue: bits >> 3)
+        guard metaFlags.isSubset(of: .all) else { throw MalformedBytes() }
         isTombstone = bits & 1 != 0
         frequency = bits >> 1 & 3
         let keyLength = Int(try reader.integer(UInt8.self))
@@ -194,7 +194,7 @@ package struct EntryFrame {
     package var stream: UInt64
     package var sequence: UInt64
     /// What the primary had before this entry.
-    package var mark: SliceMark
+    package var watermark: StreamWatermark
     /// Of a write that another node had asked for.
     package var request: CarriedOut?
     /// Whom the replica answers as soon as it has the write.
@@ -212,7 +212,7 @@ package struct EntryFrame {
         slice: Int,
         stream: UInt64,
         sequence: UInt64,
-        mark: SliceMark,
+        watermark: StreamWatermark,
         request: CarriedOut? = nil,
         requester: Requester? = nil,
         kind: Kind,
@@ -223,7 +223,7 @@ package struct EntryFrame {
         buffer.appendInteger(UInt16(truncatingIfNeeded: slice))
         buffer.appendInteger(stream)
         buffer.appendInteger(sequence)
-        buffer.append(mark)
+        buffer.append(watermark)
         if let request { request.append(to: &buffer) } else { buffer.appendInteger(UInt64(0)) }
         if let requester { requester.append(to: &buffer) } else { buffer.append(0) }
         // Last, where `replaceKind` looks for it.
@@ -232,7 +232,7 @@ package struct EntryFrame {
         return start
     }
 
-    /// What a write adds to a slice's mark.
+    /// What a write adds to a slice's watermark.
     package static func digest(hash: UInt64, version: UInt64) -> UInt64 { hash ^ KeyHash.mix(version) }
 
     /// Changes the kind of an entry whose payload starts at `payload`.
@@ -246,7 +246,7 @@ package struct EntryFrame {
         slice = try fields.slice()
         stream = try fields.integer()
         sequence = try fields.integer()
-        mark = try fields.mark()
+        watermark = try fields.watermark()
         request = try CarriedOut(&fields)
         requester = try Requester(&fields)
         let code = try fields.integer(UInt8.self)
@@ -298,7 +298,7 @@ public struct AcknowledgementFrame {
 }
 
 /// What is known of a slice beside its items.
-package struct SliceMarks: Hashable, Sendable {
+package struct SliceVersions: Hashable, Sendable {
     package var newest: UInt64
     package var floor: UInt64
     package var flushVersion: UInt64

@@ -21,15 +21,15 @@ package struct PullRequest: Hashable, Sendable {
 
     /// The reply ends with the item that reaches this size. 0 accepts the offer, and asks for nothing yet.
     package var bytesMax: UInt32
-    /// The replica's mark before the offer, if it asks for the keys that have changed since.
-    package var base: SliceMark?
+    /// The replica's watermark before the offer, if it asks for the keys that have changed since.
+    package var base: StreamWatermark?
     package var cursors: Range<UInt64>
     /// Without `base`: what the replica has in that range, in the order of the hashes.
     package var inventory: [InventoryEntry]
 
     package init(
         bytesMax: UInt32,
-        base: SliceMark? = nil,
+        base: StreamWatermark? = nil,
         cursors: Range<UInt64> = 0..<Self.end,
         inventory: [InventoryEntry] = []
     ) {
@@ -54,7 +54,7 @@ package struct PullRequest: Hashable, Sendable {
         let (first, end) = (try fields.integer(UInt64.self), try fields.integer(UInt64.self))
         guard first <= end, end <= Self.end else { throw MalformedBytes() }
         cursors = first..<end
-        base = try fields.integer(UInt8.self) == 0 ? nil : try fields.mark()
+        base = try fields.integer(UInt8.self) == 0 ? nil : try fields.watermark()
         self.inventory = inventory
     }
 }
@@ -64,7 +64,7 @@ package struct ResyncPart {
     package enum Method: UInt8, Sendable {
         case inventory = 0
         case changedKeys = 1
-        /// The primary does not know all writes since the replica's mark. The part is empty.
+        /// The primary does not know all writes since the replica's watermark. The part is empty.
         case unavailable = 2
     }
 

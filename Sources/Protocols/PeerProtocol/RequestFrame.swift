@@ -370,7 +370,7 @@ extension ByteBuffer {
         appendInteger(facts.expiry)
         appendInteger(facts.idleSeconds)
         appendInteger(facts.valueBytes)
-        append(facts.marks.rawValue)
+        append(facts.metaFlags.rawValue)
         let bits: UInt8 =
             (facts.isFetched ? 1 : 0) | (facts.isWinner ? 2 : 0) | (facts.isCreated ? 4 : 0)
             | (facts.isKnown ? 8 : 0)
@@ -387,7 +387,7 @@ extension ByteReader {
         facts.expiry = try integer()
         facts.idleSeconds = try integer()
         facts.valueBytes = try integer()
-        facts.marks = try marks()
+        facts.metaFlags = try metaFlags()
         let bits = try integer(UInt8.self)
         guard bits < 16 else { throw MalformedBytes() }
         facts.isFetched = bits & 1 != 0
@@ -397,9 +397,9 @@ extension ByteReader {
         return facts
     }
 
-    mutating func marks() throws(MalformedBytes) -> ItemMarks {
-        let marks = ItemMarks(rawValue: try integer())
-        guard marks.isSubset(of: .all) else { throw MalformedBytes() }
-        return marks
+    mutating func metaFlags() throws(MalformedBytes) -> MetaFlags {
+        let metaFlags = MetaFlags(rawValue: try integer())
+        guard metaFlags.isSubset(of: .all) else { throw MalformedBytes() }
+        return metaFlags
     }
 }

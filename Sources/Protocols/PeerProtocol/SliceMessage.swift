@@ -14,9 +14,9 @@ package struct InventoryEntry: Hashable, Sendable {
 
 /// What two nodes say to each other about a slice beside its entries, on any connection.
 package enum SliceMessage: Hashable, Sendable {
-    /// Who serves the slice, or is about to, offers its writes from a mark on. Who has the same acknowledges that; who has
-    /// not says what it has. With a `size` it replies with `pull`, otherwise with `resyncRequest`.
-    case offer(slice: Int, epoch: UInt32, stream: UInt64, mark: SliceMark, size: SliceSize? = nil)
+    /// Who serves the slice, or is about to, offers its writes from a watermark on. Who has the same acknowledges that;
+    /// who has not says what it has. With a `size` it replies with `pull`, otherwise with `resyncRequest`.
+    case offer(slice: Int, epoch: UInt32, stream: UInt64, watermark: StreamWatermark, size: SliceSize? = nil)
     /// The offer is taken, and the content is wanted first; `inventory` is what the resyncing replica has of the slice.
     case resyncRequest(slice: Int, stream: UInt64, inventory: [InventoryEntry])
     /// The offer is taken, and the replica asks for the content part by part.
@@ -48,10 +48,10 @@ package enum SliceMessage: Hashable, Sendable {
         let start = Frame.begin(kind, in: &buffer)
         buffer.appendInteger(UInt16(truncatingIfNeeded: slice))
         switch self {
-        case .offer(_, let epoch, let stream, let mark, let size):
+        case .offer(_, let epoch, let stream, let watermark, let size):
             buffer.appendInteger(epoch)
             buffer.appendInteger(stream)
-            buffer.append(mark)
+            buffer.append(watermark)
             if let size {
                 buffer.appendInteger(size.items)
                 buffer.appendInteger(size.bytes)
@@ -79,10 +79,10 @@ package enum SliceMessage: Hashable, Sendable {
         if kind == .offer {
             let epoch = try fields.epoch()
             let stream = try fields.integer(UInt64.self)
-            let mark = try fields.mark()
+            let watermark = try fields.watermark()
             var size: SliceSize?
             if fields.remaining >= 12 { size = SliceSize(items: try fields.integer(), bytes: try fields.integer()) }
-            self = .offer(slice: slice, epoch: epoch, stream: stream, mark: mark, size: size)
+            self = .offer(slice: slice, epoch: epoch, stream: stream, watermark: watermark, size: size)
         } else if kind == .refusal {
             self = .refusal(slice: slice, stream: try fields.integer())
         } else if kind == .end {
@@ -107,9 +107,9 @@ package enum SliceMessage: Hashable, Sendable {
 }
 
 extension ByteBuffer {
-    package mutating func append(_ mark: SliceMark) {
-        appendInteger(mark.position)
-        appendInteger(mark.sum)
+    package mutating func append(_ watermark: StreamWatermark) {
+        appendInteger(watermark.position)
+        appendInteger(watermark.sum)
     }
 
     mutating func append(inventory: ArraySlice<InventoryEntry>) {
@@ -121,9 +121,9 @@ extension ByteBuffer {
 }
 
 extension ByteReader {
-    /// A mark has a position below 2^63, so that there is always a later one.
-    package mutating func mark() throws(MalformedBytes) -> SliceMark {
+    /// A watermark has a position below 2^63, so that there is always a later one.
+    package mutating func watermark() throws(MalformedBytes) -> StreamWatermark {
         let position = try version()
-        return SliceMark(position: position, sum: try integer())
+        return StreamWatermark(position: position, sum: try integer())
     }
 }

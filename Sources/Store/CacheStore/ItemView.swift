@@ -114,10 +114,10 @@ public struct ItemView {
     public var unique: UInt64
     /// The hash of the key.
     public var hash: UInt64
-    /// The record's first eight bytes as they were before this read; of an item from elsewhere its marks alone.
+    /// The record's first eight bytes as they were before this read; of an item from elsewhere its meta flags alone.
     @usableFromInline let head: UInt64
-    /// Where the marks begin in it, and in a record's first word.
-    @usableFromInline static var marksShift: UInt64 { 27 }
+    /// Where the meta flags begin in it, and in a record's first word.
+    @usableFromInline static var metaFlagsShift: UInt64 { 27 }
     /// How often the item was read of late, 0 to 3: what eviction goes by. An item of the main pool has 1 at least.
     public var frequency: UInt8
     /// Says that the key was deleted at `version`.
@@ -133,7 +133,7 @@ public struct ItemView {
         hash: UInt64,
         frequency: UInt8 = 0,
         isTombstone: Bool = false,
-        marks: ItemMarks = []
+        metaFlags: MetaFlags = []
     ) {
         self.init(
             key: key,
@@ -143,7 +143,7 @@ public struct ItemView {
             version: version,
             unique: unique,
             hash: hash,
-            head: UInt64(Record.bits(marks)),
+            head: UInt64(Record.bits(metaFlags)),
             frequency: frequency,
             isTombstone: isTombstone
         )
@@ -178,14 +178,14 @@ public struct ItemView {
 
     // Inlined, as the next: every meta get looks at them.
     @inlinable
-    public var marks: ItemMarks {
-        ItemMarks(rawValue: UInt8(truncatingIfNeeded: head &>> Self.marksShift) & ItemMarks.all.rawValue)
+    public var metaFlags: MetaFlags {
+        MetaFlags(rawValue: UInt8(truncatingIfNeeded: head &>> Self.metaFlagsShift) & MetaFlags.all.rawValue)
     }
 
     /// Whether the next meta get is told to make the value anew, whatever it asks for: the item is stale, and nobody was
     /// told yet.
     @inlinable
-    public var awaitsWinner: Bool { marks.intersection([.stale, .won]) == .stale }
+    public var awaitsWinner: Bool { metaFlags.intersection([.stale, .won]) == .stale }
 
     /// Whether the item was read since it was stored, before this read. False of an item from elsewhere.
     public var isFetched: Bool { UInt32(truncatingIfNeeded: head) & Record.fetchedBit != 0 }
@@ -207,7 +207,7 @@ public struct ItemView {
         facts.expiry = expiry
         facts.idleSeconds = idleSeconds(now: now)
         facts.valueBytes = UInt32(truncatingIfNeeded: value.count)
-        facts.marks = marks
+        facts.metaFlags = metaFlags
         facts.isFetched = isFetched
         return facts
     }

@@ -5,7 +5,7 @@ import Glibc
 /// multiple of four bytes. The first word tells what it is and how long.
 ///
 ///     bits 0–19 length of the value (filler: bytes / 4) │ 20–21 kind │ 22–23 size of the flags │ 24 unique apart
-///          25 in chunks │ 26 fetched │ 27–29 stale, won, key came encoded (`ItemMarks`) │ 30–31 spare
+///          25 in chunks │ 26 fetched │ 27–29 stale, won, key came encoded (`MetaFlags`) │ 30–31 spare
 ///
 ///      0 word    4 last access (24 bits of seconds), key length (8)    8 version    16 expiry    20 [flags] [unique]
 ///        key, value
@@ -33,8 +33,8 @@ struct Record {
     static let uniqueBit: UInt32 = 1 << 24
     static let chunkedBit: UInt32 = 1 << 25
     static let fetchedBit: UInt32 = 1 << 26
-    private static let marksShift = UInt32(ItemView.marksShift)
-    private static let marksMask = UInt32(ItemMarks.all.rawValue) << marksShift
+    private static let metaFlagsShift = UInt32(ItemView.metaFlagsShift)
+    private static let metaFlagsMask = UInt32(MetaFlags.all.rawValue) << metaFlagsShift
     private static let lengthMask: UInt32 = 0xf_ffff
     static let accessMask: UInt32 = 0xff_ffff
 
@@ -87,20 +87,20 @@ struct Record {
     var isFetched: Bool { word & Self.fetchedBit != 0 }
 
     @inline(__always)
-    var marks: ItemMarks {
-        get { Self.marks(word) }
-        nonmutating set { word = word & ~Self.marksMask | Self.bits(newValue) }
+    var metaFlags: MetaFlags {
+        get { Self.metaFlags(word) }
+        nonmutating set { word = word & ~Self.metaFlagsMask | Self.bits(newValue) }
     }
 
-    /// The marks in a first word.
+    /// The meta flags in a first word.
     @inline(__always)
-    static func marks(_ word: UInt32) -> ItemMarks {
-        ItemMarks(rawValue: UInt8(truncatingIfNeeded: (word & marksMask) &>> marksShift))
+    static func metaFlags(_ word: UInt32) -> MetaFlags {
+        MetaFlags(rawValue: UInt8(truncatingIfNeeded: (word & metaFlagsMask) &>> metaFlagsShift))
     }
 
-    /// Marks as they stand in a first word.
+    /// Meta flags as they stand in a first word.
     @inline(__always)
-    static func bits(_ marks: ItemMarks) -> UInt32 { UInt32(marks.rawValue) &<< marksShift & marksMask }
+    static func bits(_ metaFlags: MetaFlags) -> UInt32 { UInt32(metaFlags.rawValue) &<< metaFlagsShift & metaFlagsMask }
 
     @inline(__always)
     var version: UInt64 {
@@ -206,7 +206,7 @@ struct Record {
         let flagCode: UInt32 = flagBytes == 4 ? 3 : UInt32(truncatingIfNeeded: flagBytes)
         let bodyBytes = draft.first.count &+ draft.second.count
         let kind: UInt32 = draft.isTombstone ? Kind.tombstone.rawValue : Kind.item.rawValue
-        var word = UInt32(truncatingIfNeeded: bodyBytes) | kind &<< 20 | flagCode &<< 22 | Self.bits(draft.marks)
+        var word = UInt32(truncatingIfNeeded: bodyBytes) | kind &<< 20 | flagCode &<< 22 | Self.bits(draft.metaFlags)
         if draft.hasUnique { word |= Self.uniqueBit }
         if draft.isChunked { word |= Self.chunkedBit }
         if draft.isFetched { word |= Self.fetchedBit }
@@ -271,7 +271,7 @@ struct RecordDraft {
     var expiry: UInt32 = 0
     var version: UInt64
     var unique: UInt64 = 0
-    var marks: ItemMarks = []
+    var metaFlags: MetaFlags = []
     /// The item counts as read already.
     var isFetched = false
     var isTombstone = false

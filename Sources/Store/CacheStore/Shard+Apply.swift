@@ -111,11 +111,11 @@ extension Shard {
         return result
     }
 
-    /// Stores the operation's value; with `stale`, the marks and the expiry of an item that is newer than the value.
+    /// Stores the operation's value; with `stale`, the meta flags and the expiry of an item that is newer than the value.
     private mutating func storeUnlessRefused(
         _ operation: Operation,
         _ attempt: Attempt,
-        stale: (marks: ItemMarks, expiry: UInt32)? = nil
+        stale: (metaFlags: MetaFlags, expiry: UInt32)? = nil
     ) -> Decision {
         if let refusal = refusal(operation) { return (refusal, .none) }
         let unique = attempt.unique
@@ -124,7 +124,7 @@ extension Shard {
             addTombstone(operation, attempt)
             return (.stored(unique: unique, valueBytes: valueBytes), .removed)
         }
-        let ownMarks: ItemMarks = operation.parameters.options.contains(.encodesKey) ? .encodedKey : []
+        let ownMetaFlags: MetaFlags = operation.parameters.options.contains(.encodesKey) ? .encodedKey : []
         let content = Content(
             hash: operation.hash,
             key: operation.key,
@@ -133,7 +133,7 @@ extension Shard {
             expiry: stale?.expiry ?? operation.expiry,
             version: attempt.version,
             unique: unique,
-            marks: ownMarks.union(stale?.marks ?? [])
+            metaFlags: ownMetaFlags.union(stale?.metaFlags ?? [])
         )
         guard write(content, over: attempt.slot, now: attempt.now) else { return (.outOfMemory, .none) }
         return (.stored(unique: unique, valueBytes: valueBytes), .stored)
@@ -158,8 +158,8 @@ extension Shard {
             if unique < old.unique {
                 guard operation.parameters.options.contains(.invalidates) else { return (.exists, .none) }
                 // Made from what has changed since: better than nothing, until somebody makes it anew.
-                let marks = old.marks.intersection(.won).union(.stale)
-                return storeUnlessRefused(operation, attempt, stale: (marks, old.expiry))
+                let metaFlags = old.metaFlags.intersection(.won).union(.stale)
+                return storeUnlessRefused(operation, attempt, stale: (metaFlags, old.expiry))
             }
         default:
             break
@@ -174,7 +174,7 @@ extension Shard {
         _ attempt: Attempt,
         value: UnsafeRawBufferPointer,
         flags: UInt32 = 0,
-        marks: ItemMarks = [],
+        metaFlags: MetaFlags = [],
         isFetched: Bool = false
     ) -> Change? {
         let expiry = operation.creationExpiry
@@ -190,19 +190,19 @@ extension Shard {
             expiry: expiry,
             version: attempt.version,
             unique: attempt.unique,
-            marks: marks,
+            metaFlags: metaFlags,
             isFetched: isFetched
         )
         return write(content, over: attempt.slot, now: attempt.now) ? .stored : nil
     }
 
-    /// Append and prepend. The joined value is a new one: no mark of the old stays.
+    /// Append and prepend. The joined value is a new one: no meta flag of the old stays.
     private mutating func join(_ operation: Operation, _ attempt: Attempt) -> Decision {
         if let refusal = refusal(operation) { return (refusal, .none) }
         guard let slot = attempt.itemSlot else {
             guard operation.parameters.options.contains(.creates) else { return (.notStored, .none) }
-            let marks: ItemMarks = operation.parameters.options.contains(.encodesKey) ? .encodedKey : []
-            let made = create(operation, attempt, value: operation.value, flags: operation.flags, marks: marks)
+            let metaFlags: MetaFlags = operation.parameters.options.contains(.encodesKey) ? .encodedKey : []
+            let made = create(operation, attempt, value: operation.value, flags: operation.flags, metaFlags: metaFlags)
             guard let change = made else { return (.outOfMemory, .none) }
             return (.stored(unique: attempt.unique, valueBytes: operation.value.count), change)
         }
@@ -272,9 +272,9 @@ extension Shard {
             let length = max(digitCount, textBytes)
             if let start = digits.baseAddress { memset(start + digitCount, 32, length - digitCount) }
             let value = UnsafeRawBufferPointer(rebasing: digits[..<length])
-            // A number that fits leaves the item what it was, marks included; one that grows is a new item.
-            let marks = length > textBytes ? [] : old.marks
-            let state = ItemState(version: attempt.version, unique: unique, expiry: facts.expiry, marks: marks)
+            // A number that fits leaves the item what it was, meta flags included; one that grows is a new item.
+            let metaFlags = length > textBytes ? [] : old.metaFlags
+            let state = ItemState(version: attempt.version, unique: unique, expiry: facts.expiry, metaFlags: metaFlags)
             if length == textBytes, isWhole, let slot = alter(slot, operation.hash, to: state, now: attempt.now) {
                 let record = record(slot)
                 record.noteAccess(attempt.now.unixSeconds, isRead: false)
@@ -289,7 +289,7 @@ extension Shard {
                 expiry: facts.expiry,
                 version: attempt.version,
                 unique: unique,
-                marks: marks
+                metaFlags: metaFlags
             )
             return write(content, over: locate(operation.hash, operation.key), now: attempt.now)
         }
@@ -332,7 +332,7 @@ extension Shard {
             version: attempt.version,
             unique: unique,
             expiry: operation.expiry,
-            marks: record.marks
+            metaFlags: record.metaFlags
         )
         // Where there is no room for the change, a reader may miss.
         guard let slot = alter(slot, operation.hash, to: state, now: attempt.now) else {
@@ -354,7 +354,7 @@ extension Shard {
         if options.contains(.touches) { facts.expiry = operation.isExpired ? Self.passed : operation.expiry }
         let end = options.contains(.recachesLast) ? facts.expiry : facts.expiryBefore
         let isDue = options.contains(.recaches) && end != 0 && end < operation.recacheExpiry
-        facts.isWinner = !item.marks.contains(.won) && (isDue || item.marks.contains(.stale))
+        facts.isWinner = !item.metaFlags.contains(.won) && (isDue || item.metaFlags.contains(.stale))
         if !options.contains(.leavesNoTrace) { noteRead(slot, record(slot), operation.hash, attempt.now) }
         guard facts.isWinner || options.contains(.touches) else { return (.told(item, facts), .none) }
         if options.contains(.touches), operation.isExpired {
@@ -366,7 +366,7 @@ extension Shard {
             version: attempt.version,
             unique: item.unique,
             expiry: facts.expiry,
-            marks: facts.isWinner ? item.marks.union(.won) : item.marks
+            metaFlags: facts.isWinner ? item.metaFlags.union(.won) : item.metaFlags
         )
         // A win that is not written down would be given again.
         guard let slot = alter(slot, operation.hash, to: state, now: attempt.now) else { return (.miss, .none) }
@@ -377,7 +377,7 @@ extension Shard {
     private mutating func createForReader(_ operation: Operation, _ attempt: Attempt) -> Decision {
         let empty = UnsafeRawBufferPointer(start: nil, count: 0)
         let isFetched = !operation.parameters.options.contains(.leavesNoTrace)
-        guard let change = create(operation, attempt, value: empty, marks: .won, isFetched: isFetched) else {
+        guard let change = create(operation, attempt, value: empty, metaFlags: .won, isFetched: isFetched) else {
             return (.miss, .none)
         }
         var facts = ItemFacts(at: attempt.now)
@@ -391,7 +391,7 @@ extension Shard {
             version: attempt.version,
             unique: attempt.unique,
             hash: operation.hash,
-            marks: .won
+            metaFlags: .won
         )
         return (.told(item, facts), change)
     }
@@ -442,7 +442,7 @@ extension Shard {
                 expiry: operation.expiry,
                 version: attempt.version,
                 unique: isInvalidating || operation.setsUnique ? attempt.unique : old.unique,
-                marks: isInvalidating ? .stale : []
+                metaFlags: isInvalidating ? .stale : []
             )
             return write(content, over: slot, now: attempt.now) ? .stored : nil
         }
@@ -452,7 +452,7 @@ extension Shard {
             version: attempt.version,
             unique: attempt.unique,
             expiry: operation.parameters.options.contains(.touches) ? operation.expiry : old.expiry,
-            marks: old.marks.subtracting(.won).union(.stale)
+            metaFlags: old.metaFlags.subtracting(.won).union(.stale)
         )
         return alter(slot, operation.hash, to: state, now: attempt.now) == nil ? nil : .altered(from: before)
     }

@@ -28,7 +28,7 @@ extension Shard {
                 expiry: item.expiry,
                 version: item.version,
                 unique: item.unique,
-                marks: item.marks
+                metaFlags: item.metaFlags
             )
             if write(content, over: locate(item.hash, item.key), now: now) {
                 if item.frequency > 0 { raiseFrequency(item) }
@@ -53,7 +53,12 @@ extension Shard {
         row.pointee.newest = max(row.pointee.newest, item.version)
         guard let slot = locate(item.hash, item.key) else { return }
         let isDead = item.version <= row.pointee.flushVersion || item.expiry != 0 && now.unixSeconds >= item.expiry
-        let state = ItemState(version: item.version, unique: item.unique, expiry: item.expiry, marks: item.marks)
+        let state = ItemState(
+            version: item.version,
+            unique: item.unique,
+            expiry: item.expiry,
+            metaFlags: item.metaFlags
+        )
         if !isDead, !Slot.isTombstone(slot.pointee),
             segments.record(Slot.location(slot.pointee)).version == version,
             alter(slot, item.hash, to: state, now: now) != nil

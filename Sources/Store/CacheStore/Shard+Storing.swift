@@ -12,7 +12,7 @@ extension Shard {
         var expiry: UInt32
         var version: UInt64
         var unique: UInt64
-        var marks: ItemMarks = []
+        var metaFlags: MetaFlags = []
         /// The item counts as read already.
         var isFetched = false
 
@@ -27,7 +27,7 @@ extension Shard {
                 expiry: expiry,
                 version: version,
                 unique: unique,
-                marks: marks,
+                metaFlags: metaFlags,
                 isFetched: isFetched
             )
         }
@@ -39,7 +39,7 @@ extension Shard {
         var unique: UInt64
         /// Absolute Unix seconds, 0 never.
         var expiry: UInt32
-        var marks: ItemMarks
+        var metaFlags: MetaFlags
     }
 
     /// Stores an item in the place of what has its key; `old` is the slot of that, item or tombstone. False, and the
@@ -229,7 +229,7 @@ extension Shard {
         if record.hasUnique || state.unique == state.version, (record.expiry == 0) == (state.expiry == 0) {
             record.version = state.version
             record.expiry = state.expiry
-            record.marks = state.marks
+            record.metaFlags = state.metaFlags
             if record.hasUnique { record.setUnique(state.unique) }
             return slot
         }
@@ -250,7 +250,7 @@ extension Shard {
                 expiry: state.expiry,
                 version: state.version,
                 unique: state.unique,
-                marks: state.marks,
+                metaFlags: state.metaFlags,
                 isFetched: old.isFetched,
                 isChunked: old.isChunked
             )

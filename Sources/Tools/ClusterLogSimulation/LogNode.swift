@@ -5,11 +5,11 @@ import SliceTable
 
 /// What nodes say to each other about a slice of one item, on a connection.
 enum SliceWord {
-    case offer(stream: UInt64, epoch: UInt32, mark: SliceMark)
+    case offer(stream: UInt64, epoch: UInt32, watermark: StreamWatermark)
     /// The sender lacks something before the stream.
     case request(stream: UInt64)
-    /// What was there at a mark.
-    case content(stream: UInt64, mark: SliceMark, write: Int)
+    /// What was there at a watermark.
+    case content(stream: UInt64, watermark: StreamWatermark, write: Int)
     case write(stream: UInt64, Int)
     case acknowledgement(stream: UInt64, position: UInt64)
     case refusal(stream: UInt64)

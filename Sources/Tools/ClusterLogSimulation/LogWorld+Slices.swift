@@ -51,8 +51,13 @@ extension LogWorld {
     private func carryOut(_ step: SliceKeeper.Step, _ slice: Int, _ view: SliceView, at node: LogNode) {
         switch step {
         case .open(let follower, let epoch):
-            let mark = node.slices[slice].keeper.mark
-            say(.offer(stream: follower.stream, epoch: epoch, mark: mark), slice, from: node, toSlot: follower.replica)
+            let watermark = node.slices[slice].keeper.watermark
+            say(
+                .offer(stream: follower.stream, epoch: epoch, watermark: watermark),
+                slice,
+                from: node,
+                toSlot: follower.replica
+            )
             if node.slices[slice].keeper.servingEpoch == 0, node.slices[slice].waitingSince == nil {
                 node.slices[slice].waitingSince = now
             }
@@ -102,7 +107,7 @@ extension LogWorld {
         for follower in node.slices[slice].keeper.followers {
             say(.write(stream: follower.stream, lastWrite[slice]), slice, from: node, toSlot: follower.replica)
         }
-        node.slices[slice].unanswered = node.slices[slice].keeper.mark.position
+        node.slices[slice].unanswered = node.slices[slice].keeper.watermark.position
         node.slices[slice].waitingSince = now
     }
 
@@ -120,7 +125,7 @@ extension LogWorld {
     /// Somebody serves; the first time after an empty start, what was there before is gone for good.
     private func noteStart(_ slice: Int, _ view: SliceView, _ branches: [Branch]) {
         let index = view.row.emptyIndex
-        let branch = branches.last { $0.sharedIndex < index }?.mark ?? 0
+        let branch = branches.last { $0.sharedIndex < index }?.branchID ?? 0
         guard emptyStarts[slice].insert([branch, index]).inserted else { return }
         if seen[slice] > gone[slice] { losses += 1 }
         gone[slice] = lastWrite[slice]
@@ -132,23 +137,29 @@ extension LogWorld {
         guard let view = node.log?.view(of: slice) else { return }
         func answer(_ word: SliceWord) { say(word, slice, from: node, to: sender.node) }
         switch word {
-        case .offer(let stream, let epoch, let mark):
+        case .offer(let stream, let epoch, let watermark):
             let slot = node.log?.table.slot(of: sender)
-            switch node.slices[slice].keeper.offer(stream, of: epoch, by: sender, in: slot, at: mark, view) {
+            switch node.slices[slice].keeper.offer(stream, of: epoch, by: sender, in: slot, at: watermark, view) {
             case .refused: answer(.refusal(stream: stream))
-            case .equal: answer(.acknowledgement(stream: stream, position: mark.position))
+            case .equal: answer(.acknowledgement(stream: stream, position: watermark.position))
             case .lacking: answer(.request(stream: stream))
             }
         case .request(let stream):
             guard node.slices[slice].keeper.followers.contains(where: { $0.stream == stream }) else { return }
-            answer(.content(stream: stream, mark: node.slices[slice].keeper.mark, write: node.slices[slice].write))
-        case .content(let stream, let mark, let write):
+            answer(
+                .content(
+                    stream: stream,
+                    watermark: node.slices[slice].keeper.watermark,
+                    write: node.slices[slice].write
+                )
+            )
+        case .content(let stream, let watermark, let write):
             guard node.slices[slice].keeper.follows(stream, of: sender, view) else {
                 return answer(.refusal(stream: stream))
             }
             node.slices[slice].write = write
-            node.slices[slice].keeper.complete(mark)
-            answer(.acknowledgement(stream: stream, position: mark.position))
+            node.slices[slice].keeper.complete(watermark)
+            answer(.acknowledgement(stream: stream, position: watermark.position))
         case .write(let stream, let write):
             guard node.slices[slice].keeper.follows(stream, of: sender, view) else {
                 return answer(.refusal(stream: stream))

@@ -212,7 +212,7 @@ package final class LogWorld {
             guard node.run == run else { return }
             if node.pausedUntil > now { return queue.schedule(event, at: node.pausedUntil) }
             node.heard[sender.node] = now
-            if node.log?.table.branches.mark == branch {
+            if node.log?.table.branches.branchID == branch {
                 receive(word, slice, from: sender, at: node)
             } else {
                 refuse(word, slice, from: sender, at: node)
@@ -324,7 +324,7 @@ package final class LogWorld {
 
     /// Sends a word about a slice. A connection loses nothing before it breaks.
     func say(_ word: SliceWord, _ slice: Int, from node: LogNode, to receiver: NodeID) {
-        let branch = node.log?.table.branches.mark ?? 0
+        let branch = node.log?.table.branches.branchID ?? 0
         send(from: node, to: receiver, isReliable: true) { to, run in
             .word(word, slice: slice, branch: branch, from: node.nodeGeneration, to: to, run: run)
         }

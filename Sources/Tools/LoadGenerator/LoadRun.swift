@@ -44,11 +44,11 @@ package struct LoadResult: Sendable {
 package final class LoadRun {
     /// A worker's place. `@unchecked Sendable`: while a phase runs, only the phase's thread of that worker uses what it
     /// points to; before and after, only the thread that owns the run. Starting and joining a thread orders the two.
-    private struct Place: @unchecked Sendable {
+    private struct WorkerPointer: @unchecked Sendable {
         let worker: UnsafeMutablePointer<Worker>
     }
 
-    private let places: [Place]
+    private let places: [WorkerPointer]
     private let connections: Int
 
     /// Connects. The plans are the phases to come: buffers are made for the largest, and they must agree in servers,
@@ -76,7 +76,7 @@ package final class LoadRun {
             )
         }
         connections = plan.connections
-        var places: [Place] = []
+        var places: [WorkerPointer] = []
         do throws(LoadError) {
             for thread in 0..<plan.threads {
                 let own = stride(from: thread, to: plan.connections, by: plan.threads)
@@ -89,7 +89,7 @@ package final class LoadRun {
                 )
                 let memory = UnsafeMutablePointer<Worker>.allocate(capacity: 1)
                 memory.initialize(to: worker)
-                places.append(Place(worker: memory))
+                places.append(WorkerPointer(worker: memory))
             }
         } catch {
             // The process ends with this error; what was opened ends with it.

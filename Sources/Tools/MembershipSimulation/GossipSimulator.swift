@@ -496,7 +496,7 @@ package struct GossipSimulator {
             datagram.target == nil || datagram.target == membership.ownRecord.id
         else { return }
         for case .record(let record, _) in datagram.entries where record.id != membership.ownRecord.id {
-            // A tombstone may be old, and a verdict about one that is alive waits for the subject's own answer.
+            // A tombstone may be old, and a `down` report about one that is alive waits for the subject's own answer.
             guard let known = membership.record(of: record.id),
                 !(record.liveness == .down && known.liveness == .alive)
             else { continue }

@@ -3,7 +3,7 @@ import Raft
 
 /// What must hold at every step, whatever fails. It looks at disks and effects, and counts majorities by itself.
 struct RaftChecks {
-    private struct Place: Hashable {
+    private struct EntryID: Hashable {
         var index: UInt64
         var term: UInt64
     }
@@ -21,7 +21,7 @@ struct RaftChecks {
     private var leaders: [UInt64: NodeID] = [:]
     /// For whom a voter's disk said first in a term that it votes.
     private var votes: [Voter: NodeID] = [:]
-    private var entries: [Place: (previousTerm: UInt64, entry: LogEntry)] = [:]
+    private var entries: [EntryID: (previousTerm: UInt64, entry: LogEntry)] = [:]
 
     init() {}
 
@@ -77,7 +77,7 @@ struct RaftChecks {
         guard let segment = write.segment else { return }
         var previousTerm = segment.previousTerm
         for (offset, entry) in segment.entries.enumerated() {
-            let place = Place(index: segment.previousIndex + UInt64(offset) + 1, term: entry.term)
+            let place = EntryID(index: segment.previousIndex + UInt64(offset) + 1, term: entry.term)
             if let known = entries[place] {
                 let isSame = known.previousTerm == previousTerm && known.entry == entry
                 expect(isSame, "logs differ before equal entries at", place.index)

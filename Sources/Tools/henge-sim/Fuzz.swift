@@ -162,7 +162,7 @@ private struct FrameFuzzer {
                 _ = try reader.version()
                 _ = try WireItem(&reader)
             case .part: _ = try ResyncPart(&reader)
-            case .snapshotEnd: _ = try SliceMarks(&reader)
+            case .snapshotEnd: _ = try SliceVersions(&reader)
             default: break
             }
         case .offer, .resyncRequest, .pull, .refusal, .end: _ = try SliceMessage(kind, body)

@@ -96,7 +96,7 @@ struct TopView: LiveView {
             "errors \(CompactText.rate(overview.total?.errors))/s", "via \(status.node)",
         ]
         let warnings = (status.warnings ?? []).prefix(Self.warningsMax).map { Line("warning: " + $0).cut(to: columns) }
-        return StatusText.verdict(status, columns: columns) + warnings + Line.facts(facts, columns: columns)
+        return StatusText.healthLines(status, columns: columns) + warnings + Line.facts(facts, columns: columns)
     }
 
     private func charts(_ report: TopReport, columns: Int) -> [Line] {

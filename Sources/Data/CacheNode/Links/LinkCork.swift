@@ -12,7 +12,7 @@ package struct LinkCork: Sendable {
     package static let bytesMax = 64 * 1024
 
     /// What becomes of the frames.
-    package enum Verdict: Sendable {
+    package enum CorkDecision: Sendable {
         /// They wait, and the next turn follows at once.
         case wait
         /// They leave, for there is nothing else to do.
@@ -30,7 +30,7 @@ package struct LinkCork: Sendable {
     /// - Parameters:
     ///   - eventCount: how many connections had something for this turn.
     ///   - bytes: of the frames that are to leave.
-    package mutating func endTurn(began: Instant, now: Instant, eventCount: Int, bytes: Int) -> Verdict {
+    package mutating func endTurn(began: Instant, now: Instant, eventCount: Int, bytes: Int) -> CorkDecision {
         let earlier = since.take()
         guard bytes > 0, eventCount > (earlier == nil ? 1 : 0) else { return .send }
         guard bytes < Self.bytesMax, now.nanoseconds(since: earlier ?? began) < Self.nanosecondsMax else {

@@ -5,11 +5,11 @@ import SliceTable
 /// The keys of a shard's latest writes and evictions, so that a replica that was away fetches only those.
 ///
 /// It is a ring buffer in which each entry links to the previous write of its slice and has the checksum of the slice's
-/// mark before the write. Walking back to a replica's position therefore yields the primary's mark at that position. If
-/// that is the replica's mark, the two had the same content, and differ in the visited keys only.
+/// watermark before the write. Walking back to a replica's position therefore yields the primary's watermark at that
+/// position. If that is the replica's watermark, the two had the same content, and differ in the visited keys only.
 ///
-/// An eviction does not move the mark. One that the ring has overwritten goes unnoticed, and leaves the replica an item that
-/// no write has replaced.
+/// An eviction does not move the watermark. One that the ring has overwritten goes unnoticed, and leaves the replica an
+/// item that no write has replaced.
 struct ChangedKeys: ~Copyable {
     /// Where a slice's list begins. The slice's state keeps it.
     struct Head {
@@ -46,12 +46,12 @@ struct ChangedKeys: ~Copyable {
 
     deinit { entries.deallocate() }
 
-    /// Records a write to a slice that was at `mark`. A hash of 0 stands for a flush, which voids the list.
+    /// Records a write to a slice that was at `watermark`. A hash of 0 stands for a flush, which voids the list.
     ///
-    /// The caller must reset `head` if the mark changes in any other way.
+    /// The caller must reset `head` if the watermark changes in any other way.
     @inline(__always)
-    mutating func record(_ hash: UInt64, at mark: SliceMark, _ head: inout Head) {
-        append(Entry(hash: hash, sumBefore: mark.sum, link: head.number), &head)
+    mutating func record(_ hash: UInt64, at watermark: StreamWatermark, _ head: inout Head) {
+        append(Entry(hash: hash, sumBefore: watermark.sum, link: head.number), &head)
         if hash == 0 { head = Head() }
     }
 
@@ -80,11 +80,11 @@ struct ChangedKeys: ~Copyable {
         return evictions
     }
 
-    /// The hashes that were written or evicted between two marks, sorted and each once. Nil if the list does not reach back to
-    /// `base`, or if the slice never was at `base`.
-    func hashes(since base: SliceMark, until mark: SliceMark, _ head: Head) -> [UInt64]? {
+    /// The hashes that were written or evicted between two watermarks, sorted and each once. Nil if the list does not
+    /// reach back to `base`, or if the slice never was at `base`.
+    func hashes(since base: StreamWatermark, until watermark: StreamWatermark, _ head: Head) -> [UInt64]? {
         var hashes: [UInt64] = []
-        var (position, sum, number) = (mark.position, mark.sum, head.number)
+        var (position, sum, number) = (watermark.position, watermark.sum, head.number)
         while let entry = entry(number), position > base.position || entry.isEviction {
             if hashes.last != entry.hash { hashes.append(entry.hash) }
             if !entry.isEviction { (position, sum) = (position - 1, entry.sumBefore) }

@@ -31,7 +31,7 @@ struct LastFlushes: ~Copyable {
     ) -> Bool {
         guard flushes[local].version == row.pointee.newest, row.pointee.flushAt == 0 else { return false }
         if !flushes[local].isReplicated {
-            let isAcknowledged = state.pointee.acknowledgedPosition == state.pointee.keeper.mark.position
+            let isAcknowledged = state.pointee.acknowledgedPosition == state.pointee.keeper.watermark.position
             flushes[local] = Flush(
                 version: row.pointee.newest,
                 isReplicated: isAcknowledged && !state.pointee.awaitsReaders

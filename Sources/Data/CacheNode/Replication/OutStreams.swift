@@ -7,7 +7,7 @@ import SliceTable
 struct OutStream {
     enum State {
         /// Nothing is sent before the other says what it has.
-        case offered(SliceMark, since: Instant)
+        case offered(StreamWatermark, since: Instant)
         /// Sending the content.
         case copying(ResyncSender)
         /// The replica asks for the content part by part.
@@ -80,9 +80,15 @@ struct OutStreams {
 
     mutating func delayOffers(until instant: Instant) { retryAt = instant }
 
-    /// Adds a stream that is offered at `mark`.
-    mutating func open(_ id: UInt64, to replica: NodeSlot, peer: PeerNumber, at mark: SliceMark, now: Instant) {
-        all.append(OutStream(replica: replica, peer: peer, id: id, state: .offered(mark, since: now)))
+    /// Adds a stream that is offered at `watermark`.
+    mutating func open(
+        _ id: UInt64,
+        to replica: NodeSlot,
+        peer: PeerNumber,
+        at watermark: StreamWatermark,
+        now: Instant
+    ) {
+        all.append(OutStream(replica: replica, peer: peer, id: id, state: .offered(watermark, since: now)))
     }
 
     mutating func remove(at index: Int) -> OutStream { all.remove(at: index) }
@@ -112,17 +118,17 @@ struct OutStreams {
     /// Records that the whole content has been sent.
     mutating func finishResync(at index: Int) { all[index].state = .finishing }
 
-    /// - Parameter mark: the slice's current mark.
+    /// - Parameter watermark: the slice's current watermark.
     @inline(__always)
     mutating func acknowledge(
         _ acknowledgement: AcknowledgementFrame,
         at index: Int,
-        mark: @autoclosure () -> SliceMark
+        watermark: @autoclosure () -> StreamWatermark
     ) -> Progress {
         switch all[index].state {
         case .offered(let offered, _):
             guard acknowledgement.position != nil else { break }
-            guard offered == mark() else { return .outdated }
+            guard offered == watermark() else { return .outdated }
             all[index].state = .following
         case .copying(let resync): if resync.isReady(acknowledged: acknowledgement.sequence) { return .needsBatch }
         case .finishing: if acknowledgement.position != nil { all[index].state = .following }
@@ -139,7 +145,7 @@ struct OutStreams {
     @inline(__always)
     mutating func sendWrite(
         _ slice: Int,
-        mark: SliceMark,
+        watermark: StreamWatermark,
         request: CarriedOut?,
         requester: Requester?,
         answerer: NodeSlot,
@@ -157,7 +163,7 @@ struct OutStreams {
                     slice: slice,
                     stream: all[index].id,
                     sequence: sequence,
-                    mark: mark,
+                    watermark: watermark,
                     request: request,
                     requester: all[index].replica + 1 == answerer ? requester : nil,
                     kind: kind,
@@ -181,7 +187,7 @@ struct OutStreams {
     mutating func send(
         _ slice: Int,
         at index: Int,
-        mark: SliceMark,
+        watermark: StreamWatermark,
         kind: EntryFrame.Kind,
         _ turn: inout Turn,
         _ write: (inout ByteBuffer) -> Void
@@ -193,7 +199,7 @@ struct OutStreams {
                 slice: slice,
                 stream: stream.id,
                 sequence: stream.next,
-                mark: mark,
+                watermark: watermark,
                 kind: kind,
                 isTentative: areEntriesTentative,
                 in: &$0

@@ -25,7 +25,7 @@ struct PeerDirectory: Sendable {
     }
 
     /// What slices ask of the member in a slot.
-    struct Place: Sendable {
+    struct SlotMember: Sendable {
         /// Nobody where this node does not know the generation in the slot.
         var number = PeerNumber.none
         /// See `Requester`.
@@ -39,7 +39,7 @@ struct PeerDirectory: Sendable {
     }
 
     private(set) var members: [PeerNumber: Peer] = [:] { didSet { refresh() } }
-    private var places: [Place] = []
+    private var places: [SlotMember] = []
     /// By number.
     private var slots: [NodeSlot?] = []
     private var nodeGenerations: [NodeGeneration?] = []
@@ -68,7 +68,7 @@ struct PeerDirectory: Sendable {
 
     subscript(number: PeerNumber) -> Peer? { members[number] }
 
-    subscript(slot slot: NodeSlot) -> Place { Int(slot) < places.count ? places[Int(slot)] : Place() }
+    subscript(slot slot: NodeSlot) -> SlotMember { Int(slot) < places.count ? places[Int(slot)] : SlotMember() }
 
     func slot(of number: PeerNumber) -> NodeSlot? { Int(number.value) < slots.count ? slots[Int(number.value)] : nil }
 
@@ -129,12 +129,12 @@ struct PeerDirectory: Sendable {
             while nodeGenerations.count <= Int(number.value) { nodeGenerations.append(nil) }
             nodeGenerations[Int(number.value)] = peer.nodeGeneration
             guard let slot = peer.slot else { continue }
-            while places.count <= Int(slot) { places.append(Place()) }
+            while places.count <= Int(slot) { places.append(SlotMember()) }
             while slots.count <= Int(number.value) { slots.append(nil) }
             slots[Int(number.value)] = slot
             // Of two generations in a slot the later one is there now.
             guard places[Int(slot)].number < number else { continue }
-            places[Int(slot)] = Place(
+            places[Int(slot)] = SlotMember(
                 number: number,
                 tag: Requester.tag(of: peer.nodeGeneration),
                 isReachable: peer.isReachable,

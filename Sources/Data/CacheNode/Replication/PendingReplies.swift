@@ -91,7 +91,7 @@ struct PendingReplies: ~Copyable {
             waiting.append(local)
             underWay[local] = readsAwaitReplicas ? version : .max
         }
-        let position = state.keeper.mark.position
+        let position = state.keeper.watermark.position
         valueBytes += reply.valueBytes
         state.answers.answers.append(
             PendingAnswer(

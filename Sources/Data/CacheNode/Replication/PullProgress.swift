@@ -9,15 +9,15 @@ struct PullProgress {
     private static let itemOverheadBytes = 16
     private static let partOverheadBytes = 256
 
-    /// The replica's mark before the offer, as long as the primary may know the keys that have changed since.
-    private var base: SliceMark?
+    /// The replica's watermark before the offer, as long as the primary may know the keys that have changed since.
+    private var base: StreamWatermark?
     private var cursor: UInt64 = 0
     private let size: SliceSize
     /// How many items the next part is expected to have at most.
     private var expectedItems: UInt64
 
-    /// - Parameter own: the replica's mark; nil if it has no items to build on.
-    init(own: SliceMark?, offered: SliceMark, size: SliceSize) {
+    /// - Parameter own: the replica's watermark; nil if it has no items to build on.
+    init(own: StreamWatermark?, offered: StreamWatermark, size: SliceSize) {
         self.size = size
         expectedItems = UInt64(size.items)
         if let own, own.position < offered.position {

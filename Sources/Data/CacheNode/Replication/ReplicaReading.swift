@@ -28,7 +28,7 @@ struct ReplicaReading: ~Copyable {
     }
 
     /// A slice whose primary's writes come here.
-    private struct Place {
+    private struct FollowedSlice {
         /// Nil where there is nothing to tell.
         var primary: NodeSlot?
         /// The stream's number.
@@ -40,7 +40,7 @@ struct ReplicaReading: ~Copyable {
     /// Covers a slewed clock during one permit, and a routine correction of the primary's cluster time.
     private static let clockMarginMilliseconds: UInt64 = 100
 
-    private let places: UnsafeMutablePointer<Place>
+    private let places: UnsafeMutablePointer<FollowedSlice>
     /// For each slice the slot of the primary whose permit covers it, plus one; 0 where there is none. Looked at by
     /// every read.
     private let primaries: UnsafeMutablePointer<NodeSlot>
@@ -58,7 +58,7 @@ struct ReplicaReading: ~Copyable {
         count = slices
         permitMilliseconds = configuration.readMilliseconds
         places = .allocate(capacity: slices)
-        places.initialize(repeating: Place(), count: slices)
+        places.initialize(repeating: FollowedSlice(), count: slices)
         primaries = .allocate(capacity: slices)
         primaries.initialize(repeating: 0, count: slices)
         permits = .allocate(capacity: 0)
@@ -94,7 +94,7 @@ struct ReplicaReading: ~Copyable {
             uncoveredCount += 1
             areAnyNew = true
         }
-        places[local] = Place(primary: primary, stream: stream)
+        places[local] = FollowedSlice(primary: primary, stream: stream)
         primaries[local] = 0
     }
 

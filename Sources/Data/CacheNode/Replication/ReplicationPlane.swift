@@ -136,7 +136,7 @@ package struct ReplicationPlane: ~Copyable {
     private mutating func follow(_ table: SliceTable, _ changed: [Int]?, logNumber: Int, _ turn: inout Turn) {
         sampleWrites()
         writes.advance(to: table.appliedIndex)
-        applied = (table.appliedIndex, table.branches.mark)
+        applied = (table.appliedIndex, table.branches.branchID)
         tableCount += 1
         let own = table.slot(of: nodeGeneration)
         var rest = (changed ?? Array(0..<Slice.count))[...]

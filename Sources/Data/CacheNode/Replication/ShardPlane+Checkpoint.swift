@@ -2,7 +2,7 @@ import CacheStore
 import ClusterCore
 import SliceTable
 
-// A shard's items outlive the process together with what says how current they are: each slice's mark and empty epoch.
+// A shard's items outlive the process together with what says how current they are: each slice's watermark and empty epoch.
 
 extension ShardPlane {
     /// Makes a checkpoint and gives up every slice. Both happen under one hold of the shard's lock, so the checkpoint has
@@ -14,8 +14,8 @@ extension ShardPlane {
         var buffer = ByteBuffer()
         store.appendCheckpoint(to: &buffer)
         for local in 0..<slices.count {
-            buffer.appendInteger(states[local].keeper.mark.position)
-            buffer.appendInteger(states[local].keeper.mark.sum)
+            buffer.appendInteger(states[local].keeper.watermark.position)
+            buffer.appendInteger(states[local].keeper.watermark.sum)
             buffer.appendInteger(states[local].keeper.emptyEpoch)
         }
         requests.appendCheckpoint(to: &buffer, now: turn.now.instant)
@@ -39,10 +39,10 @@ extension ShardPlane {
         try store.restore(from: &reader)
         let rules = configuration.clusterRules
         for local in 0..<slices.count {
-            let mark = SliceMark(position: try reader.integer(), sum: try reader.integer())
+            let watermark = StreamWatermark(position: try reader.integer(), sum: try reader.integer())
             let emptyEpoch: UInt32 = try reader.integer()
             states[local].keeper = SliceKeeper(
-                mark: rules.checkpointKeepsMarks ? mark : SliceMark(),
+                watermark: rules.checkpointKeepsMarks ? watermark : StreamWatermark(),
                 emptyEpoch: rules.checkpointKeepsEmptyEpochs ? emptyEpoch : 0
             )
         }

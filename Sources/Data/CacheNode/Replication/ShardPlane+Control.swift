@@ -154,7 +154,7 @@ extension ShardPlane {
             + "copies \(row.inSync.slots)\(state.view.areEarlierOver ? "" : ", earlier ones not over"), streams \(state.streams.all.map { "\($0.replica):\($0.isResyncing ? "l" : "f")" }), "
             + "proposal \(state.keeper.proposal.map { "\($0.kind) \($0.replica)" } ?? "-"), "
             + "source \(state.source.map { "\($0.peer.value)\($0.resync == nil ? "" : " l")" } ?? "-"), "
-            + "mark \(state.keeper.mark.position), answers \(state.answers.count), due \(schedule[slice - slices.lowerBound].rawValue), "
+            + "mark \(state.keeper.watermark.position), answers \(state.answers.count), due \(schedule[slice - slices.lowerBound].rawValue), "
             + "peers \(peers.members.sorted { $0.key < $1.key }.map { "\($0.key.value):\($0.value.slot.map { "\($0)" } ?? "-")\($0.value.isReachable ? "" : " away")" })"
     }
 

@@ -51,7 +51,7 @@ extension ShardPlane {
             let isTentative =
                 version >= state.pointee.tentativeVersion && configuration.rules.failoverReadsSkipTentative
             // Only the primary can name the client that recomputes a value.
-            guard !isTentative, frame.verb == .get || found?.marks.isDisjoint(with: [.stale, .won]) != false else {
+            guard !isTentative, frame.verb == .get || found?.metaFlags.isDisjoint(with: [.stale, .won]) != false else {
                 return .unavailable
             }
             // A version that came after the round began may be from after a change of the replicas that is unknown here.

@@ -15,7 +15,7 @@ extension ShardPlane {
         var request = request
         request.bytesMax = min(request.bytesMax, UInt32(clamping: configuration.snapshotBytesMax))
         let hashes = request.base.flatMap {
-            changes.hashes(since: $0, until: state.pointee.keeper.mark, state.pointee.changes)
+            changes.hashes(since: $0, until: state.pointee.keeper.watermark, state.pointee.changes)
         }
         let method: ResyncPart.Method = request.base == nil ? .inventory : hashes == nil ? .unavailable : .changedKeys
         let (now, start) = (turn.now, turn.bytes.count)

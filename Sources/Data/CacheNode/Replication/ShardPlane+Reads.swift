@@ -24,7 +24,7 @@ extension ShardPlane {
         guard let item = found else { return nil }
         if frame.verb == .get { return .hit(item) }
         // Who is to make a value anew is for the primary to say.
-        return item.marks.isDisjoint(with: [.stale, .won]) ? .told(item, item.facts(now: turn.now)) : nil
+        return item.metaFlags.isDisjoint(with: [.stale, .won]) ? .told(item, item.facts(now: turn.now)) : nil
     }
 
     /// An item that this node may show as a replica of the slice.

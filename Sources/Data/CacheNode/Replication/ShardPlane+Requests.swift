@@ -211,11 +211,11 @@ extension ShardPlane {
     /// Tells the winner once more that it has won; nil where the value has been made meanwhile, or is gone.
     private func recallWin(_ frame: RequestFrame, _ known: CarriedOut, hash: UInt64, _ now: Now) -> Reply? {
         guard let item = store.peek(hash: hash, key: frame.key, now: now), item.unique == known.unique,
-            item.marks.contains(.won)
+            item.metaFlags.contains(.won)
         else { return nil }
         var facts = item.facts(now: now)
         facts.isWinner = true
-        facts.marks.remove(.won)
+        facts.metaFlags.remove(.won)
         let outcome = Self.told(.told(item, facts), frame)
         return Reply(outcome.head, value: outcome.value(for: frame))
     }
@@ -269,7 +269,7 @@ extension ShardPlane {
             let found = store.look(hash: hash, key: frame.key, leavesNoTrace: leavesNoTrace, now: now)
             guard let item = found else { return .miss }
             // Somebody is to be told to make it anew, which is a write, or may have been told.
-            if item.awaitsWinner || (frame.ageMilliseconds > 0 && item.marks.contains(.won)) { return nil }
+            if item.awaitsWinner || (frame.ageMilliseconds > 0 && item.metaFlags.contains(.won)) { return nil }
             return Self.told(.told(item, item.facts(now: now)), frame)
         case .getAndTouch, .set, .add, .replace, .append, .prepend, .compareAndSet, .increment, .decrement, .touch,
             .delete, .discard, .flush, .list:

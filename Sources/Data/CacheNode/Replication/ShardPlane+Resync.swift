@@ -4,7 +4,7 @@ import PeerProtocol
 import SliceTable
 
 // The resync of a slice at cluster version 1: the replica sends an inventory, and the primary pushes the content in batches
-// while new writes keep flowing. At every version, a last entry carries the slice's marks and its recorded requests.
+// while new writes keep flowing. At every version, a last entry carries the slice's versions and its recorded requests.
 
 extension ShardPlane {
     // MARK: - The primary's side
@@ -28,18 +28,18 @@ extension ShardPlane {
 
     mutating func sendResyncEnd(_ slice: Int, stream index: Int, _ turn: inout Turn) {
         let state = states + (slice - slices.lowerBound)
-        let marks = marks(of: slice)
+        let versions = versions(of: slice)
         let deadline = store.row(slice).pointee.flushDeadline
-        if marks.flushAt != 0, deadline < marks.flushAt {
-            // The marks have no room for the deadline. Nodes of peer protocol 14 ignore the payload of an inquiry.
+        if versions.flushAt != 0, deadline < versions.flushAt {
+            // The versions have no room for the deadline. Nodes of peer protocol 14 ignore the payload of an inquiry.
             emit(slice, stream: index, kind: .inquiry, &turn) { buffer in
-                buffer.appendInteger(marks.flushAt)
+                buffer.appendInteger(versions.flushAt)
                 buffer.appendInteger(deadline)
             }
         }
         let now = turn.now.instant
         emit(slice, stream: index, kind: .snapshotEnd, &turn) { buffer in
-            marks.append(to: &buffer)
+            versions.append(to: &buffer)
             requests.append(slice, to: &buffer, now: now)
         }
         state.pointee.streams.finishResync(at: index)
@@ -60,21 +60,21 @@ extension ShardPlane {
         }
     }
 
-    /// Applies the last entry, after which this node has what the primary had at `mark`.
+    /// Applies the last entry, after which this node has what the primary had at `watermark`.
     mutating func finishResync(
         _ reader: inout ByteReader,
         _ slice: Int,
-        at mark: SliceMark,
+        at watermark: StreamWatermark,
         now: Now
     ) throws(MalformedBytes) {
         let state = states + (slice - slices.lowerBound)
-        let marks = try SliceMarks(&reader)
+        let versions = try SliceVersions(&reader)
         try requests.replace(slice, from: &reader, now: now.instant)
         guard let resync = state.pointee.source?.resync else { throw MalformedBytes() }
         if configuration.rules.resyncDropsSurplus { resync.removeSurplus(of: slice, from: &store, now: now) }
-        set(marks, of: slice)
+        set(versions, of: slice)
         state.pointee.source?.resync = nil
-        state.pointee.keeper.complete(mark)
+        state.pointee.keeper.complete(watermark)
         counters.resynced += 1
         invalidateCensus()
         refreshService(slice - slices.lowerBound)

@@ -184,16 +184,22 @@ extension ShardPlane {
         switch step {
         case .open(let follower, let epoch):
             let (peer, now) = (peers[slot: follower.replica].number, turn.now.instant)
-            let mark = state.pointee.keeper.mark
-            state.pointee.streams.open(follower.stream, to: follower.replica, peer: peer, at: mark, now: now)
+            let watermark = state.pointee.keeper.watermark
+            state.pointee.streams.open(follower.stream, to: follower.replica, peer: peer, at: watermark, now: now)
             peers.noteStream(to: peer)
             // Counts towards the resyncs at once.
             refreshService(slice - slices.lowerBound)
             let row = store.row(slice).pointee
             let size = pullsResyncs ? SliceSize(items: row.count, bytes: row.bytes) : nil
             turn.send(to: .peer(peer)) {
-                SliceMessage.offer(slice: slice, epoch: epoch, stream: follower.stream, mark: mark, size: size)
-                    .append(to: &$0)
+                SliceMessage.offer(
+                    slice: slice,
+                    epoch: epoch,
+                    stream: follower.stream,
+                    watermark: watermark,
+                    size: size
+                )
+                .append(to: &$0)
             }
         case .close(let follower):
             guard
@@ -225,10 +231,10 @@ extension ShardPlane {
         case .release(let nextPrimary, let epoch):
             if configuration.rules.sendsHintsBeforeHandoff { sendAccessesNow(&turn) }
             if let stream = state.pointee.streams.flowing(to: nextPrimary) {
-                let marks = marks(of: slice)
+                let versions = versions(of: slice)
                 emit(slice, stream: stream, kind: .handOff, &turn) {
                     $0.appendInteger(epoch)
-                    marks.append(to: &$0)
+                    versions.append(to: &$0)
                     guard passesRecentWrites, configuration.rules.handsOffRecentWrites else { return }
                     recentWrites.append(local, to: &$0, now: time)
                 }
@@ -253,8 +259,8 @@ extension ShardPlane {
         let slice = message.slice
         let state = states + (slice - slices.lowerBound)
         switch message {
-        case .offer(_, let epoch, let stream, let mark, let size):
-            let offer = EarlyOffer(peer: peer, epoch: epoch, stream: stream, mark: mark, size: size)
+        case .offer(_, let epoch, let stream, let watermark, let size):
+            let offer = EarlyOffer(peer: peer, epoch: epoch, stream: stream, watermark: watermark, size: size)
             if epoch > state.pointee.view.row.epoch {
                 state.pointee.earlyOffer = offer
             } else {
@@ -298,13 +304,13 @@ extension ShardPlane {
     private mutating func take(_ offer: EarlyOffer, _ slice: Int, target: Turn.Target, _ turn: inout Turn) {
         let state = states + (slice - slices.lowerBound)
         guard let peer = peers[offer.peer] else { return }
-        let base = store.row(slice).pointee.count > 0 ? state.pointee.keeper.mark : nil
+        let base = store.row(slice).pointee.count > 0 ? state.pointee.keeper.watermark : nil
         let answer = state.pointee.keeper.offer(
             offer.stream,
             of: offer.epoch,
             by: peer.nodeGeneration,
             in: peer.slot,
-            at: offer.mark,
+            at: offer.watermark,
             state.pointee.view
         )
         if answer == .refused {
@@ -314,7 +320,7 @@ extension ShardPlane {
         keepItems(of: slice)
         endRecentWrites(slice)
         let (isEqual, now) = (answer == .equal, turn.now)
-        let progress = offer.size.map { PullProgress(own: base, offered: offer.mark, size: $0) }
+        let progress = offer.size.map { PullProgress(own: base, offered: offer.watermark, size: $0) }
         let resync = isEqual ? nil : ResyncReceiver(progress: progress)
         reordering.replace(&state.pointee.source, with: InStream(peer: offer.peer, id: offer.stream, resync: resync))
         pulls.remove(slice)
@@ -325,8 +331,13 @@ extension ShardPlane {
         }
         turn.send(to: target) { buffer in
             if isEqual {
-                AcknowledgementFrame(slice: slice, stream: offer.stream, sequence: 0, position: offer.mark.position)
-                    .append(to: &buffer)
+                AcknowledgementFrame(
+                    slice: slice,
+                    stream: offer.stream,
+                    sequence: 0,
+                    position: offer.watermark.position
+                )
+                .append(to: &buffer)
             } else {
                 let inventory = ResyncReceiver.inventory(
                     of: slice,

@@ -23,23 +23,23 @@ extension ShardPlane {
         _ write: (borrowing Shard, inout ByteBuffer) -> EntryFrame.Kind
     ) -> Bool {
         let state = states + (slice - slices.lowerBound)
-        let mark = state.pointee.keeper.mark
+        let watermark = state.pointee.keeper.watermark
         state.pointee.streams.sendWrite(
             slice,
-            mark: mark,
+            watermark: watermark,
             request: request,
             requester: requester,
             answerer: services.answerer(slice - slices.lowerBound),
             &turn
         ) { write(store, &$0) }
-        recordChange(hash, at: mark, state)
+        recordChange(hash, at: watermark, state)
         state.pointee.keeper.write(
             EntryFrame.digest(hash: hash, version: version),
             // A replica acknowledges it to the `requester`, or shows it during a failover, before this node hears of that.
-            isAnsweredByReplica: (requester != nil || pullsResyncs) && configuration.rules.countsReplicaReplies
+            isAnsweredByReplica: (requester != nil || mayReplicasShowWrites) && configuration.rules.countsReplicaReplies
         )
         return state.pointee.awaitsReaders
-            || state.pointee.acknowledgedPosition < state.pointee.keeper.mark.position
+            || state.pointee.acknowledgedPosition < state.pointee.keeper.watermark.position
     }
 
     /// Has a replica that answers by itself say what it has: somebody waits for it.
@@ -60,8 +60,8 @@ extension ShardPlane {
         _ write: (inout ByteBuffer) -> Void
     ) -> UInt64 {
         let state = states + (slice - slices.lowerBound)
-        let mark = state.pointee.keeper.mark
-        return state.pointee.streams.send(slice, at: index, mark: mark, kind: kind, &turn, write)
+        let watermark = state.pointee.keeper.watermark
+        return state.pointee.streams.send(slice, at: index, watermark: watermark, kind: kind, &turn, write)
     }
 
     /// A replica has applied a prefix of its stream, or has what was offered.
@@ -69,7 +69,8 @@ extension ShardPlane {
         let slice = acknowledgement.slice
         let state = states + (slice - slices.lowerBound)
         guard let index = state.pointee.streams.index(of: acknowledgement.stream, to: peer) else { return }
-        switch state.pointee.streams.acknowledge(acknowledgement, at: index, mark: state.pointee.keeper.mark) {
+        switch state.pointee.streams.acknowledge(acknowledgement, at: index, watermark: state.pointee.keeper.watermark)
+        {
         case .acknowledged: break
         case .needsBatch: sendSnapshot(slice, stream: index, &turn)
         case .outdated:
@@ -84,7 +85,9 @@ extension ShardPlane {
             position: position,
             state.pointee.view
         )
-        if isFirst, pullsResyncs, !state.pointee.view.row.inSync.contains(state.pointee.streams.all[index].replica) {
+        if isFirst, hasSharedEvictions,
+            !state.pointee.view.row.inSync.contains(state.pointee.streams.all[index].replica)
+        {
             if configuration.rules.repeatsAccessHints {
                 accesses.repeatHints(of: slice, to: peer, peers, &counters, &turn)
             }
@@ -96,18 +99,22 @@ extension ShardPlane {
         }
     }
 
-    func marks(of slice: Int) -> SliceMarks {
+    func versions(of slice: Int) -> SliceVersions {
         let row = store.row(slice).pointee
-        return SliceMarks(newest: row.newest, floor: row.floor, flushVersion: row.flushVersion, flushAt: row.flushAt)
+        return SliceVersions(newest: row.newest, floor: row.floor, flushVersion: row.flushVersion, flushAt: row.flushAt)
     }
 
-    mutating func set(_ marks: SliceMarks, of slice: Int) {
+    mutating func set(_ versions: SliceVersions, of slice: Int) {
         let row = store.row(slice)
-        row.pointee.newest = max(row.pointee.newest, marks.newest)
-        row.pointee.floor = max(row.pointee.floor, marks.floor)
-        if marks.flushVersion > row.pointee.flushVersion { store.flush(slice: slice, version: marks.flushVersion) }
+        row.pointee.newest = max(row.pointee.newest, versions.newest)
+        row.pointee.floor = max(row.pointee.floor, versions.floor)
+        if versions.flushVersion > row.pointee.flushVersion {
+            store.flush(slice: slice, version: versions.flushVersion)
+        }
         // The same flush keeps the deadline that came with it.
-        if marks.flushAt != row.pointee.flushAt { store.scheduleFlush(slice: slice, atUnixMilliseconds: marks.flushAt) }
+        if versions.flushAt != row.pointee.flushAt {
+            store.scheduleFlush(slice: slice, atUnixMilliseconds: versions.flushAt)
+        }
     }
 
     /// A stream is over; the keeper opens another where one is needed.
@@ -166,7 +173,7 @@ extension ShardPlane {
         let isComplete = state.pointee.source?.resync == nil
         // The next pull says all that an acknowledgement would.
         if !isComplete, state.pointee.source?.resync?.progress != nil { return }
-        let position = isComplete ? state.pointee.keeper.mark.position : nil
+        let position = isComplete ? state.pointee.keeper.watermark.position : nil
         // Who asked has been told already.
         turn.send(to: target, isUrgent: entry.requester == nil) {
             AcknowledgementFrame(slice: slice, stream: entry.stream, sequence: sequence, position: position)
@@ -209,7 +216,7 @@ extension ShardPlane {
         let slice = entry.slice
         let state = states + (slice - slices.lowerBound)
         let isComplete = state.pointee.source?.resync == nil
-        guard !isComplete || entry.mark == state.pointee.keeper.mark else { return false }
+        guard !isComplete || entry.watermark == state.pointee.keeper.watermark else { return false }
         /// The key and version of a write.
         var written: (hash: UInt64, version: UInt64)?
         var reader = ByteReader(entry.payload)
@@ -258,13 +265,13 @@ extension ShardPlane {
         case .snapshot: try applySnapshot(&reader, slice, now: turn.now)
         case .part: try applyPart(&reader, slice, now: turn.now)
         case .snapshotEnd:
-            try finishResync(&reader, slice, at: entry.mark, now: turn.now)
+            try finishResync(&reader, slice, at: entry.watermark, now: turn.now)
             state.pointee.noteApplied(from: 0, isTentative: entry.isTentative)
         case .handOff:
             let epoch = try reader.epoch()
-            let marks = try SliceMarks(&reader)
+            let versions = try SliceVersions(&reader)
             guard isComplete else { throw MalformedBytes() }
-            set(marks, of: slice)
+            set(versions, of: slice)
             if reader.remaining > 0 {
                 let (local, time) = (slice - slices.lowerBound, turn.context.monotonicMilliseconds)
                 try withRecentWrites { list throws(MalformedBytes) in try list.replace(local, from: &reader, now: time)

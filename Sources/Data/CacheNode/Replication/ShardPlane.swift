@@ -51,8 +51,18 @@ package struct ShardPlane: ~Copyable {
     /// This node's present generation.
     private(set) var nodeGeneration = NodeGeneration(node: NodeID(high: 0, low: 0), generation: 0)
     private(set) var applied = AppliedLog()
-    /// Whether the cluster version has pulled resyncs, changed keys and shared evictions.
-    private(set) var pullsResyncs = false
+    /// Whether the cluster uses version 2 or a later one. Each of the next five properties names one consequence.
+    private var isPastFirstVersion = false
+    /// Replicas pull a resync in parts, and fetch the items that they miss.
+    var pullsResyncs: Bool { isPastFirstVersion }
+    /// Writes are counted without a stream too, so that a returning replica needs only the changed keys.
+    private var keepsChangedKeys: Bool { isPastFirstVersion }
+    /// Primaries and replicas report their evictions to each other, and repeat access hints after a resync.
+    var hasSharedEvictions: Bool { isPastFirstVersion }
+    /// A safety rule: a replica may show a write during a failover, before the primary has its acknowledgement.
+    var mayReplicasShowWrites: Bool { isPastFirstVersion }
+    /// A safety rule: entries are tentative while answers wait for a replica that the log does not list yet.
+    private var hasTentativeEntries: Bool { isPastFirstVersion }
     /// Whether it has handoffs and checkpoints with recent writes.
     private(set) var passesRecentWrites = false
     private(set) var areClientsSlow = false
@@ -179,7 +189,7 @@ package struct ShardPlane: ~Copyable {
 
     /// Uses the frames of a cluster version from now on.
     package mutating func adopt(_ version: ClusterVersion) {
-        pullsResyncs = version > .first
+        isPastFirstVersion = version > .first
         passesRecentWrites = version >= .third
         if !pullsResyncs { missing = MissingItems() }
         resyncs.totalMax = pullsResyncs ? configuration.pulledResyncsMax : configuration.pushedResyncsMax
@@ -188,7 +198,7 @@ package struct ShardPlane: ~Copyable {
     }
 
     private var sharesEvictions: Bool {
-        pullsResyncs && configuration.rules.sharesEvictions && placement.wantsReplicas
+        hasSharedEvictions && configuration.rules.sharesEvictions && placement.wantsReplicas
     }
 
     /// Replicas that resync from this node are told so, and slow down.
@@ -235,10 +245,11 @@ package struct ShardPlane: ~Copyable {
 
     mutating func takeMissing(of slice: Int) -> [UInt64] { missing.take(slice) }
 
-    /// Records a write to a slice that was at `mark`.
+    /// Records a write to a slice that was at `watermark`.
     @inline(__always)
-    mutating func recordChange(_ hash: UInt64, at mark: SliceMark, _ state: UnsafeMutablePointer<SliceState>) {
-        changes.record(hash, at: mark, &state.pointee.changes)
+    mutating func recordChange(_ hash: UInt64, at watermark: StreamWatermark, _ state: UnsafeMutablePointer<SliceState>)
+    {
+        changes.record(hash, at: watermark, &state.pointee.changes)
     }
 
     /// Records that a slice's primary has evicted an item, for the replicas that are away.
@@ -252,7 +263,7 @@ package struct ShardPlane: ~Copyable {
     /// Derives from a slice's state how it is served, and what else is kept beside it.
     mutating func refreshService(_ local: Int) {
         let state = states + local
-        let expectsReplicas = pullsResyncs && placement.wantsReplicas
+        let expectsReplicas = keepsChangedKeys && placement.wantsReplicas
         if services.refresh(
             local,
             &state.pointee,
@@ -265,7 +276,7 @@ package struct ShardPlane: ~Copyable {
         }
         roles.refresh(local, state)
         state.pointee.streams.areEntriesTentative =
-            pullsResyncs && services.epoch(local) > 0
+            hasTentativeEntries && services.epoch(local) > 0
             && !state.pointee.awaitedReplicas.isSubset(of: state.pointee.view.row.inSync)
         if resyncs.update(local, count: state.pointee.streams.resyncCount) { invalidateCensus() }
         let primary = refreshReplica(local)

@@ -46,7 +46,7 @@ struct SliceServices: ~Copyable {
 
     /// Derives a slice's service from its state. Returns whether its level or epoch has changed.
     ///
-    /// Writes at the level `alone` bypass the keeper, so its mark is invalidated when the slice reaches that level.
+    /// Writes at the level `alone` bypass the keeper, so its watermark is invalidated when the slice reaches that level.
     ///
     /// - Parameter expectsReplicas: writes are counted even without a stream, for a replica that returns.
     mutating func refresh(
@@ -72,7 +72,7 @@ struct SliceServices: ~Copyable {
         }
         answerers[local] = level == .replicated ? Self.answerer(state, awaited, peers) : 0
         if level == .alone, levels[local] != .alone { state.keeper.stopCounting(as: nodeGeneration) }
-        // At these levels the mark changes without a recorded write.
+        // At these levels the watermark changes without a recorded write.
         if level == .alone || level == .none { state.changes = ChangedKeys.Head() }
         let isChanged = level != levels[local] || epoch != epochs[local]
         levels[local] = level

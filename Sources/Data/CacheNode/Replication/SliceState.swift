@@ -19,7 +19,7 @@ struct EarlyOffer {
     var peer: PeerNumber
     var epoch: UInt32
     var stream: UInt64
-    var mark: SliceMark
+    var watermark: StreamWatermark
     var size: SliceSize?
 }
 

@@ -31,7 +31,7 @@ struct RouteTable: ~Copyable {
     /// Where a request that is sent on goes, for each slice.
     private let routes: UnsafeMutablePointer<Route>
     /// Members to which this worker has a connection that works.
-    private var connected = PeerMarks()
+    private var connected = PeerSet()
     /// Whether these are all that the topology names: then replicas may answer in a primary's place, whichever they are.
     private(set) var areAllConnected = false
 
@@ -122,8 +122,8 @@ struct RouteTable: ~Copyable {
     /// Goes by the desired placement. A replica that is not in sync yet redirects its reads to the primary.
     private func refreshZoneReplicas() {
         guard let zone = topology.peer(own)?.zone, !zone.isEmpty else { return }
-        var inZone = PeerMarks()
-        var readers = PeerMarks()
+        var inZone = PeerSet()
+        var readers = PeerSet()
         for peer in topology.peers where peer.zone == zone {
             inZone.insert(peer.number)
             if peer.readsReplicas { readers.insert(peer.number) }

@@ -28,7 +28,7 @@ enum MetaReplies {
             }
             MetaResponse.debug(
                 key: key,
-                isEncoded: facts.marks.contains(.encodedKey),
+                isEncoded: facts.metaFlags.contains(.encodedKey),
                 secondsLeft: facts.secondsLeft,
                 idleSeconds: facts.idleSeconds,
                 unique: reply.head.unique,
@@ -64,12 +64,12 @@ enum MetaReplies {
         }
     }
 
-    /// What most mg ask for, the value and perhaps the client's flags, of an item without marks. False, and nothing
+    /// What most mg ask for, the value and perhaps the client's flags, of an item without meta flags. False, and nothing
     /// written, where it is more.
     @inline(__always)
     static func plainHit(_ item: ItemView, _ style: ReplyStyle, to buffer: inout ByteBuffer) -> Bool {
         let returns = style.returns
-        guard style.wantsValue, returns.isEmpty || returns.isClientFlags, item.marks.isEmpty else { return false }
+        guard style.wantsValue, returns.isEmpty || returns.isClientFlags, item.metaFlags.isEmpty else { return false }
         _ = buffer.reserve(item.value.count &+ 64)
         MetaResponse.valueCode(length: item.value.count, to: &buffer)
         if !returns.isEmpty { MetaResponse.clientFlags(item.flags, to: &buffer) }
@@ -101,7 +101,7 @@ enum MetaReplies {
         while let flag = returns.next() {
             switch flag {
             case .opaque: MetaResponse.opaque(format.opaque, to: &buffer)
-            case .key: MetaResponse.key(key, isEncoded: facts.marks.contains(.encodedKey), to: &buffer)
+            case .key: MetaResponse.key(key, isEncoded: facts.metaFlags.contains(.encodedKey), to: &buffer)
             case .clientFlags: MetaResponse.clientFlags(clientFlags, to: &buffer)
             case .unique: MetaResponse.unique(unique, to: &buffer)
             case .size: MetaResponse.size(Int(facts.valueBytes), to: &buffer)
@@ -111,7 +111,7 @@ enum MetaReplies {
             case .idleSeconds: MetaResponse.idleSeconds(facts.idleSeconds, to: &buffer)
             }
         }
-        MetaResponse.marks(facts.marks, isWinner: facts.isWinner, to: &buffer)
+        MetaResponse.metaFlags(facts.metaFlags, isWinner: facts.isWinner, to: &buffer)
         MetaResponse.lineEnd(to: &buffer)
         if hasValue {
             value.append(to: &buffer)

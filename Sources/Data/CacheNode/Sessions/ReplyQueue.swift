@@ -8,7 +8,7 @@ import DequeModule
 /// behind it waits with it.
 struct ReplyQueue: ~Copyable {
     /// A place in the row of answers: where in `held` the answer lies, once it is there.
-    struct Place {
+    struct ReplySlot {
         var start = 0
         var count = 0
         var isDone = false
@@ -26,7 +26,7 @@ struct ReplyQueue: ~Copyable {
     /// Requests under way that have no place, since their client wants to hear nothing.
     private(set) var silentCount = 0
     /// The row of answers, from the first one that waits for another node.
-    private(set) var places: Deque<Place> = []
+    private(set) var places: Deque<ReplySlot> = []
     /// The number of the first place.
     private var firstPlace: UInt64 = 0
     /// Answers that came before their turn, in the order in which they came.
@@ -59,7 +59,7 @@ struct ReplyQueue: ~Copyable {
 
     /// Takes a place behind all answers for a request that waits. `fill` must follow.
     mutating func reserve() -> UInt64 {
-        places.append(Place())
+        places.append(ReplySlot())
         placeCount += 1
         return firstPlace + UInt64(placeCount - 1)
     }
@@ -98,13 +98,13 @@ struct ReplyQueue: ~Copyable {
     }
 
     /// Keeps an answer until its turn comes.
-    private mutating func hold(_ body: (inout ByteBuffer) -> Void) -> Place {
+    private mutating func hold(_ body: (inout ByteBuffer) -> Void) -> ReplySlot {
         let start = held.count
         body(&held)
         // One that is empty has no place there, and none to lose when the others have had their turn.
-        guard held.count > start else { return Place(isDone: true) }
+        guard held.count > start else { return ReplySlot(isDone: true) }
         heldBytes += held.count - start
-        return Place(start: start, count: held.count - start, isDone: true)
+        return ReplySlot(start: start, count: held.count - start, isDone: true)
     }
 
     private mutating func dropFirst() {

@@ -7,10 +7,10 @@ import Testing
 @testable import Simulation
 
 /// What the nodes of a simulated cluster say of it, from its start to the loss of its majority.
-@Suite struct SimulatedVerdictTests {
+@Suite struct SimulatedHealthTests {
     private func level(_ world: World, _ index: Int) throws -> HealthLevel {
         let process = try #require(world.nodes[index].process)
-        return process.control.condition(now: world.now(process)).verdict.level
+        return process.control.condition(now: world.now(process)).health.level
     }
 
     private func reaches(_ level: HealthLevel, _ world: World, at index: Int) -> Bool {
@@ -37,8 +37,8 @@ import Testing
         for _ in 0..<(milliseconds / 20) {
             world.run(milliseconds: 20)
             for process in world.nodes.compactMap(\.process) where process.isAlive {
-                let verdict = process.control.condition(now: world.now(process)).verdict
-                if verdict.level > .changing { alarms.insert("\(process.node.name): \(verdict.sentence)") }
+                let health = process.control.condition(now: world.now(process)).health
+                if health.level > .changing { alarms.insert("\(process.node.name): \(health.sentence)") }
             }
         }
         #expect(alarms == [])
@@ -77,8 +77,8 @@ import Testing
         world.run(milliseconds: 5000)
         for index in 0..<2 {
             let process = try #require(world.nodes[index].process)
-            let verdict = process.control.condition(now: world.now(process)).verdict
-            #expect(verdict == plan.after)
+            let health = process.control.condition(now: world.now(process)).health
+            #expect(health == plan.after)
             let kinds = try snapshot(index).journal.entries.map(\.event.kind)
             #expect(kinds.count { $0 == .drainBegan || $0 == .drainEnded || $0 == .left } == 3)
             let drains = try snapshot(index).drains
@@ -92,7 +92,7 @@ import Testing
         let moment = world.now(process).instant
         let levels = [4000, 2000].map { (milliseconds: UInt64) in
             world.run(milliseconds: milliseconds)
-            return process.control.condition(now: world.now(process), gaveUpAt: moment).verdict.level
+            return process.control.condition(now: world.now(process), gaveUpAt: moment).health.level
         }
         #expect(levels == [.degraded, .ok])
     }

@@ -4,7 +4,7 @@ import ClusterCore
 ///
 /// A hash table costs a dozen nanoseconds a question. Most requests go to a few members, so the answer is mostly in a
 /// small table of members that are known to be in the set.
-struct PeerMarks: ~Copyable {
+struct PeerSet: ~Copyable {
     private static let recentCount = 64
 
     private var all: Set<PeerNumber> = []

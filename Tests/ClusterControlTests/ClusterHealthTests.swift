@@ -3,7 +3,7 @@ import Testing
 
 @testable import ClusterControl
 
-@Suite struct VerdictTests {
+@Suite struct ClusterHealthTests {
     /// Nodes of which each pair in a row has slices, all of them voters.
     private static func cluster(_ count: Int, ownerCount: Int = 2, votes: Int? = nil) -> ClusterCondition {
         var condition = ClusterCondition(
@@ -102,10 +102,10 @@ import Testing
     @Test(arguments: states.indices)
     func `each state has its level and its sentence`(_ index: Int) {
         let (condition, level, sentence) = Self.states[index]
-        let verdict = condition.verdict
-        #expect(verdict.sentence == sentence)
-        #expect(verdict.level == level)
-        #expect((verdict.level >= .atRisk) == (verdict.advice != nil), "\(verdict)")
+        let health = condition.health
+        #expect(health.sentence == sentence)
+        #expect(health.level == level)
+        #expect((health.level >= .atRisk) == (health.advice != nil), "\(health)")
     }
 
     private static func stopped(by trouble: QuorumTrouble?) -> ClusterCondition {
@@ -135,24 +135,24 @@ import Testing
     @Test(arguments: outages.indices)
     func `an outage names its cause and its remedy, and does not refer to the doctor`(_ index: Int) {
         let (condition, cause, remedy) = Self.outages[index]
-        let verdict = condition.verdict
-        #expect(verdict.level >= .degraded)
-        #expect(verdict.reason?.contains(cause) == true, "\(verdict)")
-        #expect(verdict.advice?.contains(remedy) == true, "\(verdict)")
-        #expect(!"\(verdict)".contains("doctor"))
+        let health = condition.health
+        #expect(health.level >= .degraded)
+        #expect(health.reason?.contains(cause) == true, "\(health)")
+        #expect(health.advice?.contains(remedy) == true, "\(health)")
+        #expect(!"\(health)".contains("doctor"))
     }
 
     @Test func `a slow disk is a warning from 100 ms and does not lower the health`() {
         #expect(Self.changed(Self.cluster(3)) { $0.members[1].syncMilliseconds = 99 }.warnings == [])
         let slow = Self.changed(Self.cluster(3)) { $0.members[1].syncMilliseconds = 100 }
         #expect(slow.warnings.first?.hasPrefix("slow disk on n2") == true)
-        #expect(slow.verdict == Self.cluster(3).verdict)
+        #expect(slow.health == Self.cluster(3).health)
     }
 
     @Test func `who is missing is named in what to do`() {
         let advice = Self.lost(1, 2, of: Self.cluster(3))
         #expect(
-            Self.changed(advice) { $0.hasLease = false }.verdict.advice?.hasPrefix("start n2 or n3, or see") == true
+            Self.changed(advice) { $0.hasLease = false }.health.advice?.hasPrefix("start n2 or n3, or see") == true
         )
     }
 }

@@ -27,7 +27,7 @@ package enum HealthLevel: String, CaseIterable, Comparable, Hashable, Sendable {
 }
 
 /// A level, what is the case, why, and what to do.
-package struct Verdict: Hashable, Sendable {
+package struct ClusterHealth: Hashable, Sendable {
     package var level: HealthLevel
     package var sentence: String
     /// Nil where the sentence says all.
@@ -35,10 +35,10 @@ package struct Verdict: Hashable, Sendable {
     /// Nil where there is nothing to do but to wait, if that.
     package var advice: String?
     /// What may fail; nil where the sentence says so, and where not all is served.
-    package var reserve: String?
+    package var failureTolerance: String?
 }
 
-/// All that a verdict rests on, as one node knows it.
+/// All that the health rests on, as one node knows it.
 package struct ClusterCondition: Hashable, Sendable {
     package struct Member: Hashable, Sendable {
         package var name: String
@@ -143,16 +143,18 @@ package struct ClusterCondition: Hashable, Sendable {
         return named[""] != nil || named.count < 2 ? [] : named.values.map { Set($0) }
     }
 
-    package var verdict: Verdict {
-        if isEnding { return Verdict(level: .changing, sentence: "this node has handed off its slices and is exiting") }
+    package var health: ClusterHealth {
+        if isEnding {
+            return ClusterHealth(level: .changing, sentence: "this node has handed off its slices and is exiting")
+        }
         if let outage { return outage }
         let isTight = survivableLosses == 0
         // A plan is no excuse for a loss beside it.
         if let plan, missing.isEmpty || !isTight { return changing(plan) }
         if isTight { return atRisk }
         if unsettled > 0 { return changing("\(Readable.count(unsettled)) slices are rebalancing or resyncing") }
-        let sentence = (absent.isEmpty ? "healthy; " : "fully replicated; ") + reserve
-        return Verdict(level: .ok, sentence: sentence, reason: trouble, advice: recall)
+        let sentence = (absent.isEmpty ? "healthy; " : "fully replicated; ") + failureTolerance
+        return ClusterHealth(level: .ok, sentence: sentence, reason: trouble, advice: recall)
     }
 
     /// Who is away, and not by anybody's plan.
@@ -168,7 +170,7 @@ package struct ClusterCondition: Hashable, Sendable {
     private var critical: [Member] { living.filter { !survives(loss: [$0]) }.map { members[$0] } }
 
     /// What may fail.
-    private var reserve: String {
+    private var failureTolerance: String {
         let (losses, zones) = (survivableLosses, zones)
         if losses == 0 {
             let critical = critical
@@ -210,24 +212,24 @@ package struct ClusterCondition: Hashable, Sendable {
         }
     }
 
-    private func changing(_ sentence: String) -> Verdict {
-        Verdict(
+    private func changing(_ sentence: String) -> ClusterHealth {
+        ClusterHealth(
             level: .changing,
             sentence: sentence,
             reason: trouble,
             advice: recall,
-            reserve: reserve
+            failureTolerance: failureTolerance
         )
     }
 
-    private var atRisk: Verdict {
-        func risk(_ sentence: String, _ advice: String) -> Verdict {
-            Verdict(
+    private var atRisk: ClusterHealth {
+        func risk(_ sentence: String, _ advice: String) -> ClusterHealth {
+            ClusterHealth(
                 level: .atRisk,
                 sentence: sentence,
                 reason: trouble,
                 advice: recall ?? advice,
-                reserve: reserve
+                failureTolerance: failureTolerance
             )
         }
         if members.count(where: { !$0.isWitness }) == 1 {
