@@ -290,7 +290,8 @@ let package = Package(
         tests(
             "ServerTests",
             [
-                "AdminServer", "CacheNode", "ClusterControl", "ClusterCore", "HengeCommands", "Membership", "NodeAdmin",
+                "AdminServer", "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "HengeCommands",
+                "Membership", "NodeAdmin",
                 "NodeRuntime", "Persistence", "Reactor", "Restarts", "Encryption", "Settings", "Startup", logging,
             ]
         ),

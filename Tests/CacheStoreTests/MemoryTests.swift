@@ -39,7 +39,7 @@ import Testing
         let gone = (0..<8000).filter { bench.peeked("k\($0)") == nil }.suffix(100)
         for index in gone { _ = bench.run(Request(.set, "k\(index)", "value")) }
         #expect(bench.shard.statistics.ghostHits > 90)
-        #expect(bench.shard.segments.main.count > 0)
+        #expect(bench.shard.items.segments.main.count > 0)
         for index in 8000..<12_000 { _ = bench.run(Request(.set, "k\(index)", "value")) }
         #expect(gone.allSatisfy { bench.peeked("k\($0)") != nil })
     }
@@ -65,15 +65,15 @@ import Testing
         for index in 0..<60_000 {
             _ = bench.run(Request(.set, "k\(index)"))
             guard index % 1000 == 999, index > 10_000 else { continue }
-            let slots = bench.shard.index.usedExtents * 128
+            let slots = bench.shard.items.index.usedExtents * 128
             fullest = max(fullest, slots * 100 / (index + 1))
         }
         #expect(fullest < 160, "at most 1.6 slots an item, whatever their number")
-        #expect(bench.shard.index.pageCount > 64 && bench.shard.faults().isEmpty)
+        #expect(bench.shard.items.index.pages.count > 64 && bench.shard.faults().isEmpty)
         var spilled = 0
         var buckets = 0
-        for number in 0..<bench.shard.index.pageCount {
-            let page = bench.shard.index.page(UInt32(number))
+        for number in 0..<bench.shard.items.index.pages.count {
+            let page = bench.shard.items.index.pages[number]
             buckets += page.pointee.bucketCount
             spilled += page.pointee.spilledLow.nonzeroBitCount + page.pointee.spilledHigh.nonzeroBitCount
         }
@@ -101,8 +101,8 @@ import Testing
         for number in 0..<2 * count {
             let key = Array("k\(number)".utf8)
             let hash = bench.hasher(key)
-            let slot = key.withUnsafeBytes { bench.shard.locate(hash, $0)?.pointee }
-            let likely = bench.shard.index.likelySlot(hash)
+            let slot = key.withUnsafeBytes { bench.shard.items.locate(hash, $0)?.pointee }
+            let likely = bench.shard.items.index.likelySlot(hash)
             if number >= count { #expect(slot == nil) } else if likely == slot { found += 1 }
             // Asking changes nothing, also for what is not there.
             bench.shard.prefetchPage(hash: hash)
@@ -256,10 +256,10 @@ import Testing
         var bench = Bench(slices: 5..<7)
         for index in 0..<1000 { _ = bench.run(Request(.set, "k\(index)", "v")) }
         bench.shard.flush(slice: 5, version: bench.version - 500)
-        while bench.shard.sweepCursor == 0 { bench.shard.advance(now: at(1_000_000), budget: 50) }
+        while bench.shard.items.rows.sweepCursor == 0 { bench.shard.advance(now: at(1_000_000), budget: 50) }
         for slice in 5..<7 { bench.shard.flush(slice: slice, version: bench.version) }
         var steps = 0
-        while bench.shard.sweepsPending > 0 {
+        while bench.shard.items.rows.sweepsPending > 0 {
             bench.shard.advance(now: at(1_000_000), budget: 50)
             steps += 1
         }
@@ -271,7 +271,7 @@ import Testing
         let configuration = StoreConfiguration(memoryBytes: 256 << 10)
         var bench = Bench(configuration: configuration)
         var number = 0
-        while bench.shard.cleaning == nil {
+        while !bench.shard.cleaner.isCleaning {
             number += 1
             _ = bench.run(Request(.set, "k\(number)", String(repeating: "v", count: 50)))
         }
@@ -287,7 +287,7 @@ import Testing
         var sum = bench.shard.statistics
         sum.add(bench.shard.statistics)
         #expect(sum.items == 2 && sum.tombstones == 2 && sum.totalItems == 4)
-        #expect(sum.memoryLimitBytes == 2 << 20)
+        #expect(sum.memoryUsedBytes == 2 * bench.shard.statistics.memoryUsedBytes)
         // A header of 20 bytes, key and value, rounded to four.
         #expect(sum.bytes == 2 * 24)
         #expect(sum.tombstoneBytes == 2 * 24)

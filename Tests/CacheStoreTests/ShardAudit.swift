@@ -3,17 +3,22 @@ import ClusterCore
 @testable import CacheStore
 
 extension Shard {
+    func faults() -> [String] { items.faults() }
+}
+
+extension ItemTable {
     /// Looks at everything there is and says what does not fit together.
     func faults() -> [String] {
         var faults: [String] = []
-        var items = 0
+        let slices = rows.slices
+        var (items, gaps) = (0, 0)
         var itemBytes = 0
         var tombstones = 0
         var tombstoneBytes = 0
         var chunks = 0
         var chunksWanted = 0
         var rowsSeen = [Int: (items: Int, tombstones: Int, bytes: Int)]()
-        for segment in 0..<segments.count {
+        for segment in 0..<segments.rowCount {
             let row = segments.rows[segment]
             guard row.role != .free, row.role != .index else { continue }
             var live = 0
@@ -34,7 +39,7 @@ extension Shard {
                     continue
                 }
                 let hash = hash(record.key)
-                let slice = Slice.index(of: hash) - slices.lowerBound
+                let slice = Slice.index(of: hash)
                 guard let slot = index.slot(hash, location: location) else {
                     faults.append("an item in segment \(segment) at \(offset) is not in the index")
                     continue
@@ -67,14 +72,19 @@ extension Shard {
             }
             if offset != Int(row.used) { faults.append("segment \(segment) ends at \(offset), not at \(row.used)") }
             if live != Int(row.live) { faults.append("segment \(segment) has \(live) live bytes, not \(row.live)") }
-            if live == 0, !row.isOpen, cleaning?.segment != UInt32(segment) {
+            if row.holdsItems { gaps += offset - live }
+            if live == 0, !row.isOpen, !(row.hasCursor && row.holdsItems) {
                 faults.append("segment \(segment) is empty and not free")
             }
         }
         var slots = 0
         var extents = 0
-        for number in 0..<index.pageCount {
-            let page = index.page(UInt32(number))
+        for number in 0..<index.pages.count {
+            let page = index.pages[number]
+            for position in [page.pointee.range.start, page.pointee.range.end &- 1]
+            where index.page(at: position) != page {
+                faults.append("page \(number) is not found at \(position)")
+            }
             var count = 0
             for bucketIndex in 0..<page.pointee.bucketCount {
                 let bucket = index.bucket(bucketIndex, of: page)
@@ -95,15 +105,16 @@ extension Shard {
         compare("bytes", itemBytes, self.itemBytes)
         compare("tombstones", tombstones, tombstoneCount)
         compare("bytes of tombstones", tombstoneBytes, self.tombstoneBytes)
+        compare("bytes of gaps", gaps, segments.gapBytes)
         compare("chunks", chunks, chunksWanted)
-        for slice in 0..<slices.count {
+        for slice in slices {
             let seen = rowsSeen[slice, default: (0, 0, 0)]
-            compare("items of slice \(slice)", seen.items, Int(rows[slice].count))
-            compare("tombstones of slice \(slice)", seen.tombstones, Int(rows[slice].tombstones))
-            compare("bytes of slice \(slice)", seen.bytes, Int(rows[slice].bytes))
+            compare("items of slice \(slice)", seen.items, Int(rows[slice].pointee.count))
+            compare("tombstones of slice \(slice)", seen.tombstones, Int(rows[slice].pointee.tombstones))
+            compare("bytes of slice \(slice)", seen.bytes, Int(rows[slice].pointee.bytes))
         }
         var inUse = 0
-        for segment in 0..<segments.count where segments.rows[segment].role != .free { inUse += 1 }
+        for segment in 0..<segments.rowCount where segments.rows[segment].role != .free { inUse += 1 }
         compare("segments in use", inUse, segments.count - segments.freeCount)
         return faults
     }

@@ -90,10 +90,10 @@ import Testing
 
     /// Runs a stream on both. With little memory the model learns of evictions by looking, and each must be covered by
     /// the shard's counter.
-    func run(seed: UInt64, configuration: StoreConfiguration, keyCount: Int, valueBytesMax: Int, steps: Int) {
+    func run(seed: UInt64, configuration: StoreConfiguration, keyCount: Int, valueBytesMax: Int, steps: Int) throws {
         var stream = Stream(seed: seed, keyCount: keyCount, valueBytesMax: valueBytesMax)
         let hasher = stream.hasher
-        var memory = CopiedMemory()
+        let memory = KeptMemory()
         var shard = Shard(slices: hasher.slices, configuration: configuration, memory: memory) { hasher(Array($0)) }
         var model = StoreModel(hasher: hasher, itemBytesMax: configuration.itemBytesMax)
         var time: UInt64 = 1_000_000_000
@@ -166,6 +166,7 @@ import Testing
                 shard.settle(slice: requestSlice, now: now)
                 let requestRow = shard.row(requestSlice).pointee
                 let stamp = max(time << 16, requestRow.newest + 1, requestRow.floor + 1)
+                let evictions = shard.statistics.evictions
                 let result = apply(request, to: &shard, hash: hasher(request.key), version: stamp, now: now)
                 if result.answer == .outOfMemory {
                     #expect(request.value.count > configuration.memoryBytes / 4, label)
@@ -180,7 +181,12 @@ import Testing
                 } else {
                     let expected = model.apply(request, version: stamp, now: now)
                     #expect(result.answer == expected.answer, label)
-                    #expect(result.change == expected.change, label)
+                    if request.kind == .delete, result.change == .removed, shard.statistics.evictions > evictions {
+                        // A delete that was to leave the item may have evicted it while it made room for the change.
+                        model.items[request.key] = nil
+                    } else {
+                        #expect(result.change == expected.change, label)
+                    }
                 }
                 if result.change != .none, result.change != .removed {
                     // What successors are told; an item may be dead on arrival.
@@ -212,20 +218,14 @@ import Testing
                 #expect(shard.statistics.items + evictions >= model.items.count, label)
                 for fault in shard.faults() { Issue.record("seed \(seed), step \(step): \(fault)") }
             }
-            // With odd seeds the shard continues from a checkpoint again and again.
+            // With odd seeds the shard continues from an image again and again.
             if seed % 2 == 1, step % 701 == 700 {
-                var checkpoint = ByteBuffer()
-                shard.appendCheckpoint(to: &checkpoint)
-                let counters = shard.counters
-                memory = CopiedMemory(Array(memory.region.prefix(shard.touchedBytes)))
-                shard = Shard(slices: hasher.slices, configuration: configuration, memory: memory, isBlank: false) {
+                let image = try StoreImage(of: shard.cleaner.account.pool, shards: [shard.image]).encodedAndDecoded()
+                let counters = shard.items.counters
+                shard = Shard(slices: hasher.slices, configuration: configuration, memory: memory, image: image) {
                     hasher(Array($0))
                 }
-                let restored: Void? = try? ByteReader.read(checkpoint.array()) { reader throws(MalformedBytes) in
-                    try shard.restore(from: &reader)
-                }
-                #expect(restored != nil, label)
-                shard.counters = counters
+                shard.items.counters = counters
             }
         }
         let evictions = shard.statistics.evictions
@@ -247,8 +247,8 @@ import Testing
     }
 
     @Test(arguments: [1, 2, 3, 4] as [UInt64])
-    func `with ample memory a shard does exactly what the model does`(seed: UInt64) {
-        run(
+    func `with ample memory a shard does exactly what the model does`(seed: UInt64) throws {
+        try run(
             seed: seed,
             configuration: StoreConfiguration(memoryBytes: 64 << 20, itemBytesMax: 3000),
             keyCount: 300,
@@ -258,8 +258,8 @@ import Testing
     }
 
     @Test(arguments: [(11, 64), (12, 64), (13, 100), (14, 256), (15, 1024)] as [(UInt64, Int)])
-    func `with little memory a hit is right and a miss is a counted eviction`(seed: UInt64, kibibytes: Int) {
-        run(
+    func `with little memory a hit is right and a miss is a counted eviction`(seed: UInt64, kibibytes: Int) throws {
+        try run(
             seed: seed,
             configuration: StoreConfiguration(memoryBytes: kibibytes << 10, itemBytesMax: 90_000),
             keyCount: kibibytes * 10,

@@ -123,22 +123,6 @@ struct Hasher: Sendable {
 }
 
 /// A shard that hashes keys like the test does.
-/// The memory of one shard, which may begin with a copy of another's.
-final class CopiedMemory: MemorySource, @unchecked Sendable {
-    private let contents: [UInt8]
-    private(set) var region = UnsafeMutableRawBufferPointer(start: nil, count: 0)
-
-    init(_ contents: [UInt8] = []) { self.contents = contents }
-
-    func allocate(byteCount: Int) -> UnsafeMutableRawBufferPointer {
-        region = HeapMemory().allocate(byteCount: byteCount)
-        region.copyBytes(from: contents)
-        return region
-    }
-
-    func release(_ region: UnsafeMutableRawBufferPointer) { HeapMemory().release(region) }
-}
-
 func makeShard(_ hasher: Hasher, _ configuration: StoreConfiguration) -> Shard {
     Shard(slices: hasher.slices, configuration: configuration) { hasher(Array($0)) }
 }

@@ -8,10 +8,10 @@ import Testing
     private static let withheldBytes = 128 << 10
     private let hasher = Hasher(slices: 0..<4)
 
-    private func shard(withholds: Bool, _ memory: CopiedMemory, isBlank: Bool) -> Shard {
+    private func shard(withholds: Bool, _ memory: KeptMemory, image: StoreImage? = nil) -> Shard {
         var configuration = StoreConfiguration(memoryBytes: Self.memoryBytes)
         configuration.withheldBytes = withholds ? Self.withheldBytes : 0
-        return Shard(slices: hasher.slices, configuration: configuration, memory: memory, isBlank: isBlank) {
+        return Shard(slices: hasher.slices, configuration: configuration, memory: memory, image: image) {
             [hasher] in hasher(Array($0))
         }
     }
@@ -24,18 +24,15 @@ import Testing
     }
 
     @Test(arguments: [true, false], [true, false])
-    func `it stays untouched, and a checkpoint opens whole either way`(before: Bool, after: Bool) throws {
-        let memory = CopiedMemory()
-        var old = shard(withholds: before, memory, isBlank: true)
+    func `it stays untouched, and an image opens whole either way`(before: Bool, after: Bool) throws {
+        let memory = KeptMemory()
+        var old = shard(withholds: before, memory)
         fill(&old, 0..<1500)
-        var checkpoint = ByteBuffer()
-        old.appendCheckpoint(to: &checkpoint)
-        var new = shard(withholds: after, CopiedMemory(Array(memory.region)), isBlank: false)
-        try ByteReader.read(checkpoint.array()) { reader throws(MalformedBytes) in try new.restore(from: &reader) }
+        var new = shard(withholds: after, memory, image: StoreImage(of: old.cleaner.account.pool, shards: [old.image]))
         let (kept, had) = (new.statistics.items, old.statistics.items)
         #expect(kept == had)
         fill(&new, 1500..<3000)
-        let (touchedBytes, faults) = (new.touchedBytes, new.faults())
+        let (touchedBytes, faults) = (memory.byteCount, new.faults())
         #expect((touchedBytes <= Self.memoryBytes - Self.withheldBytes) == (before && after))
         #expect(faults.isEmpty)
     }

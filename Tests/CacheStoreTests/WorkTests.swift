@@ -9,14 +9,14 @@ import Testing
     /// What a store of one record may make cleaning look at while it keeps ahead of the stores.
     private func step(_ bytes: Int) -> Int {
         // The last batch of sixteen may go beyond.
-        Shard.cleaningStep + Shard.passedPerByte * bytes / Record.headerBytes + 16
+        Cleaner.stepRecords + Cleaner.passedPerByte * bytes / Record.headerBytes + 16
     }
 
     @Test(arguments: [1, 8] as [Int])
     func `a store cleans a few records, whatever the sizes, and a segment at most`(megabytes: Int) {
         var random = Xoshiro256(seed: UInt64(megabytes))
         var bench = Bench(configuration: StoreConfiguration(memoryBytes: megabytes << 20))
-        let layout = bench.shard.layout
+        let layout = bench.shard.items.layout
         // The smallest records come first: as many as can be in a segment.
         let count = (megabytes << 20) / 50
         for number in 0..<count { _ = bench.run(Request(.set, "k\(number)", "v")) }
@@ -27,11 +27,11 @@ import Testing
             for _ in 0..<stores {
                 var request = Request(.set, "k\(Int.random(in: 0..<2 * count, using: &random))")
                 request.value = [UInt8](repeating: 1, count: Int.random(in: 0..<bytesMax, using: &random))
-                let visited = bench.shard.visitedRecords
+                let visited = bench.shard.cleaner.visitedRecords
                 let moved = bench.shard.statistics.movedBytes
                 _ = bench.run(request)
                 _ = bench.value("k\(Int.random(in: 0..<count, using: &random))")
-                let records = Int(bench.shard.visitedRecords - visited)
+                let records = Int(bench.shard.cleaner.visitedRecords - visited)
                 let step = step(request.value.count + 40)
                 #expect(records <= step + recordsInSegment, "\(request.value.count) bytes of at most \(bytesMax)")
                 #expect(Int(bench.shard.statistics.movedBytes - moved) <= 3 * layout.segmentBytes)
@@ -48,14 +48,14 @@ import Testing
         let value = String(repeating: "v", count: 60)
         var most = 0
         for number in 0..<40_000 {
-            let visited = bench.shard.visitedRecords
+            let visited = bench.shard.cleaner.visitedRecords
             _ = bench.run(Request(.set, "k\(number)", value))
             for _ in 0..<4 { _ = bench.value("k\(number)") }
-            most = max(most, Int(bench.shard.visitedRecords - visited))
+            most = max(most, Int(bench.shard.cleaner.visitedRecords - visited))
         }
         #expect(bench.shard.statistics.evictions > 0)
-        let segment = bench.shard.layout.segmentBytes / Record.headerBytes
-        #expect(most <= Shard.cleanedInVainMax + 2 * segment, "\(most) records for one store")
+        let segment = bench.shard.items.layout.segmentBytes / Record.headerBytes
+        #expect(most <= Cleaner.examinedMax + 2 * segment, "\(most) records for one store")
     }
 
     /// As on a node of a cluster, which has only some of the slices.
@@ -71,9 +71,9 @@ import Testing
             let entry = Entry(key: Array("k\(number)".utf8), version: 1)
             _ = put(entry, into: &shard, hash: entry.key.withUnsafeBytes(hash), now: at(1_000_000))
         }
-        let index = shard.index
+        let index = shard.items.index
         var distance = 0
-        for page in (0..<index.pageCount).map({ index.page(UInt32($0)) }) {
+        for page in (0..<index.pages.count).map({ index.pages[$0] }) {
             let buckets = page.pointee.bucketCount
             for bucket in 0..<buckets {
                 let slots = UnsafeBufferPointer(start: index.bucket(bucket, of: page), count: HashIndex.bucketSlots)
@@ -91,9 +91,9 @@ import Testing
         for number in 0..<30_000 { _ = bench.run(Request(.set, "k\(number)", "value", expiry: 1060)) }
         var turns = 0
         while bench.shard.statistics.items > 0, turns < 10_000 {
-            let visited = bench.shard.visitedRecords
+            let visited = bench.shard.cleaner.visitedRecords
             bench.shard.advance(now: at(1_060_000), budget: 100)
-            #expect(bench.shard.visitedRecords - visited <= 100)
+            #expect(bench.shard.cleaner.visitedRecords - visited <= 100)
             turns += 1
         }
         #expect(bench.shard.statistics.items == 0 && turns >= 300)

@@ -17,7 +17,7 @@ import Testing
 
     @Test(arguments: [1 << 20, 32 << 20])
     func `core dumps omit the store, in shared and in private memory`(_ bytes: Int) throws {
-        let arena = try SharedArena(regions: 1, regionBytes: bytes)
+        let arena = try SharedArena(bytes: bytes)
         let (shared, own) = (arena.allocate(byteCount: bytes), MappedMemory().allocate(byteCount: bytes))
         let found = [try flags(at: shared.baseAddress), try flags(at: own.baseAddress)]
         arena.release(shared)
@@ -26,10 +26,20 @@ import Testing
     }
 
     @Test func `an arena counts the memory that an earlier mapping has filled`() throws {
-        let arena = try SharedArena(regions: 2, regionBytes: 2 << 20)
+        let arena = try SharedArena(bytes: 4 << 20)
         #expect(arena.occupiedBytes == 0)
-        arena.withRegion(1) { $0.copyBytes(from: [UInt8](repeating: 1, count: 2 << 20)) }
+        arena.withMapping(byteCount: 2 << 20) { $0.copyBytes(from: [UInt8](repeating: 1, count: 2 << 20)) }
         #expect(arena.occupiedBytes == 2 << 20)
+    }
+
+    @Test func `an inherited arena grows, and gives back its end and its holes`() throws {
+        let old = try SharedArena(bytes: 2 << 20)
+        old.withMapping(byteCount: 2 << 20) { $0.copyBytes(from: [UInt8](repeating: 1, count: 2 << 20)) }
+        let arena = try SharedArena(bytes: 4 << 20, inherited: dup(old.descriptor))
+        #expect(arena.withMapping(byteCount: 4 << 20) { [$0[0], $0[3 << 20]] } == [1, 0])
+        #expect(arena.trim(to: 1 << 20) && arena.occupiedBytes == 1 << 20)
+        MemoryFile.discard(0..<(1 << 19), of: arena.descriptor)
+        #expect(arena.occupiedBytes == 1 << 19)
     }
 
     @Test func `only an event loop blames the epoll limit for a lack of space`() {

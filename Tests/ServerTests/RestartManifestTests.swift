@@ -1,4 +1,5 @@
 import CacheNode
+import CacheStore
 import ClusterControl
 import ClusterCore
 import NodeRuntime
@@ -22,6 +23,7 @@ import Testing
         manifest.sockets = ["tcp 127.0.0.1:11211": 20]
         manifest.lock = 21
         manifest.store = RestartManifest.Store(arena: 22, format: 7, shardCount: 4, origin: origin, checkpoint: 23)
+        manifest.store?.layout = StoreLayout(memoryBytes: 64 << 20, shardCount: 4)
         manifest.connections = [(24, [1, 2]), (25, [])]
         manifest.tasks = Array("[]".utf8)
         manifest.knownNodes = KnownNodes(addresses: [Endpoint(loopback, port: 11212)], seeds: ["a:1", "b:1"])
@@ -46,7 +48,7 @@ import Testing
         let read = try decode(bytes, descriptors.map { $0 + 100 })
         #expect(read.nodeGeneration == sampleGeneration && read.isGenerationUnused)
         #expect(read.descriptors == [120, 121, 122, 123, 124, 125])
-        #expect(read.store?.origin == sample.store?.origin)
+        #expect(read.store?.origin == sample.store?.origin && read.store?.layout == sample.store?.layout)
         #expect(read.connections.map(\.state) == [[1, 2], []])
         #expect(read.flags?.arguments == ["henge", "serve"])
         #expect(read.tasks == sample.tasks && read.knownNodes == sample.knownNodes)
@@ -82,7 +84,7 @@ import Testing
         #expect(read.descriptors.sorted() == descriptors)
         #expect(read.sockets["tcp 127.0.0.1:11211"] != nil)
         #expect(read.isGenerationUnused && read.routes != nil)
-        #expect(read.store?.origin.nodeGeneration.node == read.nodeGeneration.node)
+        #expect(read.store?.origin.nodeGeneration.node == read.nodeGeneration.node && read.store?.layout == nil)
         let connection = try #require(read.connections.first)
         let kept = try ByteReader.read(connection.state) { reader throws(MalformedBytes) in
             try KeptConnection(&reader, descriptor: connection.descriptor, itemBytesMax: 1 << 20)

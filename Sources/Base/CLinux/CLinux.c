@@ -192,6 +192,10 @@ int clinux_signal_ignore_pipe(void) {
 
 int clinux_memfd_create(const char *name) { return memfd_create(name, MFD_CLOEXEC); }
 
+int clinux_punch_hole(int descriptor, long offset, long count) {
+    return fallocate(descriptor, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, offset, count);
+}
+
 int clinux_collapse_huge_page(void *address) {
     // Older headers lack MADV_POPULATE_READ and MADV_COLLAPSE. A range without any page cannot be collapsed.
     enum { populate_read = 22, collapse = 25 };

@@ -2,10 +2,19 @@ import Glibc
 
 /// Provides the memory of a store. A node maps it (`MappedMemory`); simulations and tests take it from the heap.
 public protocol MemorySource: Sendable {
-    /// Returns a region that is aligned to at least 4,096 bytes. It is zeroed, unless it holds a checkpoint's arena.
+    /// Returns a region that is aligned to at least 4,096 bytes. It is zeroed, unless it is a checkpoint's arena.
     func allocate(byteCount: Int) -> UnsafeMutableRawBufferPointer
     /// Takes back a region that `allocate` returned.
     func release(_ region: UnsafeMutableRawBufferPointer)
+    /// Frees some of a checkpoint's arena beyond `byteCount`, which is never used again. Returns whether all of it is free.
+    func trim(to byteCount: Int) -> Bool
+    /// For tables that no other process continues.
+    var privateMemory: any MemorySource { get }
+}
+
+extension MemorySource {
+    public func trim(to byteCount: Int) -> Bool { true }
+    public var privateMemory: any MemorySource { HeapMemory() }
 }
 
 public struct HeapMemory: MemorySource {
@@ -17,7 +26,7 @@ public struct HeapMemory: MemorySource {
     /// block's address is stored just before it.
     public func allocate(byteCount: Int) -> UnsafeMutableRawBufferPointer {
         guard let block = calloc(1, byteCount + Self.alignment) else {
-            preconditionFailure("the heap has no \(byteCount) bytes for a shard")
+            preconditionFailure("the heap has no \(byteCount) bytes for the store")
         }
         let start = block + (Self.alignment - Int(bitPattern: block) % Self.alignment)
         (start - MemoryLayout<UnsafeMutableRawPointer>.size).storeBytes(of: block, as: UnsafeMutableRawPointer.self)

@@ -11,6 +11,11 @@ package enum MemoryFile {
         throw error
     }
 
+    /// Frees a range, if the kernel supports that. It must not be read again.
+    package static func discard(_ range: Range<Int>, of descriptor: Int32) {
+        _ = clinux_punch_hole(descriptor, range.lowerBound, range.count)
+    }
+
     /// The whole content; nil if it cannot be read, and `errno` says why.
     package static func read(_ descriptor: Int32) -> [UInt8]? {
         var status = stat()

@@ -1,64 +1,59 @@
 import CLinux
-import ClusterCore
+package import ClusterCore
 import Glibc
 import Synchronization
 
-/// Equal regions of one memfd, so that the next process can map the same memory. `allocate` returns them in order.
+/// A store's memory in a memfd, so that the next process can map it too. It is mapped once at a time.
 ///
 /// The kernel gives shared memory no huge pages by default, but `prepare` can ask for them without privileges. Core dumps
-/// omit the regions: they would take long to write, and hold the clients' data.
+/// omit the arena: it would take long to write, and holds the clients' data.
 package final class SharedArena: MemorySource {
+    package static let hugePageBytes = 2 << 20
     /// From this size on huge pages are worth their zeroing.
     private static let hugePagesFromBytes = 32 << 20
-    private static let hugePageBytes = 2 << 20
+    /// So much is unmapped or freed by one system call, which delays other threads.
+    private static let stepBytes = 64 << 20
 
-    private struct Region {
+    private struct State {
+        var fileBytes: Int
         /// Nil before `allocate` and after `release`.
-        var address: UInt?
-        var preparedBytes = 0
+        var mapping: (address: UInt, byteCount: Int)?
     }
 
     package let descriptor: Int32
-    private let regionBytes: Int
-    private let stride: Int
-    private let state: Mutex<(next: Int, regions: [Region])>
+    private let state: Mutex<State>
     private let lacksHugePages: @Sendable (SystemError) -> Void
     private let hasReportedHugePages = Atomic(false)
 
     /// - Parameters:
-    ///   - inherited: the memfd of an arena of the same sizes; nil for a new one.
+    ///   - inherited: the memfd of another arena, which is extended if it is smaller; nil for a new one. It is the caller's
+    ///     again if this throws.
     ///   - lacksHugePages: called once, when the kernel first refuses a huge page.
     package init(
-        regions: Int,
-        regionBytes: Int,
+        bytes: Int,
         inherited: Int32? = nil,
         lacksHugePages: @escaping @Sendable (SystemError) -> Void = { _ in }
     ) throws(SystemError) {
-        let stride = (regionBytes + Self.hugePageBytes - 1) & -Self.hugePageBytes
-        descriptor = if let inherited { inherited } else { try Self.create(bytes: regions * stride) }
-        self.regionBytes = regionBytes
-        self.stride = stride
-        self.lacksHugePages = lacksHugePages
-        state = Mutex((0, Array(repeating: Region(), count: regions)))
-    }
-
-    private static func create(bytes: Int) throws(SystemError) -> Int32 {
         let operation = SystemError.Operation.other("create \(bytes) bytes of shared memory")
-        // Beyond this limit, the kernel would send SIGXFSZ.
-        var limit = rlimit()
-        getrlimit(__rlimit_resource_t(RLIMIT_FSIZE.rawValue), &limit)
-        guard limit.rlim_cur >= bytes else { throw SystemError(operation, EFBIG) }
-        let descriptor = clinux_memfd_create("henge-store")
+        let descriptor = inherited ?? clinux_memfd_create("henge-store")
         guard descriptor >= 0 else { throw .last(operation) }
-        guard ftruncate(descriptor, off_t(bytes)) == 0 else {
-            let error = SystemError.last(operation)
-            close(descriptor)
+        var (status, limit) = (stat(), rlimit())
+        fstat(descriptor, &status)
+        // Beyond this limit, the kernel would send SIGXFSZ.
+        getrlimit(__rlimit_resource_t(RLIMIT_FSIZE.rawValue), &limit)
+        guard status.st_size >= bytes || (limit.rlim_cur >= bytes && ftruncate(descriptor, off_t(bytes)) == 0) else {
+            let error = limit.rlim_cur >= bytes ? SystemError.last(operation) : SystemError(operation, EFBIG)
+            if inherited == nil { close(descriptor) }
             throw error
         }
-        return descriptor
+        self.descriptor = descriptor
+        self.lacksHugePages = lacksHugePages
+        state = Mutex(State(fileBytes: max(status.st_size, bytes)))
     }
 
     deinit { close(descriptor) }
+
+    package var privateMemory: any MemorySource { MappedMemory() }
 
     /// The memory that the arena occupies, whether or not this process has touched it.
     package var occupiedBytes: Int {
@@ -66,95 +61,82 @@ package final class SharedArena: MemorySource {
         return fstat(descriptor, &status) == 0 ? Int(status.st_blocks) * 512 : 0
     }
 
+    /// Maps the start of the arena at a multiple of the size of a huge page.
     package func allocate(byteCount: Int) -> UnsafeMutableRawBufferPointer {
-        precondition(byteCount <= regionBytes, "\(byteCount) bytes in a region of \(regionBytes)")
-        return state.withLock { state in
-            let start = map(state.next)
-            state.regions[state.next] = Region(address: UInt(bitPattern: start))
-            state.next += 1
-            return UInt(bitPattern: start)
-        }.region(count: byteCount)
-    }
-
-    package func release(_ region: UnsafeMutableRawBufferPointer) {
-        let address = UInt(bitPattern: region.baseAddress)
-        state.withLock { state in
-            for index in state.regions.indices where state.regions[index].address == address {
-                state.regions[index].address = nil
-            }
-        }
-        munmap(region.baseAddress, stride)
-    }
-
-    /// Maps a region for the duration of `body`, to save or load it.
-    package func withRegion<Result, Failure>(
-        _ index: Int,
-        _ body: (UnsafeMutableRawBufferPointer) throws(Failure) -> Result
-    ) throws(Failure) -> Result {
-        let start = map(index)
-        defer { munmap(start, stride) }
-        return try body(UnsafeMutableRawBufferPointer(start: start, count: regionBytes))
-    }
-
-    /// Backs the start of an allocated region with huge pages. Each new one takes a fraction of a millisecond.
-    package func prepare(_ index: Int, bytes: Int) {
-        guard regionBytes >= Self.hugePagesFromBytes else { return }
-        var (isDone, code) = (false, Int32(0))
-        while !isDone {
-            isDone = state.withLock { state in
-                let region = state.regions[index]
-                guard let address = region.address, region.preparedBytes < bytes,
-                    region.preparedBytes + Self.hugePageBytes <= regionBytes
-                else { return true }
-                let page = UnsafeMutableRawPointer(bitPattern: address + UInt(region.preparedBytes))
-                code = clinux_collapse_huge_page(page) == 0 ? 0 : errno
-                state.regions[index].preparedBytes += Self.hugePageBytes
-                return false
-            }
-            noteCollapse(code)
-        }
-    }
-
-    /// The same for a part of `withRegion`'s mapping that begins at a multiple of 2 MiB.
-    package func prepare(_ part: UnsafeMutableRawBufferPointer) {
-        guard regionBytes >= Self.hugePagesFromBytes, let start = part.baseAddress else { return }
-        for page in 0..<(part.count / Self.hugePageBytes) {
-            noteCollapse(clinux_collapse_huge_page(start + page * Self.hugePageBytes) == 0 ? 0 : errno)
-        }
-    }
-
-    /// The memory works without huge pages too. `EAGAIN` and `EBUSY` concern only one page at one moment.
-    private func noteCollapse(_ code: Int32) {
-        guard ![0, EAGAIN, EBUSY].contains(code), !hasReportedHugePages.exchange(true, ordering: .relaxed) else {
-            return
-        }
-        lacksHugePages(SystemError(.other("get a huge page with MADV_COLLAPSE"), code))
-    }
-
-    /// Returns all memory to the kernel. No region may be in use.
-    package func discard() { _ = ftruncate(descriptor, 0) }
-
-    /// Maps a region at a multiple of the size of a huge page.
-    private func map(_ index: Int) -> UnsafeMutableRawPointer {
-        let extra = Self.hugePageBytes
-        let room = mmap(nil, stride + extra, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0)
+        let (extra, mappedBytes) = (Self.hugePageBytes, Self.roundUp(byteCount))
+        let room = mmap(nil, mappedBytes + extra, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0)
         guard let room, room != MAP_FAILED else {
-            preconditionFailure("the system has no \(stride) bytes of address space for a shard (errno \(errno))")
+            preconditionFailure("the system has no \(byteCount) bytes of address space for the store (errno \(errno))")
         }
         let skip = extra - Int(bitPattern: room) & (extra - 1)
         let start = room + skip
-        let mapped = mmap(start, stride, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_FIXED, descriptor, index * stride)
-        precondition(mapped == start, "cannot map \(stride) bytes of shared memory (errno \(errno))")
+        let mapped = mmap(start, mappedBytes, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_FIXED, descriptor, 0)
+        precondition(mapped == start, "cannot map \(byteCount) bytes of shared memory (errno \(errno))")
         munmap(room, skip)
-        if skip < extra { munmap(start + stride, extra - skip) }
-        madvise(start, stride, MADV_DONTDUMP)
-        if regionBytes >= Self.hugePagesFromBytes { madvise(start, stride, MADV_HUGEPAGE) }
-        return start
+        if skip < extra { munmap(start + mappedBytes, extra - skip) }
+        madvise(start, mappedBytes, MADV_DONTDUMP)
+        if byteCount >= Self.hugePagesFromBytes { madvise(start, mappedBytes, MADV_HUGEPAGE) }
+        let address = UInt(bitPattern: start)
+        state.withLock { state in
+            precondition(byteCount <= state.fileBytes, "\(byteCount) bytes of an arena of \(state.fileBytes)")
+            state.mapping = (address, byteCount)
+        }
+        return UnsafeMutableRawBufferPointer(start: start, count: byteCount)
     }
-}
 
-extension UInt {
-    fileprivate func region(count: Int) -> UnsafeMutableRawBufferPointer {
-        UnsafeMutableRawBufferPointer(start: UnsafeMutableRawPointer(bitPattern: self), count: count)
+    /// Unmaps the arena. Its content stays.
+    package func release(_ region: UnsafeMutableRawBufferPointer) {
+        state.withLock { $0.mapping = nil }
+        let mappedBytes = Self.roundUp(region.count)
+        for offset in stride(from: 0, to: mappedBytes, by: Self.stepBytes) {
+            munmap(region.baseAddress?.advanced(by: offset), min(Self.stepBytes, mappedBytes - offset))
+        }
     }
+
+    /// Maps the start of the arena for the duration of `body`, to save or load it.
+    package func withMapping<Result, Failure>(
+        byteCount: Int,
+        _ body: (UnsafeMutableRawBufferPointer) throws(Failure) -> Result
+    ) throws(Failure) -> Result {
+        let region = allocate(byteCount: max(1, byteCount))
+        defer { release(region) }
+        return try body(region)
+    }
+
+    /// Backs those parts of a range with huge pages that fill one. Each new one takes a fraction of a millisecond.
+    package func prepare(_ range: Range<Int>) {
+        for offset in stride(
+            from: Self.roundUp(range.lowerBound),
+            through: range.upperBound - Self.hugePageBytes,
+            by: Self.hugePageBytes
+        ) {
+            let code: Int32? = state.withLock { state in
+                guard let mapping = state.mapping, state.fileBytes >= Self.hugePagesFromBytes,
+                    offset + Self.hugePageBytes <= min(mapping.byteCount, state.fileBytes)
+                else { return nil }
+                let page = UnsafeMutableRawPointer(bitPattern: mapping.address + UInt(offset))
+                return clinux_collapse_huge_page(page) == 0 ? 0 : errno
+            }
+            guard let code else { return }
+            // The memory works without huge pages too. `EAGAIN` and `EBUSY` concern only one page at one moment.
+            if ![0, EAGAIN, EBUSY].contains(code), !hasReportedHugePages.exchange(true, ordering: .relaxed) {
+                lacksHugePages(SystemError(.other("get a huge page with MADV_COLLAPSE"), code))
+            }
+        }
+    }
+
+    package func trim(to byteCount: Int) -> Bool {
+        // `prepare` may hold the lock for a long time in all.
+        state.withLockIfAvailable { state in
+            guard state.fileBytes > byteCount else { return true }
+            state.fileBytes = max(byteCount, state.fileBytes - Self.stepBytes)
+            _ = ftruncate(descriptor, off_t(state.fileBytes))
+            return state.fileBytes == byteCount
+        } ?? false
+    }
+
+    /// Returns all memory to the kernel. The arena must not be in use.
+    package func discard() { _ = ftruncate(descriptor, 0) }
+
+    private static func roundUp(_ bytes: Int) -> Int { (bytes + hugePageBytes - 1) & -hugePageBytes }
 }

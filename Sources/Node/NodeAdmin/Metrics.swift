@@ -163,6 +163,11 @@ enum Metrics {
             "Bytes of items that the store moved while compacting segments.",
             facts.store.movedBytes
         )
+        page.counter(
+            "henge_store_reassigned_bytes_total",
+            "Bytes that the store freed in some shards for others, or because store.memory was reduced.",
+            facts.store.surrenderedBytes
+        )
     }
 
     private static func tenantItems(_ facts: NodeStatistics, _ page: inout Page) {

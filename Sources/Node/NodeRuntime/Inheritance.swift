@@ -10,7 +10,8 @@ package struct Inheritance: Sendable {
         package var origin: StoreCheckpoint.Origin
         /// Until when they may be used.
         package var validUntil: Instant
-        /// Reads the checkpoint, which can have megabytes. It is called once.
+        /// Reads the checkpoint, which can have megabytes, and replicas the items into the arena if they are in another
+        /// one. It is called once.
         package var load: @Sendable () -> StoreCheckpoint
 
         package init(

@@ -24,7 +24,7 @@ package protocol NodeObserver: AnyObject, Sendable {
     func stopsOnUserSignal() -> Bool
     /// SIGUSR2 asks for a hot restart.
     func restartRequested()
-    /// The shards have unmapped their arenas, which this describes.
+    /// The shards have unmapped the arena, which this describes.
     func checkpointed(_ checkpoint: StoreCheckpoint)
     /// A second signal: the process must end now.
     func endsAtOnce()
@@ -132,7 +132,8 @@ package final class Node: Restartable {
             unfilled: configuration.shards,
             store: configuration.store,
             configuration: configuration.control.replication,
-            locks: RuntimeLocks(count: configuration.shards)
+            locks: RuntimeLocks(count: configuration.shards),
+            poolLock: RuntimePoolLock()
         )
         let shared = SharedState(
             configuration: configuration,
@@ -151,12 +152,15 @@ package final class Node: Restartable {
         var workers: [ThreadHandle] = [
             try ThreadHandle(name: "henge-replicas") {
                 // The other threads of a successor forward requests meanwhile, and must not wait for a shard's lock.
+                var inherited: [Range<Int>] = []
                 shards.fill(from: arena ?? MappedMemory()) {
                     shardsLocked.fulfill(())
                     if onlyForwards { usleep(Self.restoreDelayMicroseconds) }
-                    return store.map { ($0.load(), SystemClock.monotonic()) }
+                    guard let checkpoint = store?.load() else { return nil }
+                    inherited = checkpoint.image.usedRanges
+                    return (checkpoint, SystemClock.monotonic())
                 }
-                let pages = arena.map { HugePages(arena: $0, shards: shards, isBlank: store == nil) }
+                let pages = arena.map { HugePages(arena: $0, shards: shards, inherited: inherited) }
                 let plane = ReplicationPlane(
                     shards: shards,
                     nodeGeneration: NodeGeneration(

@@ -1,4 +1,5 @@
 import CacheNode
+import CacheStore
 import Reactor
 
 /// The runtime's locks, one for each shard.
@@ -12,4 +13,12 @@ final class RuntimeLocks: ShardLocks {
     func lock(_ shard: Int) { locks.lock(shard) }
     func unlock(_ shard: Int) { locks.unlock(shard) }
     func admitWaiters(_ shard: Int) { locks.admitWaiters(shard) }
+}
+
+/// The lock around the store's pool of memory.
+final class RuntimePoolLock: PoolLock {
+    private let own = Lock()
+
+    func lock() { own.lock() }
+    func unlock() { own.unlock() }
 }

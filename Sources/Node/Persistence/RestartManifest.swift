@@ -1,4 +1,5 @@
 package import CacheNode
+import CacheStore
 package import ClusterControl
 package import ClusterCore
 
@@ -22,6 +23,8 @@ package struct RestartManifest: Sendable {
         var arena: Int32
         var format: UInt64
         var shardCount: Int
+        /// Nil from release 0.3.
+        var layout: StoreLayout?
         var origin: StoreCheckpoint.Origin
         /// A memfd with the encoded `StoreCheckpoint`. It is written before the clients' pause and read after it.
         var checkpoint: Int32
@@ -81,6 +84,7 @@ package struct RestartManifest: Sendable {
                 $0.appendInteger(store.format)
                 $0.appendInteger(store.shardCount)
                 store.origin.append(to: &$0)
+                store.layout?.append(to: &$0)
             }
         }
         if let routes { field(.routes) { routes.append(to: &$0) } }
@@ -136,6 +140,8 @@ package struct RestartManifest: Sendable {
                     origin: try StoreCheckpoint.Origin(&field),
                     checkpoint: checkpoint
                 )
+                // A later format may have another layout, and is not used anyway.
+                store?.layout = try? StoreLayout(&field)
             case .routes: routes = try KeptRoutes(&field)
             case .connection: connections.append((try descriptor(), Array(try field.bytes(field.remaining))))
             case .nodes: if let node = Endpoint(try field.shortText()) { knownNodes.addresses.append(node) }

@@ -1,27 +1,31 @@
 import CacheNode
+import CacheStore
 import ClusterCore
 import Glibc
 import Reactor
 
 /// The file of `store.save-on-stop`.
 ///
-///     "henge-store 1\n" │ length │ header │ checksum │ for each shard: the touched part of its arena, checksum
+///     "henge-store 2\n" │ length │ header │ checksum │ the used ranges of the arena │ checksum
 ///
 /// The header has the node, the generation in its data directory, the time, the store's format and the checkpoint. A process
 /// that ends without having used the items appends its own generation and a checksum, which then count instead.
+///
+/// Version 1, of release 0.3, has the used part of each shard's region instead, and a checksum after each.
 struct SavedStore {
     /// Why a file is not loaded.
     struct Refusal: Error, CustomStringConvertible {
         var description: String
     }
 
-    private static let magic = Array("henge-store 1\n".utf8)
+    private static let magic = Array("henge-store 2\n".utf8)
+    private static let firstMagic = Array("henge-store 1\n".utf8)
     private static let headerBytesMax = 1 << 30
-    /// Hashed and copied while it is in the processor's cache. A multiple of the size of a huge page.
+    /// Hashed and copied while it is in the processor's cache. It is the size of a huge page.
     private static let blockBytes = 2 << 20
     /// A `NodeGeneration` and a checksum.
     private static let trailerBytes = 32
-    private static let damaged = Refusal(description: "the file is truncated or damaged")
+    static let damaged = Refusal(description: "the file is truncated or damaged")
 
     private let directory: String
     var path: String { directory + "/store" }
@@ -57,25 +61,25 @@ struct SavedStore {
         buffer.appendBlock {
             $0.append(nodeGeneration)
             $0.appendInteger(SystemClock.wallMilliseconds())
-            $0.appendInteger(checkpoint.format)
-            $0.appendInteger(checkpoint.parts.count)
+            $0.appendInteger(StoreCheckpoint.format)
+            $0.appendInteger(checkpoint.image.layout.shardCount)
             checkpoint.append(to: &$0)
         }
         var checksum = KeyHash.hash(UnsafeRawBufferPointer(rebasing: buffer.bytes[(Self.magic.count + 8)...]))
         buffer.appendInteger(checksum)
         try write(buffer.bytes)
-        for (index, part) in checkpoint.parts.enumerated() {
-            try arena.withRegion(index) { region throws(SystemError) in
-                for block in Self.blocks(of: region, count: part.touchedBytes) {
-                    checksum = KeyHash.hash(UnsafeRawBufferPointer(block), seed: checksum)
-                    try write(UnsafeRawBufferPointer(block))
-                    progress()
-                }
+        let ranges = checkpoint.image.usedRanges
+        try arena.withMapping(byteCount: ranges.last?.upperBound ?? 0) { region throws(SystemError) in
+            for block in ranges.flatMap(Self.blocks) {
+                let bytes = UnsafeRawBufferPointer(rebasing: region[block])
+                checksum = KeyHash.hash(bytes, seed: checksum)
+                try write(bytes)
+                progress()
             }
-            buffer.removeAll()
-            buffer.appendInteger(checksum)
-            try write(buffer.bytes)
         }
+        buffer.removeAll()
+        buffer.appendInteger(checksum)
+        try write(buffer.bytes)
         guard fsync(file) == 0, rename(partialPath, path) == 0 else { throw .last(operation) }
         try WholeFile.sync(directory, operation)
     }
@@ -124,13 +128,13 @@ struct SavedStore {
         var savedAtUnixMilliseconds: UInt64
         var format: UInt64
         var shardCount: Int
-        /// An encoded `StoreCheckpoint`.
+        /// An encoded `StoreCheckpoint` or `FirstCheckpoint`.
         var checkpoint: [UInt8]
         fileprivate var checksum: UInt64
     }
 
     static func readHeader(from file: Int32) throws(Refusal) -> Header {
-        guard try read(magic.count, from: file) == magic else {
+        guard [magic, firstMagic].contains(try read(magic.count, from: file)) else {
             throw Refusal(description: "the file is not a saved store of this program's version")
         }
         var status = stat()
@@ -163,31 +167,82 @@ struct SavedStore {
         return header
     }
 
-    /// Reads the rest of the file into a new arena, which is garbage if this throws.
-    static func readArenas(
-        from file: Int32,
-        after header: Header,
-        _ checkpoint: StoreCheckpoint,
-        into arena: SharedArena,
-        progress: () -> Void
-    ) throws(Refusal) {
-        var checksum = header.checksum
-        for (index, part) in checkpoint.parts.enumerated() {
-            try arena.withRegion(index) { region throws(Refusal) in
-                for block in blocks(of: region, count: part.touchedBytes) {
-                    arena.prepare(block)
-                    try fill(block, from: file)
-                    checksum = KeyHash.hash(UnsafeRawBufferPointer(block), seed: checksum)
-                    progress()
+    /// What follows the header.
+    struct Content {
+        let checkpoint: StoreCheckpoint
+        /// Reads from the file, and verifies nothing.
+        let arena: ArenaFile
+        private let file: Int32
+        /// The ranges of the arena in the file. A checksum follows each group.
+        private let groups: [[Range<Int>]]
+        private let checksum: UInt64
+
+        /// - Parameters:
+        ///   - file: as `readHeader` has left it.
+        ///   - first: nil for today's format.
+        init(of file: Int32, after header: Header, first: FirstStoreFormat?) throws(Refusal) {
+            func arena(_ groups: [[Range<Int>]]) -> ArenaFile {
+                var (offset, pieces) = (lseek(file, 0, SEEK_CUR), [ArenaFile.Piece]())
+                for group in groups {
+                    for range in group { pieces.append((range, exchange(&offset, with: offset + range.count))) }
+                    offset += MemoryLayout<UInt64>.size
+                }
+                return ArenaFile(file: file, pieces: pieces)
+            }
+            let parsed = try? ByteReader.read(header.checkpoint) {
+                reader throws(MalformedBytes) -> (StoreCheckpoint, [[Range<Int>]]) in
+                guard let first else {
+                    let checkpoint = try StoreCheckpoint(&reader)
+                    return (checkpoint, [checkpoint.image.usedRanges])
+                }
+                let old = try FirstCheckpoint(&reader, store: first)
+                let groups = old.regions.map { [$0] }
+                return (try old.converted(reading: arena(groups)), groups)
+            }
+            guard let parsed else { throw damaged }
+            (checkpoint, groups) = parsed
+            (self.arena, self.file, checksum) = (arena(parsed.1), file, header.checksum)
+        }
+
+        /// The size of the arena that it needs.
+        var arenaBytes: Int { groups.last?.last?.upperBound ?? 0 }
+
+        /// Verifies the rest of the file, and reads it into a new arena if one is given. That is garbage if this throws.
+        func read(into arena: SharedArena?, progress: () -> Void) throws(Refusal) {
+            if let arena {
+                return try arena.withMapping(byteCount: arenaBytes) { region throws(Refusal) in
+                    try read(progress) { block in
+                        arena.prepare(block)
+                        return .init(rebasing: region[block])
+                    }
                 }
             }
-            guard try readNumber(from: file) == checksum else { throw damaged }
+            let scratch = UnsafeMutableRawBufferPointer.allocate(byteCount: blockBytes, alignment: 8)
+            defer { scratch.deallocate() }
+            try read(progress) { .init(rebasing: scratch[..<$0.count]) }
+        }
+
+        private func read(
+            _ progress: () -> Void,
+            into room: (Range<Int>) -> UnsafeMutableRawBufferPointer
+        ) throws(Refusal) {
+            var checksum = checksum
+            for group in groups {
+                for block in group.flatMap(blocks) {
+                    let bytes = room(block)
+                    try fill(bytes, from: file)
+                    checksum = KeyHash.hash(UnsafeRawBufferPointer(bytes), seed: checksum)
+                    progress()
+                }
+                guard try readNumber(from: file) == checksum else { throw damaged }
+            }
         }
     }
 
-    private static func blocks(of region: UnsafeMutableRawBufferPointer, count: Int) -> [UnsafeMutableRawBufferPointer]
-    {
-        stride(from: 0, to: count, by: blockBytes).map { .init(rebasing: region[$0..<min($0 + blockBytes, count)]) }
+    /// Cuts a range of the arena at the multiples of `blockBytes`.
+    private static func blocks(of range: Range<Int>) -> [Range<Int>] {
+        stride(from: range.lowerBound / blockBytes * blockBytes, to: range.upperBound, by: blockBytes)
+            .map { ($0..<($0 + blockBytes)).clamped(to: range) }
     }
 
     private static func fill(_ bytes: UnsafeMutableRawBufferPointer, from file: Int32) throws(Refusal) {

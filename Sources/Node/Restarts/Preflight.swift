@@ -1,3 +1,5 @@
+import CacheNode
+import CacheStore
 import ClusterCore
 import Dispatch
 import FoundationEssentials
@@ -80,8 +82,8 @@ package struct Preflight: Sendable {
         needsEqualSettings: Bool = false
     ) async throws(CommandError) -> Reply {
         let request = Request(
-            storeFormat: memory?.format ?? 0,
-            shardCount: memory?.shardCount ?? 0,
+            storeFormat: memory == nil ? 0 : StoreCheckpoint.format,
+            shardCount: memory?.layout.shardCount ?? 0,
             sockets: Array(listeners.inUse.keys),
             fixed: fixed,
             requiredSettings: needsEqualSettings ? clusterSettings : nil
@@ -189,7 +191,7 @@ package struct Preflight: Sendable {
         return Reply(
             // A node that would take a new id discards its items.
             keepsStore: directory?.lastGeneration != nil
-                && StoreMemory.canUse(format: request.storeFormat, shardCount: request.shardCount, plan.settings),
+                && StoreOpener.canRead(format: request.storeFormat, shardCount: request.shardCount, plan.settings),
             flags: (try? JSONEncoder().encode(resolved.flags)).map { String(decoding: $0, as: UTF8.self) },
             adminAddresses: plan.adminAddresses
         )

@@ -72,7 +72,7 @@ extension RuntimeConfiguration {
             clientPlaces: clients.map { .open($0) } + secured.map { .secured($0) } + (local.map { [$0] } ?? []),
             clusterListen: cluster,
             workers: settings.workers,
-            shards: StoreMemory.newShardCount(settings),
+            shards: StoreOpener.newShardCount(settings),
             memoryBytes: settings.memoryBytes,
             itemBytesMax: settings.itemBytesMax,
             live: live,

@@ -1,4 +1,5 @@
 import AdminServer
+import CacheStore
 import ClusterControl
 import ClusterCore
 import FoundationEssentials
@@ -103,11 +104,10 @@ enum Server {
             if queuesClients { try listeners.queueClients(at: configuration.clientPlaces) }
             return try listeners.clusterSockets(configuration)
         }
-        let opened = StoreMemory.open(settings, after: directory.lastGeneration, manifest, logger: logger) {
-            service.extendTimeout("loading the saved store")
-        }
+        let opener = StoreOpener(settings, configuration.store, after: directory.lastGeneration, logger: logger)
+        let opened = opener.open(manifest) { service.extendTimeout("loading the saved store") }
         let memory = StoreMemory(opened, settings, logger: logger)
-        configuration.shards = opened.shardCount
+        configuration.shards = opened.layout.shardCount
         var inheritance = Inheritance()
         (inheritance.arena, inheritance.store, inheritance.routes) = (opened.arena, opened.kept, manifest?.routes)
         inheritance.connections = predecessor.connections(for: configuration, logger: logger)

@@ -7,8 +7,8 @@ public struct ItemValue {
     public let count: Int
     /// The bytes, or the table of the chunks.
     private let start: UnsafeRawPointer?
-    /// Where a shard's segments begin; nil where the value is one run.
-    private let segments: UnsafeRawPointer?
+    /// `SegmentAddresses.starts` of the shard; nil where the value is one run.
+    private let segments: UnsafeMutablePointer<UnsafeMutableRawPointer>?
     private let chunkBytes: Int
 
     /// A value in one run.
@@ -23,15 +23,15 @@ public struct ItemValue {
     public init(elsewhere count: Int) {
         self.count = count
         start = nil
-        segments = UnsafeRawPointer(bitPattern: 1)
+        segments = UnsafeMutablePointer(bitPattern: 8)
         chunkBytes = 0
     }
 
     /// The value of an item in chunks.
-    init(chunked record: Record, segments: UnsafeRawPointer, chunkBytes: Int) {
+    init(chunked record: Record, addresses: SegmentAddresses, chunkBytes: Int) {
         count = record.chunkedBytes
         start = UnsafeRawPointer(record.bodyStart) + Record.tableHeaderBytes
-        self.segments = segments
+        segments = addresses.starts
         self.chunkBytes = chunkBytes
     }
 
@@ -47,11 +47,12 @@ public struct ItemValue {
             body(UnsafeRawBufferPointer(start: start, count: count))
             return
         }
+        let addresses = SegmentAddresses(starts: segments, segmentBytes: 4 * (chunkBytes + ChunkRecord.headerBytes))
         var offset = 0
         var entry = 0
         while offset < count {
             let location = start.loadUnaligned(fromByteOffset: entry, as: UInt64.self)
-            let chunk = segments + Int(truncatingIfNeeded: location) << 2 + ChunkRecord.headerBytes
+            let chunk = addresses[Int(truncatingIfNeeded: location) << 2] + ChunkRecord.headerBytes
             let part = min(chunkBytes, count - offset)
             body(UnsafeRawBufferPointer(start: chunk, count: part))
             offset += part

@@ -28,6 +28,8 @@ struct Record {
     }
 
     static let headerBytes = 20
+    /// The flags and the CAS unique.
+    static let optionalBytesMax = 12
     /// Records begin at multiples of this.
     static let unitBytes = 4
     static let uniqueBit: UInt32 = 1 << 24
@@ -245,7 +247,7 @@ struct Record {
     @inline(__always)
     var chunkCount: Int { (bodyBytes &- Self.tableHeaderBytes) / Self.tableEntryBytes }
 
-    /// The location of a chunk, in units of four bytes from the first segment.
+    /// The location of a chunk, in units of four bytes through the segments.
     @inline(__always)
     func chunkLocation(_ index: Int) -> UInt64 {
         bodyStart.loadUnaligned(fromByteOffset: Self.tableHeaderBytes &+ index &* Self.tableEntryBytes, as: UInt64.self)

@@ -20,13 +20,13 @@ extension Shard {
             return (.hit(view), .none)
         }
         releaseLimbo()
-        let row = row(of: operation.hash)
+        let row = items.rows[hash: operation.hash]
         let highest = max(row.pointee.newest, row.pointee.floor)
-        settle(row, now: now)
+        items.rows.settle(row, now: now)
         // What has the key: a live item, a tombstone, or nothing.
-        var slot = locate(operation.hash, operation.key)
-        if let found = slot, isDead(segments.record(Slot.location(found.pointee)), operation.hash, now) {
-            reap(found, operation.hash, now)
+        var slot = items.locate(operation.hash, operation.key)
+        if let found = slot, items.isDead(items.record(found.pointee), operation.hash, now) {
+            items.reap(found, operation.hash, now)
             slot = nil
         }
         let unique = operation.setsUnique ? operation.parameters.newUnique : itemRules.unique(at: version)
@@ -68,11 +68,11 @@ extension Shard {
         }
     }
 
-    private func record(_ slot: SlotPointer) -> Record { segments.record(Slot.location(slot.pointee)) }
+    private func record(_ slot: SlotPointer) -> Record { items.record(slot.pointee) }
 
     private func view(_ slot: SlotPointer, _ hash: UInt64) -> ItemView {
         let record = record(slot)
-        return view(record, slot.pointee, hash, head: record.head)
+        return items.view(record, slot.pointee, hash, head: record.head)
     }
 
     private var valueBytesMax: Int { min(configuration.itemBytesMax, itemRules.valueBytesMax) }
@@ -96,7 +96,7 @@ extension Shard {
     /// Adds a tombstone for a key of which another attempt may have left anything: its slot is looked up again.
     private mutating func addTombstoneAfterAll(_ operation: Operation, _ attempt: Attempt) {
         var attempt = attempt
-        attempt.slot = locate(operation.hash, operation.key)
+        attempt.slot = items.locate(operation.hash, operation.key)
         addTombstone(operation, attempt)
     }
 
@@ -291,7 +291,7 @@ extension Shard {
                 unique: unique,
                 metaFlags: metaFlags
             )
-            return write(content, over: locate(operation.hash, operation.key), now: attempt.now)
+            return write(content, over: items.locate(operation.hash, operation.key), now: attempt.now)
         }
         guard isWritten else { return (.outOfMemory, .none) }
         return (.number(number, unique: unique, facts: facts), .stored)

@@ -13,10 +13,10 @@ extension Shard {
 
     /// Visits the live items and tombstones of a hash. There is more than one only if keys collide.
     public func visit(hash wanted: UInt64, now: Now, _ body: (ItemView) -> Void) {
-        _ = index.first(wanted) { slot in
-            let record = segments.record(Slot.location(slot))
-            if hash(record.key) == wanted, !isDead(record, wanted, now) {
-                body(view(record, slot, wanted, head: record.head))
+        _ = items.index.first(wanted) { slot in
+            let record = items.record(slot)
+            if items.hash(record.key) == wanted, !items.isDead(record, wanted, now) {
+                body(items.view(record, slot, wanted, head: record.head))
             }
             return false
         }
@@ -26,8 +26,8 @@ extension Shard {
     public mutating func remove(hash wanted: UInt64) {
         precondition(slices.contains(Slice.index(of: wanted)), "slice \(Slice.index(of: wanted)) is not in \(slices)")
         releaseLimbo()
-        while let slot = index.first(wanted, where: { hash(segments.record(Slot.location($0)).key) == wanted }) {
-            unlink(slot, wanted)
+        while let slot = items.index.first(wanted, where: { items.hash(items.record($0).key) == wanted }) {
+            items.unlink(slot, wanted)
         }
     }
 
@@ -47,12 +47,14 @@ extension Shard {
 
     /// Whether evictions are recorded for `takeEvictions`.
     public var recordsEvictions: Bool {
-        get { evictionLog.isEnabled }
-        set { evictionLog.isEnabled = newValue }
+        get { cleaner.evictionLog.isEnabled }
+        set { cleaner.evictionLog.isEnabled = newValue }
     }
 
     /// The evictions since the last call, oldest first.
-    public mutating func takeEvictions() -> [Eviction] { evictionLog.count == 0 ? [] : evictionLog.take() }
+    public mutating func takeEvictions() -> [Eviction] {
+        cleaner.evictionLog.count == 0 ? [] : cleaner.evictionLog.take()
+    }
 
     /// Evicts an item because another node has.
     ///
@@ -63,32 +65,32 @@ extension Shard {
         releaseLimbo()
         guard let slot = locate(eviction) else { return .absent }
         if keepsRead, Slot.frequency(slot.pointee) > 0 { return keep(eviction, at: slot, now: now) }
-        evict(slot, eviction.hash, now, isRecorded: isRecorded)
+        cleaner.evict(slot, eviction.hash, isRecorded: isRecorded, &items, now: now)
         return .evicted
     }
 
     private func locate(_ eviction: Eviction) -> SlotPointer? {
-        index.first(eviction.hash) { slot in
-            let record = segments.record(Slot.location(slot))
-            return !Slot.isTombstone(slot) && record.version == eviction.version && hash(record.key) == eviction.hash
+        items.index.first(eviction.hash) { slot in
+            let record = items.record(slot)
+            return !Slot.isTombstone(slot) && record.version == eviction.version
+                && items.hash(record.key) == eviction.hash
         }
     }
 
     /// Lowers the frequency, and moves the item to the end of the main pool. Left in place, it would be evicted next,
     /// because the nodes of a slice reach an item at about the same time.
     private mutating func keep(_ eviction: Eviction, at slot: SlotPointer, now: Now) -> SharedEviction {
-        let record = segments.record(Slot.location(slot.pointee))
+        let record = items.record(slot.pointee)
         let (bytes, expiry) = (record.byteCount, record.expiry)
         let hasRoom = makeRoom(bytes, pool: .main, expiry: expiry, now: now)
         // Making room may have moved or evicted the item.
         guard let slot = locate(eviction) else { return .absent }
         if Slot.frequency(slot.pointee) > 0 { slot.pointee &-= 1 &<< Slot.frequencyShift }
-        guard hasRoom, let location = append(bytes, pool: .main, expiry: expiry, now: now) else { return .kept }
         let before = slot.pointee
-        segments.record(location).raw.copyMemory(from: segments.record(Slot.location(before)).raw, byteCount: bytes)
+        guard hasRoom,
+            let location = items.move(Slot.location(before), bytes: bytes, to: .main, expiry: expiry, now: now)
+        else { return .kept }
         slot.pointee = Slot.moved(before, kind: .main, frequency: Slot.frequency(before), location: location)
-        release(Slot.location(before), withChunks: false)
-        counters.movedBytes &+= UInt64(bytes)
         return .kept
     }
 }

@@ -13,8 +13,8 @@ extension Shard {
             return true
         }
         releaseLimbo()
-        let row = row(of: item.hash)
-        settle(row, now: now)
+        let row = items.rows[hash: item.hash]
+        items.rows.settle(row, now: now)
         row.pointee.newest = max(row.pointee.newest, item.version)
         let isDead = item.version <= row.pointee.flushVersion || item.expiry != 0 && now.unixSeconds >= item.expiry
         if !isDead, item.key.count <= StoreConfiguration.keyBytesMax, item.value.count <= configuration.itemBytesMax,
@@ -30,14 +30,14 @@ extension Shard {
                 unique: item.unique,
                 metaFlags: item.metaFlags
             )
-            if write(content, over: locate(item.hash, item.key), now: now) {
+            if write(content, over: items.locate(item.hash, item.key), now: now) {
                 if item.frequency > 0 { raiseFrequency(item) }
                 return true
             }
             // There was room where it was written, and there is none here.
-            counters.evictions &+= 1
+            items.counters.evictions &+= 1
         }
-        if let slot = locate(item.hash, item.key) { unlink(slot, item.hash) }
+        if let slot = items.locate(item.hash, item.key) { items.unlink(slot, item.hash) }
         return isDead
     }
 
@@ -48,10 +48,10 @@ extension Shard {
     /// never pass for the new one. So does what is expired or flushed here.
     public mutating func alter(_ item: ItemView, from version: UInt64, now: Now) {
         releaseLimbo()
-        let row = row(of: item.hash)
-        settle(row, now: now)
+        let row = items.rows[hash: item.hash]
+        items.rows.settle(row, now: now)
         row.pointee.newest = max(row.pointee.newest, item.version)
-        guard let slot = locate(item.hash, item.key) else { return }
+        guard let slot = items.locate(item.hash, item.key) else { return }
         let isDead = item.version <= row.pointee.flushVersion || item.expiry != 0 && now.unixSeconds >= item.expiry
         let state = ItemState(
             version: item.version,
@@ -60,18 +60,20 @@ extension Shard {
             metaFlags: item.metaFlags
         )
         if !isDead, !Slot.isTombstone(slot.pointee),
-            segments.record(Slot.location(slot.pointee)).version == version,
+            items.record(slot.pointee).version == version,
             alter(slot, item.hash, to: state, now: now) != nil
         {
             if item.frequency > 0 { raiseFrequency(item) }
             return
         }
-        if let slot = locate(item.hash, item.key) { unlink(slot, item.hash) }
+        if let slot = items.locate(item.hash, item.key) { items.unlink(slot, item.hash) }
     }
 
     /// An item that comes from another node brings along how often it was read there.
     private func raiseFrequency(_ item: ItemView) {
-        guard let slot = locate(item.hash, item.key), Slot.frequency(slot.pointee) < item.frequency else { return }
+        guard let slot = items.locate(item.hash, item.key), Slot.frequency(slot.pointee) < item.frequency else {
+            return
+        }
         let kind: Slot.Kind = Slot.isMain(slot.pointee) ? .main : .small
         let frequency = min(item.frequency, Slot.frequencyMax)
         slot.pointee = Slot.moved(
@@ -85,39 +87,31 @@ extension Shard {
     /// Removes a key and leaves a tombstone of that version, also where the key is absent.
     public mutating func addTombstone(hash: UInt64, key: UnsafeRawBufferPointer, version: UInt64, now: Now) {
         releaseLimbo()
-        settle(row(of: hash), now: now)
+        items.rows.settle(items.rows[hash: hash], now: now)
         guard key.count <= StoreConfiguration.keyBytesMax else { return }
-        leaveTombstone(hash: hash, key: key, version: version, over: locate(hash, key), now: now)
+        leaveTombstone(hash: hash, key: key, version: version, over: items.locate(hash, key), now: now)
     }
 
     /// Removes a key, item or tombstone, without a trace.
     public mutating func remove(hash: UInt64, key: UnsafeRawBufferPointer) {
         releaseLimbo()
-        if let slot = locate(hash, key) { unlink(slot, hash) }
+        if let slot = items.locate(hash, key) { items.unlink(slot, hash) }
     }
 
     // MARK: Accesses
 
-    // A replica sees no reads. From writes alone it would evict what is hot, and be a cold start at every takeover; so the
-    // primary tells it of each change of an item's frequency, in batches.
-
-    @inline(__always)
-    mutating func recordAccess(_ hash: UInt64) {
-        guard accessCount < Self.accessesMax else {
-            counters.accessesDropped &+= 1
-            return
-        }
-        accesses[accessCount] = hash
-        accessCount &+= 1
+    /// Whether changes of frequency are recorded for `takeAccesses`.
+    public var recordsAccesses: Bool {
+        get { accesses.isEnabled }
+        set { accesses.isEnabled = newValue }
     }
 
     /// How many accesses wait to be taken.
-    public var recordedAccessCount: Int { accessCount }
+    public var recordedAccessCount: Int { accesses.count }
 
     /// Hands out the hashes of the items whose frequency has risen since the last call, in order, and forgets them.
     public mutating func takeAccesses(_ body: (UnsafeBufferPointer<UInt64>) -> Void) {
-        body(UnsafeBufferPointer(start: accesses, count: accessCount))
-        accessCount = 0
+        accesses.take(body)
     }
 
     /// Counts a read that the primary of the item has told of. What has the same bits of hash is taken for the item,
@@ -125,9 +119,9 @@ extension Shard {
     /// `Eviction.unknownVersion`.
     public mutating func noteAccess(hash: UInt64) {
         precondition(slices.contains(Slice.index(of: hash)), "slice \(Slice.index(of: hash)) is not in \(slices)")
-        let found = index.first(hash) { !Slot.isTombstone($0) }
+        let found = items.index.first(hash) { !Slot.isTombstone($0) }
         guard let slot = found else {
-            _ = evictionLog.record(Eviction(hash: hash, version: Eviction.unknownVersion))
+            _ = cleaner.evictionLog.record(Eviction(hash: hash, version: Eviction.unknownVersion))
             return
         }
         if Slot.frequency(slot.pointee) < Slot.frequencyMax { slot.pointee &+= 1 &<< Slot.frequencyShift }

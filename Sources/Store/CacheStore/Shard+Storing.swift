@@ -15,6 +15,8 @@ extension Shard {
         var metaFlags: MetaFlags = []
         /// The item counts as read already.
         var isFetched = false
+        /// Where a new item begins, unless its key is a ghost.
+        var pool = Slot.Kind.small
 
         var valueBytes: Int { first.count &+ second.count }
 
@@ -45,16 +47,16 @@ extension Shard {
     /// Stores an item in the place of what has its key; `old` is the slot of that, item or tombstone. False, and the
     /// old item may be gone, where there is no room. Items may be evicted and moved: no slot is valid after it.
     mutating func write(_ content: Content, over old: SlotPointer?, now: Now) -> Bool {
-        let row = row(of: content.hash)
+        let row = items.rows[hash: content.hash]
         row.pointee.newest = max(row.pointee.newest, content.version)
         let draft = content.draft
         let bytes = draft.byteCount
-        guard bytes <= layout.recordBytesMax else { return writeChunks(content, over: old, now: now) }
+        guard bytes <= items.layout.recordBytesMax else { return writeChunks(content, over: old, now: now) }
         if let old, rewrite(old, draft, bytes, content.hash, now) {
-            counters.totalItems &+= 1
+            items.counters.totalItems &+= 1
             return true
         }
-        return place(draft, hash: content.hash, over: old, now: now)
+        return place(draft, hash: content.hash, in: content.pool, over: old, now: now)
     }
 
     /// Overwrites an item where it lies, if the new one fits and dies as the old one does.
@@ -65,88 +67,66 @@ extension Shard {
         _ hash: UInt64,
         _ now: Now
     ) -> Bool {
-        let record = segments.record(Slot.location(slot.pointee))
+        let record = items.record(slot.pointee)
         guard record.kind == .item, !record.isChunked, (record.expiry == 0) == (draft.expiry == 0) else { return false }
         let oldBytes = record.byteCount
         guard bytes <= oldBytes else { return false }
         record.write(draft, unixSeconds: now.unixSeconds)
         if bytes < oldBytes {
-            Record(record.raw + bytes).fill(byteCount: oldBytes &- bytes)
-            let segment = segments.segment(of: Slot.location(slot.pointee))
-            segments.rows[Int(segment)].live &-= UInt32(truncatingIfNeeded: oldBytes &- bytes)
-            replace(hash, draft.key, bytes, for: oldBytes)
+            items.segments.fill(
+                Slot.location(slot.pointee) &+ UInt64(bytes / Record.unitBytes),
+                bytes: oldBytes &- bytes
+            )
+            items.resize(hash, draft.key, to: bytes, from: oldBytes)
         }
         return true
     }
 
     /// Appends an item in one record, and lets the index point to it.
-    private mutating func place(_ draft: RecordDraft, hash: UInt64, over old: SlotPointer?, now: Now) -> Bool {
+    private mutating func place(
+        _ draft: RecordDraft,
+        hash: UInt64,
+        in pool: Slot.Kind,
+        over old: SlotPointer?,
+        now: Now
+    ) -> Bool {
         let bytes = draft.byteCount
-        var pool = Slot.Kind.small
+        var pool = pool
         if let old, !Slot.isTombstone(old.pointee) {
             // An overwrite is no read: the item keeps its pool and its frequency.
             if Slot.isMain(old.pointee) { pool = .main }
-        } else if counters.evictions > 0, ghosts.remove(hash) {
+        } else if items.counters.evictions > 0, cleaner.takeGhost(hash) {
             pool = .main
-            counters.ghostHits &+= 1
+            items.counters.ghostHits &+= 1
         }
         if old == nil { makeRoomInIndex(hash, now: now) }
         guard makeRoom(bytes, pool: pool, expiry: draft.expiry, now: now) else { return false }
         // What was there may have moved, or left, meanwhile.
-        let slot = locate(hash, draft.key)
-        if slot == nil, index.isFull(hash) { return false }
-        guard let location = append(bytes, pool: pool, expiry: draft.expiry, now: now) else { return false }
-        segments.record(location).write(draft, unixSeconds: now.unixSeconds)
-        counters.totalItems &+= 1
+        let slot = items.locate(hash, draft.key)
+        if slot == nil, items.index.isFull(hash) { return false }
+        guard let location = items.append(bytes, pool: pool, expiry: draft.expiry, now: now) else { return false }
+        items.segments.record(location).write(draft, unixSeconds: now.unixSeconds)
+        items.counters.totalItems &+= 1
         guard let slot, !Slot.isTombstone(slot.pointee) else {
-            if let slot { unlink(slot, hash) }
-            link(hash, draft.key, pool, location, bytes)
+            if let slot { items.unlink(slot, hash) }
+            items.link(hash, draft.key, pool, location, bytes)
             return true
         }
         let before = slot.pointee
-        replace(hash, draft.key, bytes, for: self.bytes(of: segments.record(Slot.location(before))))
+        items.resize(hash, draft.key, to: bytes, from: items.bytes(of: items.record(before)))
         slot.pointee = Slot.moved(before, kind: pool, frequency: Slot.frequency(before), location: location)
-        release(Slot.location(before), withChunks: true)
+        items.release(Slot.location(before), withChunks: true)
         return true
-    }
-
-    /// Puts a new item into the index and all sums.
-    private mutating func link(
-        _ hash: UInt64,
-        _ key: UnsafeRawBufferPointer,
-        _ pool: Slot.Kind,
-        _ location: UInt64,
-        _ bytes: Int,
-        frequency: UInt8 = 0
-    ) {
-        index.insert(hash, kind: pool, frequency: frequency, location: location)
-        itemCount &+= 1
-        itemBytes &+= bytes
-        let row = row(of: hash)
-        row.pointee.count &+= 1
-        row.pointee.bytes &+= UInt64(bytes)
-        changeShare(of: key, items: 1, bytes: bytes)
-    }
-
-    /// An item takes other bytes than before.
-    private mutating func replace(_ hash: UInt64, _ key: UnsafeRawBufferPointer, _ bytes: Int, for oldBytes: Int) {
-        itemBytes &+= bytes &- oldBytes
-        let row = row(of: hash)
-        row.pointee.bytes = row.pointee.bytes &+ UInt64(bytes) &- UInt64(oldBytes)
-        changeShare(of: key, items: 0, bytes: bytes &- oldBytes)
     }
 
     // MARK: Large values
 
     /// Stores a value in chunks and a head. The old item leaves first: there need not be room for both.
     private mutating func writeChunks(_ content: Content, over old: SlotPointer?, now: Now) -> Bool {
-        let chunkCount = (content.valueBytes + layout.chunkBytes - 1) / layout.chunkBytes
+        guard mayHold(valueBytes: content.valueBytes) else { return false }
+        let chunkCount = items.layout.chunkCount(valueBytes: content.valueBytes)
         let tableBytes = Record.tableHeaderBytes + chunkCount * Record.tableEntryBytes
-        let headBytes = Record.headerBytes + 12 + content.key.count + tableBytes
-        // Four chunks fill a segment; the head, and what is left of an open segment, may take another two.
-        let segmentsWanted = (chunkCount + 3) / 4 + 2
-        guard headBytes <= layout.segmentBytes, segmentsWanted <= segmentsForItems else { return false }
-        var wasMain = false
+        var wasMain = content.pool == .main
         var hasReplaced = false
         var frequency: UInt8 = 0
         if let old {
@@ -154,29 +134,32 @@ extension Shard {
                 wasMain = Slot.isMain(old.pointee)
                 frequency = Slot.frequency(old.pointee)
                 hasReplaced = true
-                unlink(old, content.hash)
+                items.unlink(old, content.hash)
             }
-        } else if counters.evictions > 0, ghosts.remove(content.hash) {
+        } else if items.counters.evictions > 0, cleaner.takeGhost(content.hash) {
             wasMain = true
-            counters.ghostHits &+= 1
+            items.counters.ghostHits &+= 1
         }
         let pool: Slot.Kind = wasMain ? .main : .small
+        // Freeing may take the extents of an empty page, and the index may then take one of the freed segments.
+        let segmentCount = items.layout.segmentCount(valueBytes: content.valueBytes)
+        let hasRoom = makeFree(segmentCount, now: now)
         makeRoomInIndex(content.hash, now: now)
-        guard makeFree(segmentsWanted, now: now) else {
-            if hasReplaced { counters.evictions &+= 1 }
+        guard hasRoom, items.segments.freeCount >= segmentCount || makeFree(segmentCount, now: now) else {
+            if hasReplaced { items.counters.evictions &+= 1 }
             return false
         }
         return withUnsafeTemporaryAllocation(byteCount: tableBytes, alignment: 8) { table in
             table.storeBytes(of: UInt32(truncatingIfNeeded: content.valueBytes), as: UInt32.self)
             var bytes = 0
             for chunk in 0..<chunkCount {
-                let start = chunk * layout.chunkBytes
-                let count = min(layout.chunkBytes, content.valueBytes - start)
+                let start = chunk * items.layout.chunkBytes
+                let count = min(items.layout.chunkBytes, content.valueBytes - start)
                 let chunkBytes = Record.round(ChunkRecord.headerBytes + count)
                 guard
-                    let location = append(chunkBytes, pool: pool, expiry: content.expiry, now: now)
+                    let location = items.append(chunkBytes, pool: pool, expiry: content.expiry, now: now)
                 else { preconditionFailure("no room for chunk \(chunk) of \(chunkCount), though it was made") }
-                let record = ChunkRecord(segments.record(location).raw)
+                let record = ChunkRecord(items.segments.record(location).raw)
                 record.write(partBytes: count, index: chunk, hash: content.hash)
                 Self.copy(content, from: start, count: count, to: record.raw + ChunkRecord.headerBytes)
                 table.storeBytes(
@@ -191,18 +174,18 @@ extension Shard {
             draft.second = UnsafeRawBufferPointer(start: nil, count: 0)
             draft.isChunked = true
             let head = draft.byteCount
-            guard let location = append(head, pool: pool, expiry: content.expiry, now: now) else {
+            guard let location = items.append(head, pool: pool, expiry: content.expiry, now: now) else {
                 preconditionFailure("no room for the head of \(chunkCount) chunks, though it was made")
             }
-            segments.record(location).write(draft, unixSeconds: now.unixSeconds)
+            items.segments.record(location).write(draft, unixSeconds: now.unixSeconds)
             // A tombstone of the key is still there.
-            if let slot = locate(content.hash, content.key) { unlink(slot, content.hash) }
-            guard !index.isFull(content.hash) else {
-                release(location, withChunks: true)
+            if let slot = items.locate(content.hash, content.key) { items.unlink(slot, content.hash) }
+            guard !items.index.isFull(content.hash) else {
+                items.release(location, withChunks: true)
                 return false
             }
-            counters.totalItems &+= 1
-            link(content.hash, content.key, pool, location, head + bytes, frequency: frequency)
+            items.counters.totalItems &+= 1
+            items.link(content.hash, content.key, pool, location, head + bytes, frequency: frequency)
             return true
         }
     }
@@ -216,14 +199,47 @@ extension Shard {
         }
     }
 
+    // MARK: Tombstones
+
+    /// Removes `old`, the item or tombstone of the key, if there is one, and leaves a tombstone. If there is no room for
+    /// one, the slice's floor takes its part. No slot is valid after it.
+    mutating func leaveTombstone(
+        hash: UInt64,
+        key: UnsafeRawBufferPointer,
+        version: UInt64,
+        over old: SlotPointer?,
+        now: Now
+    ) {
+        let row = items.rows[hash: hash]
+        row.pointee.newest = max(row.pointee.newest, version)
+        if let old { items.unlink(old, hash) }
+        // A flush has said as much already.
+        if version <= row.pointee.flushVersion(now: now) { return }
+        let draft = RecordDraft(
+            key: key,
+            first: UnsafeRawBufferPointer(start: nil, count: 0),
+            expiry: TombstoneLog.stamp(now),
+            version: version,
+            isTombstone: true
+        )
+        let bytes = draft.byteCount
+        makeRoomInIndex(hash, now: now)
+        guard items.segments.hasRoom(items.open.tombstones, bytes) || makeFree(1, now: now), !items.index.isFull(hash),
+            let location = items.open.appendTombstone(bytes, &items.segments, now: now)
+        else { return TombstoneLog.raiseFloor(of: hash, to: version, &items) }
+        items.segments.record(location).write(draft, unixSeconds: 0)
+        items.linkTombstone(hash, location, bytes)
+        tombstones.enforceLimit(&items, now: now)
+    }
+
     // MARK: Changes without a new value
 
     /// Gives an item another state where it lies. A CAS unique that is not the version needs a place of its own: the
     /// first time the record is written anew, and chunks stay where they are. Returns where the item is now: it may have
     /// moved, and others may have left. Nil where there is no room.
     mutating func alter(_ slot: SlotPointer, _ hash: UInt64, to state: ItemState, now: Now) -> SlotPointer? {
-        let record = segments.record(Slot.location(slot.pointee))
-        let row = row(of: hash)
+        let record = items.record(slot.pointee)
+        let row = items.rows[hash: hash]
         row.pointee.newest = max(row.pointee.newest, state.version)
         // An item that expires must not lie among those that never do, whose segments nobody looks at.
         if record.hasUnique || state.unique == state.version, (record.expiry == 0) == (state.expiry == 0) {
@@ -239,10 +255,11 @@ extension Shard {
             let key = UnsafeRawBufferPointer(rebasing: copy[..<record.keyBytes])
             let pool: Slot.Kind = Slot.isMain(slot.pointee) ? .main : .small
             let bytesMax = record.byteCount + 8
-            guard makeRoom(bytesMax, pool: pool, expiry: state.expiry, now: now), let slot = locate(hash, key) else {
+            guard makeRoom(bytesMax, pool: pool, expiry: state.expiry, now: now), let slot = items.locate(hash, key)
+            else {
                 return nil
             }
-            let old = segments.record(Slot.location(slot.pointee))
+            let old = items.record(slot.pointee)
             let draft = RecordDraft(
                 key: key,
                 first: old.body,
@@ -255,13 +272,13 @@ extension Shard {
                 isChunked: old.isChunked
             )
             let bytes = draft.byteCount
-            guard let location = append(bytes, pool: pool, expiry: state.expiry, now: now) else { return nil }
-            segments.record(location).write(draft, unixSeconds: old.lastAccess)
-            replace(hash, key, bytes, for: old.byteCount)
+            guard let location = items.append(bytes, pool: pool, expiry: state.expiry, now: now) else { return nil }
+            items.segments.record(location).write(draft, unixSeconds: old.lastAccess)
+            items.resize(hash, key, to: bytes, from: old.byteCount)
             let before = slot.pointee
             slot.pointee = Slot.moved(before, kind: pool, frequency: Slot.frequency(before), location: location)
             // The chunks stay where they are.
-            release(Slot.location(before), withChunks: false)
+            items.release(Slot.location(before), withChunks: false)
             return slot
         }
     }

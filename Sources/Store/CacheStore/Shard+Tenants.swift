@@ -13,22 +13,7 @@ public struct TenantShare: Counts, Hashable {
 // What concerns the items of one tenant; see `StoredKey`.
 extension Shard {
     /// What each tenant has here; those without items are left out.
-    public var tenantShares: [UInt32: TenantShare] { shares }
-
-    @inline(__always)
-    mutating func changeShare(of key: UnsafeRawBufferPointer, items: Int, bytes: Int) {
-        if StoredKey.isPlain(key, tenant: 0) { return }
-        changeShare(ofTenant: StoredKey.tenant(of: key), items: items, bytes: bytes)
-    }
-
-    @inline(never)
-    private mutating func changeShare(ofTenant tenant: UInt32, items: Int, bytes: Int) {
-        if tenant == 0 { return }
-        var share = shares[tenant] ?? TenantShare()
-        share.items += items
-        share.bytes += bytes
-        shares[tenant] = share.items == 0 ? nil : share
-    }
+    public var tenantShares: [UInt32: TenantShare] { items.shares }
 
     /// Forgets all items of a tenant in a slice, without a trace; 0 are those of nobody. `version` is stamped as a write's:
     /// what comes later is above it.
@@ -43,15 +28,15 @@ extension Shard {
         row.pointee.newest = max(row.pointee.newest, version)
         let looked = Int(row.pointee.count) + Int(row.pointee.tombstones)
         if row.pointee.count == 0 { return looked }
-        let walk = walk(slice)
+        let walk = items.walk(slice)
         var next: UInt64? = 0
         while let from = next {
             next = walk.page(from: from) { entries in
                 for (hash, slot) in entries where !Slot.isTombstone(slot.pointee) {
-                    let key = segments.record(Slot.location(slot.pointee)).key
+                    let key = items.record(slot.pointee).key
                     if StoredKey.tenant(of: key) != tenant { continue }
-                    counters.flushed &+= 1
-                    unlink(slot, hash)
+                    items.counters.flushed &+= 1
+                    items.unlink(slot, hash)
                 }
             }
         }

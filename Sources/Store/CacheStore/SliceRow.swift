@@ -1,8 +1,8 @@
 import ClusterCore
 
 /// What a shard knows of one slice as a whole: fencing and counts. The caller may read and write it, except `count`,
-/// `tombstones`, `bytes` and `isSweepPending`, which the shard keeps.
-public struct SliceRow {
+/// `tombstones`, `bytes` and `isSweepPending`, which the shard keeps. Images store its bytes.
+public struct SliceRow: BitwiseCopyable, Sendable {
     /// The highest version ever seen here, flushes included.
     public var newest: UInt64 = 0
     /// Versions up to here may have been deleted without a trace: what returns from elsewhere must be above it.

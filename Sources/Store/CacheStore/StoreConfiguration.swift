@@ -1,11 +1,11 @@
 import ClusterCore
 
-/// The limits of one shard.
+/// The limits of a store.
 public struct StoreConfiguration: Sendable, Hashable {
-    /// All memory of the shard in bytes: items, index, rows and ghosts. More means fewer evictions.
+    /// All memory of the store in bytes: items, index, rows and ghosts. More means fewer evictions.
     public var memoryBytes: Int
-    /// The part of `memoryBytes` that is never touched. Unlike less memory, it leaves the layout and so the checkpoint's
-    /// format as they are. A shard keeps whatever part of it the checkpoint has used already.
+    /// The part of `memoryBytes` that is not used. A store that continues from an image of the same `memoryBytes` keeps
+    /// what it has used of it already.
     public var withheldBytes = 0
     /// The largest value in bytes; larger ones are refused. A greater limit lets one store push out more small items.
     public var itemBytesMax: Int
@@ -40,22 +40,49 @@ public struct StoreConfiguration: Sendable, Hashable {
     /// The longest key in bytes.
     public static let keyBytesMax = StoredKey.bytesMax
 
-    /// The memory in bytes that a shard of that many slices takes before it holds anything; items need more.
-    public func fixedBytes(sliceCount: Int) -> Int {
-        StoreLayout(memoryBytes: memoryBytes, sliceCount: sliceCount).segmentsOffset
+    /// The part of the memory that ghosts take: 3,600 of them a megabyte, about one for each item of 290 bytes.
+    private static let ghostShare = 128
+    /// The part that is kept for the pages of the index: a new page has 392 items, and the smallest item takes 37 bytes.
+    private static let pageShare = 192
+
+    /// The size of one shard's ghost table.
+    func ghostBytes(shardCount: Int) -> Int {
+        max(1, memoryBytes / shardCount / Self.ghostShare / GhostTable.setBytes) * GhostTable.setBytes
     }
 
-    /// Names the first two settings that contradict each other, for a shard of `sliceCount` slices.
-    public func validate(sliceCount: Int) throws(StoreConfigurationError) {
-        let layout = StoreLayout(memoryBytes: max(1, memoryBytes), sliceCount: sliceCount)
-        if layout.segmentCount < StoreLayout.segmentsMin {
+    /// The memory that is not in the arena: ghosts, pages, and the rows of slices and segments.
+    func tableBytes(_ layout: StoreLayout, sliceCount: Int) -> Int {
+        let segmentRowBytes = MemoryLayout<SegmentRow>.stride + MemoryLayout<UnsafeRawPointer>.stride
+        return memoryBytes / Self.ghostShare + memoryBytes / Self.pageShare + sliceCount * MemoryLayout<SliceRow>.stride
+            + memoryBytes / layout.segmentBytes * segmentRowBytes
+    }
+
+    /// The blocks that fit into the memory.
+    func blockCount(_ layout: StoreLayout, sliceCount: Int) -> Int {
+        let bytes = memoryBytes - withheldBytes - tableBytes(layout, sliceCount: sliceCount) - layout.firstOffset
+        return max(0, bytes / layout.segmentBytes)
+    }
+
+    /// The memory in bytes that a store of one shard takes before it holds anything; items need more.
+    public func fixedBytes(sliceCount: Int) -> Int {
+        tableBytes(StoreLayout(memoryBytes: memoryBytes, shardCount: 1), sliceCount: sliceCount)
+    }
+
+    /// Names the first two settings that contradict each other, for a store of so many slices and shards.
+    public func validate(sliceCount: Int, shardCount: Int = 1) throws(StoreConfigurationError) {
+        let layout = StoreLayout(memoryBytes: memoryBytes, shardCount: shardCount)
+        let segmentCount = max(0, memoryBytes - tableBytes(layout, sliceCount: sliceCount)) / layout.segmentBytes
+        if segmentCount < shardCount * StoreLayout.segmentsMin {
             throw StoreConfigurationError(
-                message: "memoryBytes is \(memoryBytes), which leaves \(layout.segmentCount) segments beside the rows "
-                    + "of \(sliceCount) slices; at least \(StoreLayout.segmentsMin) are needed"
+                message: "memoryBytes is \(memoryBytes), which leaves \(segmentCount) segments beside the rows "
+                    + "of \(sliceCount) slices; at least \(shardCount * StoreLayout.segmentsMin) are needed"
             )
         }
-        if memoryBytes > 1 << 36 {
-            throw StoreConfigurationError(message: "memoryBytes is \(memoryBytes), above \(1 << 36) for one shard")
+        if memoryBytes / shardCount > StoreLayout.shardBytesMax {
+            throw StoreConfigurationError(
+                message:
+                    "memoryBytes is \(memoryBytes), above \(StoreLayout.shardBytesMax) for each of \(shardCount) shards"
+            )
         }
         if itemBytesMax < 1 || itemBytesMax > 1 << 30 {
             throw StoreConfigurationError(message: "itemBytesMax is \(itemBytesMax), which is not in 1...\(1 << 30)")
@@ -76,7 +103,7 @@ public struct StoreConfiguration: Sendable, Hashable {
     }
 }
 
-/// Settings of a shard that cannot work together.
+/// Settings of a store that cannot work together.
 public struct StoreConfigurationError: Error, Hashable, CustomStringConvertible {
     /// What was set, and what it contradicts.
     public var message: String

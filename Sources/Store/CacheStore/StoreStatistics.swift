@@ -8,8 +8,6 @@ public struct StoreStatistics: Counts, Hashable {
     public var bytes = 0
     /// Bytes of everything that is in use: segments, index, rows, ghosts.
     public var memoryUsedBytes = 0
-    /// The most that `memoryUsedBytes` may be.
-    public var memoryLimitBytes = 0
     /// Bytes of the index that pages have.
     public var indexBytes = 0
     /// Bytes of segments in use that hold neither items nor tombstones: what died and is not cleaned yet, and the ends
@@ -45,6 +43,8 @@ public struct StoreStatistics: Counts, Hashable {
 
     /// Bytes of items that cleaning has moved.
     public var movedBytes: UInt64 = 0
+    /// Bytes of segments that were cleaned for other shards, or because the memory was reduced.
+    public var surrenderedBytes: UInt64 = 0
     /// Reads that replicas were not told of, since too many waited to be told.
     public var accessesDropped: UInt64 = 0
     /// Evictions that were not recorded for other nodes, because too many were waiting.
@@ -57,7 +57,11 @@ public struct StoreStatistics: Counts, Hashable {
 
     public init() {}
 
-    mutating func countEvicted(ageMilliseconds age: UInt64) {
+    mutating func countEviction(of record: Record, now: Now) {
+        evictions &+= 1
+        if !record.isFetched { evictedUnfetched &+= 1 }
+        // A version begins with the time of its write, by a clock that may be ahead of this one.
+        let age = now.unixMilliseconds - min(now.unixMilliseconds, record.version >> 16)
         evictedAges.replace(with: evictedAges &+ 1, where: Self.evictedAgeBounds .>= age)
         evictedMilliseconds &+= age
     }

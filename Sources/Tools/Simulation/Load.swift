@@ -14,7 +14,9 @@ package struct Load: Hashable, Sendable {
     package var largeOneIn = 0
     /// The memory of each node for items in bytes; with little of it, items are evicted.
     package var memoryBytes = 16 * 1024 * 1024
-    /// The most that a shard's tombstones may take in bytes; nil: the usual part of the memory.
+    /// Every second node has only a few slices, and each start has another small memory instead of `memoryBytes`.
+    package var hasLightNodes = false
+    /// The most that a node's tombstones may take in bytes; nil: the usual part of the memory.
     package var tombstoneBytesMax: Int?
     /// The most bytes of content that a resyncing replica is sent at once; with few, writes come in between. If it is set,
     /// inventories and lists of changed keys are short too.

@@ -700,6 +700,10 @@ extension Scenario {
                 scenario.steps.insert(.flushOther, at: place)
             }
         }
+        if !isPlain, seed % 4 == 1 {
+            scenario.load.hasLightNodes = true
+            (scenario.load.largeOneIn, scenario.load.valueBytesMax) = (0, 12_000)
+        }
         if !isPlain { scenario.drawClientHabits(seed: seed) }
         return scenario
     }

@@ -52,6 +52,7 @@ package struct Schedule: Sendable {
         if load.valueBytesMax != usual.valueBytesMax { options.append("values=\(load.valueBytesMax)") }
         if load.largeOneIn != usual.largeOneIn { options.append("largeOneIn=\(load.largeOneIn)") }
         if load.memoryBytes != usual.memoryBytes { options.append("memory=\(load.memoryBytes)") }
+        if load.hasLightNodes { options.append("lightNodes=true") }
         if let bytes = load.tombstoneBytesMax { options.append("tombstones=\(bytes)") }
         if let bytes = load.snapshotBytesMax { options.append("snapshots=\(bytes)") }
         if let bytes = load.bufferBytes { options.append("buffers=\(bytes)") }
@@ -112,6 +113,7 @@ package struct Schedule: Sendable {
         case "values": scenario.load.valueBytesMax = try count(0...1_000_000)
         case "largeOneIn": scenario.load.largeOneIn = try count(0...1_000_000)
         case "memory": scenario.load.memoryBytes = try count(1_000_000...1_000_000_000)
+        case "lightNodes": scenario.load.hasLightNodes = try flag()
         case "tombstones": scenario.load.tombstoneBytesMax = try count(0...1_000_000)
         case "snapshots": scenario.load.snapshotBytesMax = try count(1...1_000_000)
         case "buffers": scenario.load.bufferBytes = try count(4096...1_000_000_000)

@@ -1,5 +1,4 @@
 import CacheNode
-import CacheStore
 package import ClusterControl
 import ClusterCore
 import ClusterLog
@@ -66,24 +65,13 @@ extension World {
         dataPlane.buffers = replication.buffers
         dataPlane.rules = options.rules.replication
         let (kept, handoff) = (node.keptMemory.take(), node.handoff.take())
-        let arena = SimulatedArena(contents: kept?.contents ?? [])
-        let shards = ShardTable(
-            count: Self.shardsPerNode,
-            store: StoreConfiguration(
-                memoryBytes: options.load.memoryBytes,
-                tombstoneBytesMax: options.load.tombstoneBytesMax
-            ),
-            memory: arena,
-            kept: kept.map { ($0.checkpoint, node.instant(at: time)) },
-            configuration: replication,
-            locks: nil
-        )
+        let (shards, arena, hasEvicted) = makeStore(node, from: kept, replication)
         let own = MemberRecord(
             id: node.id,
             generation: generation,
             name: node.name,
             zone: options.zones == 0 ? "" : "z\(index % options.zones)",
-            weight: options.hasWitness && index == options.nodes - 1 ? 0 : 1000,
+            weight: weight(of: index),
             client: Endpoint(node.endpoint.address, port: 11_211),
             cluster: node.endpoint,
             admin: Endpoint(node.endpoint.address, port: 11_411),
@@ -114,6 +102,7 @@ extension World {
             control: control
         )
         if handoff == nil { process.savedStore = kept }
+        process.hadEvicted = hasEvicted
         for worker in 0..<options.workers {
             process.workers.append(
                 WorkerBox(

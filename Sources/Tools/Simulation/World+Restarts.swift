@@ -5,10 +5,10 @@ import SimulationSupport
 
 // Hot restarts and saved stores.
 
-/// A checkpoint with a copy of its arenas.
+/// A checkpoint with a copy of its arena.
 struct KeptMemory {
     var checkpoint: StoreCheckpoint
-    var contents: [[UInt8]]
+    var contents: [UInt8]
 }
 
 /// What a hot restart passes to the next process, apart from the memory.

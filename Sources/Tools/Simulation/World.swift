@@ -373,7 +373,7 @@ package final class World {
         if process.threads[thread].role == .replication, options.load.lagMillisecondsMax > 0 {
             delay += UInt64.random(in: 0...(options.load.lagMillisecondsMax * 1_000_000), using: &random)
         }
-        // Unmapping the arenas takes a while.
+        // Unmapping the arena takes a while.
         if case .signals(let signals) = message {
             for case .checkpoint in signals { delay += UInt64.random(in: 0...30_000_000, using: &random) }
         }

@@ -100,6 +100,8 @@ int clinux_signal_ignore_pipe(void);
 
 // memfd_create, closed on exec.
 int clinux_memfd_create(const char *name);
+// Frees a range of a file, which keeps its size. 0, or -1.
+int clinux_punch_hole(int descriptor, long offset, long count);
 // Asks for one huge page at `address`, which is aligned to 2 MiB in a shared mapping. Needs Linux 6.1. 0, or -1.
 int clinux_collapse_huge_page(void *address);
 

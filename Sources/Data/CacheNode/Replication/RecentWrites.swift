@@ -137,6 +137,12 @@ struct RecentWrites: ~Copyable {
         }
     }
 
+    /// Reads past what `append` wrote.
+    static func skip(_ reader: inout ByteReader) throws(MalformedBytes) {
+        _ = try reader.integer(UInt32.self)
+        _ = try reader.bytes(3 * MemoryLayout<UInt32>.size * Int(reader.integer(UInt16.self)))
+    }
+
     /// Reads what `append` wrote. The time in between is ignored, so the writes seem more recent.
     mutating func replace(_ local: Int, from reader: inout ByteReader, now: UInt64) throws(MalformedBytes) {
         latest = max(latest, now)

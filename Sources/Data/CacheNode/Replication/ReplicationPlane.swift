@@ -274,7 +274,7 @@ package struct ReplicationPlane: ~Copyable {
         if wantsLease { turn.signals.append(.wantsLease) }
         // Slices that change now will probably change again in a moment.
         let isMoving = fresh.tables != summary.tables || fresh.census != summary.census
-        isBusy = !isQuiet || isMoving
+        isBusy = shards.balanceMemory(now: turn.now) || !isQuiet || isMoving
         if isMoving || (fresh != summary && due.summary <= now) {
             summary = fresh
             due.summary = now.advanced(byMilliseconds: Self.summaryMilliseconds)

@@ -131,12 +131,17 @@ struct RequestMemory: Sendable {
     }
 
     /// Reads what `appendCheckpoint` wrote. The time in between is ignored, which claims less knowledge than there is.
-    mutating func restore(from reader: inout ByteReader, now: Instant) throws(MalformedBytes) {
-        for local in recordedSince.indices { recordedSince[local] = Self.moment(try reader.integer(), before: now) }
+    ///
+    /// - Parameter part: the slices that were encoded. Those of other shards are skipped.
+    mutating func restore(_ part: Range<Int>, from reader: inout ByteReader, now: Instant) throws(MalformedBytes) {
+        for slice in part {
+            let since = Self.moment(try reader.integer(), before: now)
+            if newest.indices.contains(slice - firstSlice) { restart(slice, at: since) }
+        }
         while reader.remaining > 0 {
             let slice = Int(try reader.integer(UInt16.self))
             if slice == Int(Self.checkpointEnd) { return }
-            guard newest.indices.contains(slice - firstSlice) else { throw MalformedBytes() }
+            guard part.contains(slice) else { throw MalformedBytes() }
             try noteEntry(of: slice, from: &reader, now: now)
         }
     }
@@ -144,7 +149,7 @@ struct RequestMemory: Sendable {
     private mutating func noteEntry(of slice: Int, from reader: inout ByteReader, now: Instant) throws(MalformedBytes) {
         let at = Self.moment(try reader.integer(), before: now)
         guard let request = try CarriedOut(&reader) else { throw MalformedBytes() }
-        note(Entry(slice: slice, request: request, at: at))
+        if newest.indices.contains(slice - firstSlice) { note(Entry(slice: slice, request: request, at: at)) }
     }
 
     private static func moment(_ ageMilliseconds: UInt64, before now: Instant) -> Instant {

@@ -10,9 +10,8 @@ extension ShardPlane {
     ///
     /// - Parameter spare: an empty store, which is exchanged for the shard's. Unmapping takes long, so the caller destroys
     ///   that one after it has released the lock.
-    mutating func checkpoint(exchanging spare: inout Shard, _ turn: inout Turn) -> StoreCheckpoint.Part {
+    mutating func checkpoint(exchanging spare: inout Shard, _ turn: inout Turn) -> (image: ShardImage, part: [UInt8]) {
         var buffer = ByteBuffer()
-        store.appendCheckpoint(to: &buffer)
         for local in 0..<slices.count {
             buffer.appendInteger(states[local].keeper.watermark.position)
             buffer.appendInteger(states[local].keeper.watermark.sum)
@@ -26,30 +25,37 @@ extension ShardPlane {
                 recentWrites.append(slice - slices.lowerBound, to: &buffer, now: turn.context.monotonicMilliseconds)
             }
         }
-        let part = StoreCheckpoint.Part(touchedBytes: store.touchedBytes, state: buffer.array())
+        let image = store.image
         if configuration.clusterRules.checkpointEndsService {
             swap(&store, &spare)
             forgetSlices(&turn)
         }
-        return part
+        return (image, buffer.array())
     }
 
-    /// Continues from a checkpoint. The shard has no role in any slice until the log gives it one.
-    mutating func restore(from reader: inout ByteReader, now: Instant) throws(MalformedBytes) {
-        try store.restore(from: &reader)
+    /// Continues from one part of a checkpoint. The shard has no role in any slice until the log gives it one.
+    ///
+    /// - Parameter part: the slices of that part. Those of other shards are skipped.
+    mutating func restore(_ part: Range<Int>, from reader: inout ByteReader, now: Instant) throws(MalformedBytes) {
         let rules = configuration.clusterRules
-        for local in 0..<slices.count {
+        for slice in part {
             let watermark = StreamWatermark(position: try reader.integer(), sum: try reader.integer())
             let emptyEpoch: UInt32 = try reader.integer()
-            states[local].keeper = SliceKeeper(
+            guard slices.contains(slice) else { continue }
+            states[slice - slices.lowerBound].keeper = SliceKeeper(
                 watermark: rules.checkpointKeepsMarks ? watermark : StreamWatermark(),
                 emptyEpoch: rules.checkpointKeepsEmptyEpochs ? emptyEpoch : 0
             )
         }
-        try requests.restore(from: &reader, now: now)
+        try requests.restore(part, from: &reader, now: now)
         while reader.remaining > 0 {
-            let local = Int(try reader.integer(UInt16.self)) - slices.lowerBound
-            guard (0..<slices.count).contains(local) else { throw MalformedBytes() }
+            let slice = Int(try reader.integer(UInt16.self))
+            guard part.contains(slice) else { throw MalformedBytes() }
+            guard slices.contains(slice) else {
+                try RecentWrites.skip(&reader)
+                continue
+            }
+            let local = slice - slices.lowerBound
             try withRecentWrites { list throws(MalformedBytes) in
                 try list.replace(local, from: &reader, now: now.nanoseconds / 1_000_000)
             }

@@ -119,28 +119,24 @@ package struct ShardPlane: ~Copyable {
         package init() {}
     }
 
-    package init(
-        slices: Range<Int>,
-        store: StoreConfiguration,
-        memory: any MemorySource,
-        isBlank: Bool = true,
-        configuration: ReplicationConfiguration
-    ) {
+    init(store: consuming Shard, configuration: ReplicationConfiguration) {
+        let slices = store.slices
+        let memoryBytes = store.configuration.memoryBytes / (Slice.count / slices.count)
         self.slices = slices
         self.configuration = configuration
-        self.store = Shard(slices: slices, configuration: store, memory: memory, isBlank: isBlank)
+        self.store = store
         services = SliceServices(slices: slices.count)
         accesses = AccessReports(slices: slices)
         resyncs = ResyncSlots(slices: slices.count, totalMax: configuration.pushedResyncsMax)
         roles = SliceRoles(slices: slices.count)
         // The list takes at most a sixteenth as much memory as the items.
-        let changesMax = store.memoryBytes / 16 / ChangedKeys.entryBytes
+        let changesMax = memoryBytes / 16 / ChangedKeys.entryBytes
         changes = ChangedKeys(
             countMax: min(configuration.changedKeysMax * slices.count / Slice.count, changesMax),
             rules: configuration.rules
         )
         lastFlushes = LastFlushes(slices: slices.count)
-        let writesMax = store.memoryBytes / 64 / RecentWrites.entryBytes
+        let writesMax = memoryBytes / 64 / RecentWrites.entryBytes
         recentWrites = RecentWrites(
             slices: slices.count,
             countMax: min(configuration.recentWritesMax * slices.count / Slice.count, writesMax)

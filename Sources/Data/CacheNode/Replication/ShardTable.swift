@@ -1,7 +1,7 @@
 package import CacheStore
 package import ClusterCore
 
-/// The seam to the shell's locks, one for each shard; each is a leaf. A node on one thread has none.
+/// The seam to the shell's locks, one for each shard. Only the `PoolLock` is taken under them. A node on one thread has none.
 package protocol ShardLocks: AnyObject, Sendable {
     func lock(_ shard: Int)
     func unlock(_ shard: Int)
@@ -23,13 +23,15 @@ package final class ShardTable: @unchecked Sendable {
 
     private let store: StoreConfiguration
     private let configuration: ReplicationConfiguration
-    private let format: UInt64
+    private let poolLock: (any PoolLock)?
+    /// From `fill` until `checkpoint`. Only the thread that calls those uses it.
+    private var pool: SegmentPool?
     /// The applied index of the checkpoint that the shards continue from; 0 if they started empty. Only `fill` sets it.
     private(set) var restoredIndex: UInt64 = 0
 
-    /// `count` is a power of two; `memoryBytes` is shared evenly.
+    /// `count` is a power of two.
     ///
-    /// - Parameter kept: a checkpoint of the same format, whose arenas `source` returns in order; and the present time.
+    /// - Parameter kept: a checkpoint of `count` shards, whose arena `source` returns; and the present time.
     package convenience init(
         count: Int,
         store: StoreConfiguration,
@@ -47,7 +49,8 @@ package final class ShardTable: @unchecked Sendable {
         unfilled count: Int,
         store: StoreConfiguration,
         configuration: ReplicationConfiguration,
-        locks: (any ShardLocks)?
+        locks: (any ShardLocks)?,
+        poolLock: (any PoolLock)? = nil
     ) {
         precondition(count > 0 && count & (count - 1) == 0 && count <= Slice.count, "\(count) shards")
         self.count = count
@@ -56,7 +59,7 @@ package final class ShardTable: @unchecked Sendable {
         reads = configuration.reads
         sliceShift = (Slice.count / count).trailingZeroBitCount
         self.locks = locks
-        format = StoreCheckpoint.format(shardCount: count, store)
+        self.poolLock = poolLock
         memory = .allocate(byteCount: count * Self.strideBytes, alignment: Self.lineBytes)
     }
 
@@ -72,48 +75,58 @@ package final class ShardTable: @unchecked Sendable {
         defer { for index in 0..<count { locks?.unlock(index) } }
         let kept = whenLocked()
         restoredIndex = kept?.checkpoint.origin.appliedIndex ?? 0
-        let size = Slice.count / count
-        var each = store
-        each.memoryBytes = store.memoryBytes / count
-        each.withheldBytes = store.withheldBytes / count
-        each.tombstoneBytesMax = store.tombstoneBytesMax / count
+        let (size, image) = (Slice.count / count, kept?.checkpoint.image)
+        let pool = SegmentPool(store, shardCount: count, memory: source, image: image, lock: poolLock)
+        self.pool = pool
         for index in 0..<count {
-            (memory + index * Self.strideBytes).bindMemory(to: ShardPlane.self, capacity: 1).initialize(
-                to: ShardPlane(
-                    slices: (index * size)..<((index + 1) * size),
-                    store: each,
-                    memory: source,
-                    isBlank: kept == nil,
-                    configuration: configuration
-                )
-            )
+            let store = Shard(slices: (index * size)..<((index + 1) * size), number: index, of: pool, image: image)
+            (memory + index * Self.strideBytes).bindMemory(to: ShardPlane.self, capacity: 1)
+                .initialize(to: ShardPlane(store: store, configuration: configuration))
         }
-        if let kept { restore(kept.checkpoint, now: kept.now) }
+        if let kept { restore(kept.checkpoint.parts, now: kept.now) }
     }
 
-    private func restore(_ checkpoint: StoreCheckpoint, now: Instant) {
-        precondition(checkpoint.format == format && checkpoint.parts.count == count, "a checkpoint of another format")
-        for (index, part) in checkpoint.parts.enumerated() {
-            do throws(MalformedBytes) {
-                try ByteReader.read(part.state) { reader throws(MalformedBytes) in
-                    try shard(index).pointee.restore(from: &reader, now: now)
+    /// There are more or fewer parts than shards if the items were copied into a new store.
+    private func restore(_ parts: [[UInt8]], now: Instant) {
+        let size = Slice.count / parts.count
+        for (number, part) in parts.enumerated() {
+            let slices = (number * size)..<((number + 1) * size)
+            for index in index(of: slices.lowerBound)...index(of: slices.upperBound - 1) {
+                do throws(MalformedBytes) {
+                    try ByteReader.read(part) { reader throws(MalformedBytes) in
+                        try shard(index).pointee.restore(slices, from: &reader, now: now)
+                    }
+                } catch {
+                    preconditionFailure("part \(number) of the checkpoint has a valid checksum and cannot be read")
                 }
-            } catch {
-                preconditionFailure("the checkpoint of shard \(index) has a valid checksum and cannot be read")
             }
         }
     }
 
-    /// Makes a checkpoint and returns the arenas to their source. The shards are empty and serve nothing afterwards.
+    /// Makes a checkpoint and returns the arena to its source. The shards are empty and serve nothing afterwards.
     func checkpoint(_ origin: StoreCheckpoint.Origin, _ turn: inout Turn) -> StoreCheckpoint {
+        guard let pool = pool.take() else { preconditionFailure("the shards have made their checkpoint already") }
         let size = Slice.count / count
         let small = StoreConfiguration(memoryBytes: size * MemoryLayout<CacheStore.SliceRow>.stride + 128 << 10)
-        let parts = (0..<count).map { index in
+        let shards = (0..<count).map { index in
             var spare = Shard(slices: (index * size)..<((index + 1) * size), configuration: small)
             return step(index) { $0.checkpoint(exchanging: &spare, &turn) }
         }
-        return StoreCheckpoint(format: format, origin: origin, parts: parts)
+        return StoreCheckpoint(
+            origin: origin,
+            image: StoreImage(of: pool, shards: shards.map(\.image)),
+            parts: shards.map(\.part)
+        )
     }
+
+    /// Runs a round of the `MemoryBalancer`, and returns whether the next one should follow soon.
+    func balanceMemory(now: Now) -> Bool {
+        guard let pool else { return false }
+        return MemoryBalancer(pool).balance(now: now) { index, body in step(index) { body(&$0.store) } }
+    }
+
+    /// See `SegmentPool.progress`; nil after the checkpoint. Only for the thread that has called `fill`.
+    package var arenaProgress: (touchedBytes: Int, limitBytes: Int)? { pool?.progress }
 
     deinit {
         for index in 0..<count { shard(index).deinitialize(count: 1) }

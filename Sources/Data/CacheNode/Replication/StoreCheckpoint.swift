@@ -1,7 +1,7 @@
 package import CacheStore
 package import ClusterCore
 
-/// What a process leaves of its shards, apart from their arenas. docs/internals/restarts.md has the rules.
+/// What a process leaves of its shards, apart from the arena. docs/internals/restarts.md has the rules.
 package struct StoreCheckpoint: Sendable {
     /// Where in the cluster's history the checkpoint was made.
     package struct Origin: Hashable, Sendable {
@@ -30,48 +30,57 @@ package struct StoreCheckpoint: Sendable {
         }
     }
 
-    package struct Part: Sendable {
-        /// See `Shard.touchedBytes`.
-        package var touchedBytes: Int
-        var state: [UInt8]
-    }
-
     /// Raise it if `ShardPlane` can no longer read the parts of an earlier release.
     private static let partVersion: UInt64 = 1
 
-    package var format: UInt64
-    package var origin: Origin
-    /// One for each shard.
-    package var parts: [Part]
+    /// Equal for programs that read each other's checkpoints, whatever their settings.
+    package static var format: UInt64 { KeyHash.mix(StoreImage.format ^ partVersion) }
 
-    /// Only a table of the same format can continue from a checkpoint.
-    package static func format(shardCount: Int, _ store: StoreConfiguration) -> UInt64 {
-        let (bytes, slices) = (store.memoryBytes / shardCount, Slice.count / shardCount)
-        return KeyHash.mix(Shard.checkpointFormat(memoryBytes: bytes, sliceCount: slices) ^ partVersion)
-    }
+    package let origin: Origin
+    package let image: StoreImage
+    /// The state of replication, in parts of equally many slices. There was one for each shard.
+    let parts: [[UInt8]]
 
-    init(format: UInt64, origin: Origin, parts: [Part]) {
-        self.format = format
+    init(origin: Origin, image: StoreImage, parts: [[UInt8]]) {
         self.origin = origin
+        self.image = image
         self.parts = parts
     }
 
     package init(_ reader: inout ByteReader) throws(MalformedBytes) {
-        format = try reader.integer()
         origin = try Origin(&reader)
-        parts = []
-        for _ in 0..<(try reader.integer(UInt32.self)) {
-            parts.append(Part(touchedBytes: try reader.integer(), state: Array(try reader.block())))
-        }
+        image = try StoreImage(&reader)
+        var parts: [[UInt8]] = []
+        for _ in 0..<(try reader.integer(UInt32.self)) { parts.append(Array(try reader.block())) }
+        self.parts = parts
     }
 
     package func append(to buffer: inout ByteBuffer) {
-        buffer.appendInteger(format)
         origin.append(to: &buffer)
+        image.append(to: &buffer)
         buffer.appendInteger(UInt32(parts.count))
-        for part in parts {
-            buffer.appendInteger(part.touchedBytes)
-            buffer.appendBlock { $0.append(part.state) }
-        }
+        for part in parts { buffer.appendBlock { $0.append(part) } }
+    }
+
+    /// Replicas the items into a new arena, and returns the checkpoint of that; see `StoreImage.copy`.
+    package func copy(
+        from arena: some ArenaReader,
+        to memory: any MemorySource,
+        _ configuration: StoreConfiguration,
+        shardCount: Int,
+        now: Instant,
+        progress: () -> Void = {}
+    ) throws(MalformedBytes) -> StoreCheckpoint {
+        // The present cluster time is not known yet.
+        let now = Now(instant: now, unixMilliseconds: origin.clusterMilliseconds)
+        let image = try image.copy(
+            from: arena,
+            to: memory,
+            configuration,
+            shardCount: shardCount,
+            now: now,
+            progress: progress
+        )
+        return StoreCheckpoint(origin: origin, image: image, parts: parts)
     }
 }

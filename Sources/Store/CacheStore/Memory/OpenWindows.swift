@@ -1,5 +1,3 @@
-import ClusterCore
-
 /// The open segments of a pool for items that expire: each takes a window of the time ahead, so that what dies at about
 /// the same time shares a segment, which then goes as a whole (Segcache, NSDI 2021, has the idea by time to live).
 ///
@@ -38,23 +36,6 @@ struct OpenWindows {
     }
 
     subscript(index: Int) -> Window { windows[index] }
-
-    func appendCheckpoint(to buffer: inout ByteBuffer) {
-        buffer.appendInteger(count)
-        for index in 0..<count {
-            for number in [self[index].first, self[index].last, self[index].segment] { buffer.appendInteger(number) }
-        }
-    }
-
-    mutating func restore(from reader: inout ByteReader) throws(MalformedBytes) {
-        let count: Int = try reader.integer()
-        guard (0...capacity).contains(count) else { throw MalformedBytes() }
-        for index in 0..<count {
-            let window = Window(first: try reader.integer(), last: try reader.integer(), segment: try reader.integer())
-            (windows + index).initialize(to: window)
-        }
-        self.count = count
-    }
 
     /// The window for an item that expires at a second; nil where it should have one of its own. Where none may be
     /// added it is the nearest one, if there is any.
@@ -114,11 +95,4 @@ struct OpenWindows {
         }
         return low
     }
-}
-
-/// The open segments of a pool.
-struct OpenSegments {
-    /// For items that never expire.
-    var lasting = SegmentTable.none
-    var windows: OpenWindows
 }

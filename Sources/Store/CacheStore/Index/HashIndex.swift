@@ -10,7 +10,7 @@ import Glibc
 // of the table is empty; and a slice's items lie anywhere.
 //
 // The idea used. The hash space is cut into *pages*, contiguous ranges, found by the top bits of the hash in a
-// directory as in extendible hashing (Fagin and others, 1979). A page has one to seven *extents* of 1 KiB, sixteen
+// `PageDirectory`, as in extendible hashing (Fagin and others, 1979). A page has one to seven *extents* of 1 KiB, sixteen
 // buckets of eight slots each, and grows by one extent at a time; at seven it becomes two pages of four. A bucket is
 // one cache line. A full bucket spills into the next one of the page, and its bit says so: a miss stops at the first
 // bucket whose bit is not set.
@@ -25,120 +25,10 @@ import Glibc
 // The tag is a fixed window of the hash, so that growing and splitting read slots only. Its upper bits name the page,
 // and all of them the bucket; at least 13 bits are left to tell the items of a bucket apart before their keys are compared.
 
-/// A range of the hash space: where its slots are.
-struct Page {
-    /// A bit for each bucket that has spilled into the next one.
-    var spilledLow: UInt64 = 0
-    var spilledHigh: UInt64 = 0
-    /// The page's number among all of its depth.
-    var prefix: UInt32
-    /// Slots in use.
-    var count: UInt16 = 0
-    /// How many top bits of the hash all its items share.
-    var depth: UInt8
-    var extentCount: UInt8 = 0
-    /// Slots that were emptied since the bits of the spilled were last made anew.
-    var stale: UInt16 = 0
-    private var unused: UInt16 = 0
-    /// The numbers of the extents, in KiB from the first segment.
-    var extents: (UInt32, UInt32, UInt32, UInt32, UInt32, UInt32, UInt32) = (0, 0, 0, 0, 0, 0, 0)
-
-    init(prefix: UInt32, depth: UInt8) {
-        self.prefix = prefix
-        self.depth = depth
-    }
-
-    static let extentsMax = 7
-    static let extentsOffset = 28
-
-    var bucketCount: Int { Int(extentCount) &* HashIndex.extentBuckets }
-    var slotCount: Int { bucketCount &* HashIndex.bucketSlots }
-    /// From this count on the page grows: seven eighths.
-    var growsAt: Int { slotCount &- slotCount / 8 }
-    var hasSpilled: Bool { spilledLow | spilledHigh != 0 }
-}
-
-typealias PagePointer = UnsafeMutablePointer<Page>
-typealias SlotPointer = UnsafeMutablePointer<UInt64>
-
-extension UnsafeMutablePointer where Pointee == Page {
-    @inline(__always)
-    func extent(_ index: Int) -> UInt32 {
-        UnsafeRawPointer(self).load(fromByteOffset: Page.extentsOffset &+ index &* 4, as: UInt32.self)
-    }
-
-    @inline(__always)
-    func setExtent(_ index: Int, _ extent: UInt32) {
-        UnsafeMutableRawPointer(self).storeBytes(
-            of: extent,
-            toByteOffset: Page.extentsOffset &+ index &* 4,
-            as: UInt32.self
-        )
-    }
-
-    @inline(__always)
-    func isSpilled(_ bucket: Int) -> Bool {
-        // The two words lie one behind the other, at the start; a choice between them could not be foreseen.
-        let word = UnsafeRawPointer(self).load(fromByteOffset: (bucket &>> 6) &* 8, as: UInt64.self)
-        return word &>> UInt64(bucket & 63) & 1 != 0
-    }
-
-    @inline(__always)
-    func markSpilled(_ bucket: Int) {
-        if bucket < 64 {
-            pointee.spilledLow |= 1 &<< UInt64(bucket)
-        } else {
-            pointee.spilledHigh |= 1 &<< UInt64(bucket &- 64)
-        }
-    }
-}
-
-/// The fields of a slot.
-enum Slot {
-    static let tagShift: UInt64 = 38
-    static let frequencyShift: UInt64 = 36
-    static let kindShift: UInt64 = 34
-    static let locationMask: UInt64 = 1 << 34 - 1
-    static let kindMask: UInt64 = 3 << kindShift
-    static let frequencyMax: UInt8 = 3
-
-    /// 0 is an empty slot.
-    enum Kind: UInt64 {
-        case small = 1
-        case main = 2
-        case tombstone = 3
-    }
-
-    @inline(__always)
-    static func make(tag: UInt64, kind: Kind, frequency: UInt8, location: UInt64) -> UInt64 {
-        tag &<< tagShift | UInt64(frequency) &<< frequencyShift | kind.rawValue &<< kindShift | location
-    }
-
-    @inline(__always)
-    static func location(_ slot: UInt64) -> UInt64 { slot & locationMask }
-
-    @inline(__always)
-    static func frequency(_ slot: UInt64) -> UInt8 { UInt8(truncatingIfNeeded: slot &>> frequencyShift & 3) }
-
-    @inline(__always)
-    static func isMain(_ slot: UInt64) -> Bool { slot & kindMask == Kind.main.rawValue &<< kindShift }
-
-    @inline(__always)
-    static func isTombstone(_ slot: UInt64) -> Bool { slot & kindMask == kindMask }
-
-    /// The slot of the same item in another place.
-    @inline(__always)
-    static func moved(_ slot: UInt64, kind: Kind, frequency: UInt8, location: UInt64) -> UInt64 {
-        make(tag: slot &>> tagShift, kind: kind, frequency: frequency, location: location)
-    }
-}
-
 struct HashIndex {
     static let extentBytes = 1024
     static let bucketSlots = 8
     static let extentBuckets = extentBytes / 8 / bucketSlots
-    /// A page's header has a cache line of its own.
-    static let pageStride = 64
     private static let tagBits: UInt64 = 26
     private static let tagMask: UInt64 = 1 << tagBits - 1
     /// How much deeper than at first a page may lie: beyond, its buckets could not be told apart by the tag.
@@ -147,12 +37,12 @@ struct HashIndex {
     private static let extentsForWork = 2
     /// How many slots are emptied before the bits of the spilled are made anew.
     private static let staleMax = 128
+    /// The two halves of a page are merged if they have no more slots in use than this.
+    private static let mergedMax = 336
 
-    /// Where the first segment begins.
-    private let base: UnsafeMutableRawPointer
-    private let pages: UnsafeMutableRawPointer
-    private let directory: UnsafeMutablePointer<UInt32>
-    private let pagesMax: Int
+    /// Those of the `SegmentTable`.
+    var addresses: SegmentAddresses
+    private(set) var pages: PageDirectory
     private let depthMax: Int
     private let initialDepth: UInt64
     /// The first hash of the shard, and how far to shift so that the shard's range begins at the top bit.
@@ -161,27 +51,21 @@ struct HashIndex {
     private let tagWindowShift: UInt64
     private let segmentExtents: UInt32
 
-    private(set) var pageCount = 0
-    /// The directory has 2^depth entries.
-    private(set) var depth: Int
     /// Extents in index segments that no page has.
     private(set) var freeExtents = 0
     /// Extents that pages have.
     private(set) var usedExtents = 0
     /// An index segment that may have free extents.
     private var segmentHint = SegmentTable.none
+    /// The page that `advanceShrinking` looks at next, and an index segment that it is emptying.
+    private var shrinkCursor = 0
+    private var sparseSegment = SegmentTable.none
 
-    init(
-        layout: StoreLayout,
-        region: UnsafeMutableRawPointer,
-        slices: Range<Int>,
-        isBlank: Bool = true
-    ) {
-        base = region + layout.segmentsOffset
-        pages = region + layout.pagesOffset
-        directory = (region + layout.directoryOffset).bindMemory(to: UInt32.self, capacity: 1 << layout.depthMax)
-        pagesMax = layout.pagesMax
-        depthMax = layout.depthMax
+    /// - Parameter image: the pages of an index whose extents are in `segments`; none for an empty index.
+    init(layout: StoreLayout, slices: Range<Int>, pages image: [Page], segments: SegmentTable) {
+        addresses = segments.addresses
+        pages = PageDirectory(rootBits: layout.initialDepth)
+        depthMax = min(layout.initialDepth + Self.depthRangeMax, UInt32.bitWidth)
         initialDepth = UInt64(layout.initialDepth)
         firstHash = UInt64(slices.lowerBound) << Slice.placeBits
         var shardBits = 0
@@ -189,25 +73,22 @@ struct HashIndex {
         shift = Slice.bits - UInt64(shardBits)
         tagWindowShift = 64 - UInt64(layout.initialDepth) - Self.tagBits
         segmentExtents = UInt32(layout.segmentBytes / Self.extentBytes)
-        depth = layout.initialDepth
-        for prefix in 0..<(1 << layout.initialDepth) where isBlank {
-            directory[prefix] = UInt32(prefix)
-            page(UInt32(prefix)).initialize(to: Page(prefix: UInt32(prefix), depth: UInt8(layout.initialDepth)))
+        for prefix in 0..<(image.isEmpty ? 1 << layout.initialDepth : 0) {
+            pages.add(Page(prefix: UInt32(prefix), depth: UInt8(layout.initialDepth)))
         }
-        pageCount = 1 << layout.initialDepth
+        for page in image {
+            pages.add(page)
+            usedExtents += Int(page.extentCount)
+        }
+        freeExtents = segments.index.count * Int(segmentExtents) - usedExtents
     }
 
-    /// Appends the state that is not in the arena.
-    func appendCheckpoint(to buffer: inout ByteBuffer) {
-        for number in [pageCount, depth, freeExtents, usedExtents] { buffer.appendInteger(number) }
-        buffer.appendInteger(segmentHint)
-    }
+    func deallocate() { pages.deallocate() }
 
-    mutating func restore(from reader: inout ByteReader) throws(MalformedBytes) {
-        (pageCount, depth) = (try reader.integer(), try reader.integer())
-        (freeExtents, usedExtents) = (try reader.integer(), try reader.integer())
-        segmentHint = try reader.integer()
-    }
+    var image: [Page] { (0..<pages.count).map { pages[$0].pointee } }
+
+    /// Bytes of the pages and their extents.
+    var byteCount: Int { usedExtents * Self.extentBytes + pages.count * PageDirectory.pageStride }
 
     // MARK: Places
 
@@ -222,14 +103,10 @@ struct HashIndex {
     func tag(_ position: UInt64) -> UInt64 { position &>> tagWindowShift & Self.tagMask }
 
     @inline(__always)
-    func page(_ number: UInt32) -> PagePointer {
-        (pages + Int(number) &* Self.pageStride).assumingMemoryBound(to: Page.self)
-    }
+    func page(at position: UInt64) -> PagePointer { pages[position: position] }
 
     @inline(__always)
-    func page(at position: UInt64) -> PagePointer {
-        page(directory[Int(truncatingIfNeeded: position &>> UInt64(64 &- depth))])
-    }
+    private func start(of extent: UInt32) -> UnsafeMutableRawPointer { addresses[Int(extent) &<< 10] }
 
     /// The bucket where a tag belongs.
     @inline(__always)
@@ -241,14 +118,7 @@ struct HashIndex {
 
     @inline(__always)
     func bucket(_ index: Int, of page: PagePointer) -> SlotPointer {
-        let extent = Int(page.extent(index &>> 4))
-        return (base + (extent &<< 10 &+ (index & 15) &<< 6)).assumingMemoryBound(to: UInt64.self)
-    }
-
-    /// Where the range of a page begins, and where the next one does; the latter is 0 at the end of the hash space.
-    func range(of page: PagePointer) -> (start: UInt64, end: UInt64) {
-        let shift = UInt64(64 &- Int(page.pointee.depth))
-        return (UInt64(page.pointee.prefix) &<< shift, (UInt64(page.pointee.prefix) &+ 1) &<< shift)
+        (start(of: page.extent(index &>> 4)) + (index & 15) &<< 6).assumingMemoryBound(to: UInt64.self)
     }
 
     /// Asks for the bucket where a hash belongs, and for the one behind it where the first has spilled.
@@ -310,7 +180,7 @@ struct HashIndex {
             var matches = Self.matches(tag, in: bucket)
             while matches != 0 {
                 let slot = bucket + matches.trailingZeroBitCount
-                if slot.pointee & Slot.kindMask != 0, body(slot.pointee) { return slot }
+                if slot.pointee != 0, body(slot.pointee) { return slot }
                 matches &= matches &- 1
             }
             left &-= 1
@@ -385,7 +255,7 @@ struct HashIndex {
     }
 
     /// Lets the page of a hash grow, split, or set its bits of the spilled anew. False where it should grow and cannot:
-    /// no segment is free, or there may be no more pages.
+    /// no segment is free, or the page is too deep to split.
     mutating func work(_ hash: UInt64, segments: inout SegmentTable) -> Bool {
         let page = page(at: position(hash))
         guard Int(page.pointee.count) >= page.pointee.growsAt else {
@@ -438,18 +308,14 @@ struct HashIndex {
         page.pointee.spilledLow = 0
         page.pointee.spilledHigh = 0
         page.pointee.stale = 0
-        for index in 0..<extentCount { memset(base + Int(page.extent(index)) << 10, 0, Self.extentBytes) }
+        for index in 0..<extentCount { memset(start(of: page.extent(index)), 0, Self.extentBytes) }
     }
 
     private mutating func split(_ page: PagePointer, segments: inout SegmentTable) -> Bool {
-        guard pageCount < pagesMax, Int(page.pointee.depth) < depthMax else { return false }
-        if Int(page.pointee.depth) == depth { doubleDirectory() }
-        let number = UInt32(pageCount)
-        pageCount += 1
-        let upper = self.page(number)
+        guard Int(page.pointee.depth) < depthMax else { return false }
         let depth = page.pointee.depth + 1
         let prefix = page.pointee.prefix << 1
-        upper.initialize(to: Page(prefix: prefix | 1, depth: depth))
+        let upper = pages.add(Page(prefix: prefix | 1, depth: depth))
         // The bit of the tag that tells the halves apart.
         let bit = Self.tagBits &+ initialDepth &- UInt64(depth)
         withSlots(of: page) { slots in
@@ -468,10 +334,6 @@ struct HashIndex {
                 _ = place(slot, in: slot &>> (Slot.tagShift &+ bit) & 1 == 0 ? page : upper)
             }
         }
-        // The entries of the upper half: all that begin with its prefix.
-        let span = 1 << (self.depth - Int(depth))
-        let start = Int(prefix | 1) * span
-        for entry in start..<(start + span) { directory[entry] = number }
         return true
     }
 
@@ -483,22 +345,10 @@ struct HashIndex {
         return count == 0 ? 0 : min(Page.extentsMax, count / growsAt + 1)
     }
 
-    /// Every entry becomes two. From the top, so that none is overwritten before it was read.
-    private mutating func doubleDirectory() {
-        var entry = 1 << depth
-        while entry > 0 {
-            entry -= 1
-            let number = directory[entry]
-            directory[2 * entry] = number
-            directory[2 * entry + 1] = number
-        }
-        depth += 1
-    }
-
     // MARK: Extents
 
     private mutating func addSegment(_ segments: inout SegmentTable) -> Bool {
-        guard let segment = segments.take(.index) else { return false }
+        guard let segment = segments.takeForIndex() else { return false }
         let row = segments.rows + Int(segment)
         for extent in 0..<segmentExtents {
             let isLast = extent + 1 == segmentExtents
@@ -545,7 +395,7 @@ struct HashIndex {
     private mutating func release(_ extent: UInt32, segments: inout SegmentTable) {
         let segment = extent / segmentExtents
         let row = segments.rows + Int(segment)
-        (base + Int(extent) << 10).storeBytes(of: row.pointee.freeExtent, as: UInt32.self)
+        start(of: extent).storeBytes(of: row.pointee.freeExtent, as: UInt32.self)
         row.pointee.freeExtent = extent % segmentExtents
         row.pointee.used -= 1
         freeExtents += 1
@@ -559,20 +409,57 @@ struct HashIndex {
 
     // MARK: Shrinking
 
-    /// Lets a page give back extents that it has too many of: below three eighths of its slots. Returns whether it did.
-    mutating func shrink(_ number: Int, segments: inout SegmentTable) -> Bool {
-        let page = page(UInt32(number))
-        let extentCount = Int(page.pointee.extentCount)
-        guard extentCount > 0, Int(page.pointee.count) < page.pointee.slotCount * 3 / 8 || page.pointee.count == 0
-        else { return false }
-        let wanted = Self.extents(for: Int(page.pointee.count))
-        guard wanted < extentCount else { return false }
-        rebuild(page, extentCount: wanted, segments: &segments)
+    /// Looks at some pages: merges and shrinks those that are too large, and empties an index segment if that frees one.
+    mutating func advanceShrinking(pages count: Int, segments: inout SegmentTable) {
+        for _ in 0..<count {
+            if shrinkCursor >= pages.count {
+                shrinkCursor = 0
+                sparseSegment = findSparseSegment(segments) ?? SegmentTable.none
+            }
+            if merge(pages[shrinkCursor], segments: &segments) { continue }
+            shrink(pages[shrinkCursor], segments: &segments)
+            evacuate(pages[shrinkCursor], segments: &segments)
+            shrinkCursor += 1
+        }
+    }
+
+    /// Shrinks all pages at once, when nothing else is left to free. Returns whether a segment became free.
+    mutating func shrinkAll(segments: inout SegmentTable) -> Bool {
+        let free = segments.freeCount
+        for number in 0..<pages.count { shrink(pages[number], segments: &segments) }
+        sparseSegment = findSparseSegment(segments) ?? SegmentTable.none
+        for number in 0..<pages.count { evacuate(pages[number], segments: &segments) }
+        return segments.freeCount > free
+    }
+
+    /// Lets a page that uses less than three eighths of its slots give extents back.
+    private mutating func shrink(_ page: PagePointer, segments: inout SegmentTable) {
+        let (count, needed) = (Int(page.pointee.count), Self.extents(for: Int(page.pointee.count)))
+        guard count < page.pointee.slotCount * 3 / 8, needed < Int(page.pointee.extentCount) else { return }
+        rebuild(page, extentCount: needed, segments: &segments)
+    }
+
+    /// Reverses the split that made a page, if both halves have few slots in use. Returns whether it did.
+    private mutating func merge(_ page: PagePointer, segments: inout SegmentTable) -> Bool {
+        let depth = page.pointee.depth
+        guard depth > initialDepth, page.pointee.count <= Self.mergedMax else { return false }
+        let other = self.page(at: page.pointee.range.start ^ 1 << (64 - depth))
+        let count = page.pointee.count + other.pointee.count
+        guard other.pointee.depth == depth, count <= Self.mergedMax else { return false }
+        let extentCount = min(Self.extents(for: Int(count)), Int(page.pointee.extentCount + other.pointee.extentCount))
+        withSlots(of: other) { slots in
+            resize(other, extentCount: 0, segments: &segments)
+            rebuild(page, extentCount: extentCount, segments: &segments)
+            for slot in slots { _ = place(slot, in: page) }
+        }
+        (page.pointee.count, page.pointee.depth, page.pointee.prefix) = (count, depth - 1, page.pointee.prefix >> 1)
+        pages.assign(page)
+        pages.remove(other)
         return true
     }
 
     /// An index segment that could be emptied into the free extents of the others; nil where that is not worth it.
-    func sparseSegment(_ segments: SegmentTable) -> UInt32? {
+    private func findSparseSegment(_ segments: SegmentTable) -> UInt32? {
         guard freeExtents >= Int(segmentExtents) + 2 else { return nil }
         var best = SegmentTable.none
         var segment = segments.index.newest
@@ -585,22 +472,33 @@ struct HashIndex {
         return best == SegmentTable.none ? nil : best
     }
 
-    /// Moves the extents that a page has in a segment to other segments, as long as there are free ones.
-    mutating func evacuate(_ segment: UInt32, page number: Int, segments: inout SegmentTable) {
-        let page = page(UInt32(number))
+    /// Moves the extents that a page has in `sparseSegment` to other segments, as long as there are free ones.
+    private mutating func evacuate(_ page: PagePointer, segments: inout SegmentTable) {
+        let segment = sparseSegment
+        guard segment != SegmentTable.none else { return }
         for index in 0..<Int(page.pointee.extentCount) {
             let extent = page.extent(index)
             guard extent / segmentExtents == segment else { continue }
             let elsewhere = freeExtents - Int(segmentExtents - segments.rows[Int(segment)].used)
             guard elsewhere > 0 else { return }
             let target = takeExtent(segments: &segments, except: segment)
-            memcpy(base + Int(target) << 10, base + Int(extent) << 10, Self.extentBytes)
+            memcpy(start(of: target), start(of: extent), Self.extentBytes)
             page.setExtent(index, target)
             release(extent, segments: &segments)
         }
     }
 
     // MARK: Ranges
+
+    /// The slot to empty if the page of a hash is full and cannot grow. Tombstones go last.
+    func leastReadSlot(besides hash: UInt64) -> SlotPointer? {
+        var (found, least) = (nil as SlotPointer?, UInt8.max)
+        forEachSlot(of: page(at: position(hash)), tags: 0...Self.tagMask) { slot in
+            let rank = Slot.isTombstone(slot.pointee) ? Slot.frequencyMax + 1 : Slot.frequency(slot.pointee)
+            if rank < least { (found, least) = (slot, rank) }
+        }
+        return found
+    }
 
     /// Collects the slots of a page whose tags are in a range, in no order.
     func forEachSlot(of page: PagePointer, tags: ClosedRange<UInt64>, _ body: (SlotPointer) -> Void) {

@@ -1,0 +1,342 @@
+import ClusterCore
+import Glibc
+
+/// Finds free segments for a shard: from the pool while that has some, and otherwise by cleaning one segment after another.
+///
+/// `chooseVictim` is the only choice of a segment, and `evict` is the only way in which an item leaves for lack of memory.
+/// Work is measured in *records*: each counts one, and one more for every `bytesPerRecord` of a live one.
+struct Cleaner: ~Copyable {
+    /// Segments that cleaning may use and writes may not: what it moves must go somewhere.
+    static let reserve = 2
+    /// Below this many free segments each write cleans a little.
+    static let lowWater = 4
+    /// How many records a write cleans then.
+    static let stepRecords = 24
+    /// It passes at least so many times the bytes that it stores, so that cleaning stays ahead of writes of any size.
+    static let passedPerByte = 3
+    /// How many records a write may consider for eviction without freeing a segment, before read items are evicted too.
+    static let examinedMax = 4096
+    /// With `prefersCompaction`, a segment is compacted if so many hundredths of it are gaps.
+    static let resyncGapPercent = 6
+    /// The small pool's share of the items' segments: one part in this many.
+    private static let smallShare = 10
+    /// Records that are looked up together, so that their cache misses overlap.
+    private static let batchMax = 16
+    private static let bytesPerRecord = 512
+
+    private enum Purpose {
+        /// Its time has come: what was touched since moves on.
+        case expired
+        /// It is sparse: live items move, and keep their frequency.
+        case compact
+        /// S3-FIFO: what was read moves to the main pool, and the rest leaves.
+        case evict
+    }
+
+    /// The cleaning of one segment, which goes on over several calls.
+    private struct Victim {
+        let segment: UInt32
+        let purpose: Purpose
+        var offset = 0
+    }
+
+    /// A live record of the victim.
+    private struct Work {
+        var location: UInt64
+        var hash: UInt64
+        var bytes: Int
+    }
+
+    private let inPlace = InPlace()
+    private(set) var account: PoolAccount
+    private let ghosts: GhostTable
+    private let promotionHits: UInt8
+    /// `reserve`, or less in a tiny shard.
+    private let reserveCount: Int
+    private var victim: Victim?
+    /// Records that were looked at since the start, fillers included.
+    private(set) var visitedRecords: UInt64 = 0
+    /// Evictions that the other nodes of their slices have not heard of.
+    var evictionLog = EvictionLog()
+    /// While true, even small gaps are reclaimed before anything is evicted.
+    var prefersCompaction = false
+
+    init(pool: SegmentPool, shard: Int) {
+        account = PoolAccount(pool: pool, shard: shard)
+        ghosts = pool.ghostTable(of: shard)
+        promotionHits = pool.configuration.promotionHits
+        reserveCount = pool.evenShare < 32 ? 1 : Self.reserve
+    }
+
+    var isCleaning: Bool { victim != nil }
+
+    // MARK: Ghosts
+
+    /// Whether a new key was evicted from the small pool shortly before. It is forgotten.
+    @inline(__always)
+    func takeGhost(_ hash: UInt64) -> Bool { ghosts.remove(hash) }
+
+    @inline(__always)
+    func prefetchGhost(_ hash: UInt64) { Prefetch.read(ghosts.line(hash)) }
+
+    // MARK: For writes
+
+    /// A write's share of the cleaning while fewer than `lowWater` segments are free.
+    @inline(never)
+    mutating func keepAhead(of bytes: Int, _ items: inout ItemTable, now: Now) {
+        if victim == nil { _ = findRoom(for: Self.lowWater, &items, now) }
+        clean(limit: Self.stepRecords, passing: Self.passedPerByte &* bytes, &items, now)
+    }
+
+    /// Gets `count` free segments beyond the reserve. False if cleaning cannot do that.
+    mutating func makeFree(_ count: Int, _ items: inout ItemTable, now: Now) -> Bool {
+        let wanted = count + reserveCount
+        var (inVain, examined, best) = (0, 0, items.segments.freeCount)
+        while items.segments.freeCount < wanted {
+            if victim == nil, !findRoom(for: wanted, &items, now) { return false }
+            guard let purpose = victim?.purpose else { continue }
+            let records = cleanBatch(limit: .max, sparesRead: examined < Self.examinedMax, &items, now)
+            // Compaction does not show that unread items are scarce.
+            if purpose == .evict { examined += records }
+            inVain += records
+            // What moves takes a segment before its own becomes free, so only a new maximum is progress.
+            if items.segments.freeCount > best { (inVain, examined, best) = (0, 0, items.segments.freeCount) }
+            if inVain > Self.examinedMax + items.segments.count * items.layout.segmentBytes / Record.headerBytes {
+                return false
+            }
+        }
+        return true
+    }
+
+    /// Borrows blocks or begins to clean a segment. False if neither is possible.
+    private mutating func findRoom(for freeCount: Int, _ items: inout ItemTable, _ now: Now) -> Bool {
+        let missing = freeCount - items.segments.freeCount
+        if account.borrow(missing, .convenient, isResync: prefersCompaction, for: &items) { return true }
+        let next = chooseVictim(&items.segments, now)
+        let wouldEvict = next == nil || next?.purpose == .evict
+        if wouldEvict || prefersCompaction, account.borrow(missing, .urgent, isResync: prefersCompaction, for: &items) {
+            return true
+        }
+        account.note(shortage: wouldEvict ? 1 : 0, isResync: prefersCompaction)
+        if let next { begin(next, &items) }
+        return next != nil
+    }
+
+    // MARK: In the background
+
+    /// Cleans about `limit` records of an expired segment.
+    mutating func advance(limit: Int, _ items: inout ItemTable, now: Now) {
+        if items.segments.mayHaveExpired(now) {
+            if victim == nil, let segment = items.segments.findExpired(now) {
+                begin(Victim(segment: segment, purpose: .expired), &items)
+            }
+            if items.segments.mayHaveExpired(now) { clean(limit: limit, &items, now) }
+        }
+        if let segment = victim?.segment, items.segments.rows[Int(segment)].live == 0 { finish(segment, &items) }
+    }
+
+    /// Borrows the reserve, which a shard that continues from an image lacks.
+    mutating func borrowReserve(for items: inout ItemTable) { _ = account.borrow(Self.reserve, .urgent, for: &items) }
+
+    mutating func report(_ items: inout ItemTable, now: Now) -> MemoryReport {
+        account.returnSurplus(of: &items, keepsBatch: true)
+        func age(_ list: SegmentList) -> UInt64? {
+            guard list.count > 0 else { return nil }
+            return now.unixMilliseconds - min(now.unixMilliseconds, items.segments.rows[Int(list.oldest)].openedAt)
+        }
+        // A main pool that is cleaned faster than the small one has only items that are being read.
+        let (small, main) = (age(items.segments.small), age(items.segments.main))
+        return MemoryReport(
+            segmentCount: items.segments.count,
+            gapBytes: items.segments.gapBytes,
+            ageMilliseconds: Self.evictsFromSmall(items.segments) ? small : main.map { min($0, small ?? .max) },
+            demand: account.report()
+        )
+    }
+
+    /// Cleans about `limit` records in order to return `count` segments to the pool.
+    ///
+    /// - Parameter evictsUntil: only segments that were opened by this Unix millisecond are evicted from; nil for none.
+    ///   A victim that is under way is finished in any case.
+    /// - Returns: how many it has returned; nil if there was nothing to clean.
+    mutating func surrender(_ count: Int, evictsUntil: UInt64?, limit: Int, _ items: inout ItemTable, now: Now) -> Int?
+    {
+        var left = limit
+        while left > 0, items.segments.freeCount < Self.lowWater + count {
+            if victim == nil {
+                guard let next = chooseVictim(&items.segments, now) else { break }
+                let openedAt = items.segments.rows[Int(next.segment)].openedAt
+                if next.purpose == .evict, evictsUntil.map({ openedAt > $0 }) ?? true { break }
+                begin(next, &items)
+            }
+            left -= cleanBatch(limit: left, sparesRead: true, &items, now)
+        }
+        let returned = account.returnSurplus(of: &items, keepsBatch: false)
+        items.counters.surrenderedBytes &+= UInt64(returned * items.layout.segmentBytes)
+        return returned == 0 && left == limit ? nil : returned
+    }
+
+    // MARK: The victim
+
+    /// An expired segment, a sparse one, or the oldest of the pool that has too many.
+    private func chooseVictim(_ segments: inout SegmentTable, _ now: Now) -> Victim? {
+        if let segment = segments.findExpired(now) { return Victim(segment: segment, purpose: .expired) }
+        // A compaction without room would evict items of any age.
+        if segments.freeCount > 0 {
+            if let segment = segments.findSparsest() { return Victim(segment: segment, purpose: .compact) }
+            let gapBytes = segments.segmentBytes * Self.resyncGapPercent / 100
+            if prefersCompaction, let segment = segments.findLargestGaps(above: gapBytes) {
+                return Victim(segment: segment, purpose: .compact)
+            }
+        }
+        let oldest = Self.evictsFromSmall(segments) ? segments.small.oldest : segments.main.oldest
+        return oldest == SegmentTable.none ? nil : Victim(segment: oldest, purpose: .evict)
+    }
+
+    private static func evictsFromSmall(_ segments: SegmentTable) -> Bool {
+        segments.main.count == 0 || segments.small.count * smallShare > segments.small.count + segments.main.count
+    }
+
+    private mutating func begin(_ next: Victim, _ items: inout ItemTable) {
+        victim = next
+        items.segments.rows[Int(next.segment)].hasCursor = true
+        if items.segments.rows[Int(next.segment)].isOpen { items.open.close(next.segment, &items.segments) }
+    }
+
+    private mutating func finish(_ segment: UInt32, _ items: inout ItemTable) {
+        victim = nil
+        items.segments.release(segment)
+    }
+
+    // MARK: Its records
+
+    /// Cleans about `limit` records of the victim, and on until it has passed so many bytes. It stops at the victim's end.
+    private mutating func clean(limit: Int, passing bytes: Int = 0, _ items: inout ItemTable, _ now: Now) {
+        guard let start = victim?.offset else { return }
+        var left = limit
+        while let offset = victim?.offset, left > 0 || offset &- start < bytes {
+            left -= cleanBatch(limit: left > 0 ? left : limit, sparesRead: true, &items, now)
+        }
+    }
+
+    /// Cleans up to a batch of the victim's records. Returns the work, which is at least 1.
+    private mutating func cleanBatch(limit: Int, sparesRead: Bool, _ items: inout ItemTable, _ now: Now) -> Int {
+        guard let current = victim else { return 1 }
+        let end = Int(items.segments.rows[Int(current.segment)].used)
+        var (records, offset) = (0, current.offset)
+        withUnsafeTemporaryAllocation(of: Work.self, capacity: Self.batchMax) { batch in
+            var count = 0
+            while offset < end, count < Self.batchMax, records < limit {
+                let location = items.segments.location(segment: current.segment, offset: offset)
+                let record = items.segments.record(location)
+                let bytes = record.byteCount
+                precondition(bytes > 0, "a record of no length at \(offset) of segment \(current.segment)")
+                offset &+= bytes
+                visitedRecords &+= 1
+                records &+= 1
+                if record.kind == .filler { continue }
+                let hash = record.kind == .chunk ? ChunkRecord(record.raw).hash : items.hash(record.key)
+                batch[count] = Work(location: location, hash: hash, bytes: bytes)
+                items.index.prefetch(hash)
+                records &+= bytes / Self.bytesPerRecord
+                count &+= 1
+            }
+            for position in 0..<count {
+                switch items.segments.record(batch[position].location).kind {
+                // An earlier record of the batch has taken it along: the chunks of a value leave together.
+                case .filler: continue
+                case .chunk: cleanChunk(batch[position], current.purpose, sparesRead, &items, now)
+                case .item, .tombstone: cleanItem(batch[position], current.purpose, sparesRead, &items, now)
+                }
+            }
+        }
+        victim?.offset = offset
+        if offset >= end { finish(current.segment, &items) }
+        return records &+ 1
+    }
+
+    private func isRead(_ slot: UInt64) -> Bool { Slot.frequency(slot) >= (Slot.isMain(slot) ? 1 : promotionHits) }
+
+    private mutating func cleanItem(
+        _ work: Work,
+        _ purpose: Purpose,
+        _ sparesRead: Bool,
+        _ items: inout ItemTable,
+        _ now: Now
+    ) {
+        guard let slot = items.index.slot(work.hash, location: work.location) else {
+            preconditionFailure("an item at \(work.location) is not in the index")
+        }
+        let (before, record) = (slot.pointee, items.record(slot.pointee))
+        if items.isDead(record, work.hash, now) { return items.reap(slot, work.hash, now) }
+        var frequency = Slot.frequency(before)
+        if purpose == .evict {
+            guard sparesRead, isRead(before) else { return evict(slot, work.hash, &items, now: now) }
+            frequency = Slot.isMain(before) ? frequency - 1 : 0
+        }
+        // Left in the small pool by a compaction, read items would form runs that are too long for one write to promote.
+        let pool: Slot.Kind = Slot.isMain(before) || isRead(before) ? .main : .small
+        guard let location = move(work, to: pool, expiry: record.expiry, &items, now) else {
+            return evict(slot, work.hash, &items, now: now)
+        }
+        slot.pointee = Slot.moved(before, kind: pool, frequency: frequency, location: location)
+    }
+
+    /// A chunk stays as long as its item does. If the item goes, all of it goes.
+    private mutating func cleanChunk(
+        _ work: Work,
+        _ purpose: Purpose,
+        _ sparesRead: Bool,
+        _ items: inout ItemTable,
+        _ now: Now
+    ) {
+        let part = ChunkRecord(items.segments.record(work.location).raw).index
+        let found = items.index.first(work.hash) { slot in
+            let head = items.record(slot)
+            return head.isChunked && part < head.chunkCount && head.chunkLocation(part) == work.location
+        }
+        guard let slot = found else { preconditionFailure("a chunk at \(work.location) belongs to no item") }
+        let head = items.record(slot.pointee)
+        if items.isDead(head, work.hash, now) { return items.reap(slot, work.hash, now) }
+        let (isMain, isRead) = (Slot.isMain(slot.pointee), isRead(slot.pointee))
+        // The head's frequency changes when the head's own segment is cleaned.
+        let isLeftBehind = isMain && items.segments.rows[Int(items.segments.segment(of: work.location))].role != .main
+        guard purpose != .evict || sparesRead && (isRead || isLeftBehind),
+            let location = move(work, to: isMain || isRead ? .main : .small, expiry: head.expiry, &items, now)
+        else { return evict(slot, work.hash, &items, now: now) }
+        head.setChunkLocation(part, location)
+    }
+
+    /// Moves a record to the end of a pool, and returns its new location. Nil if there is no room.
+    private mutating func move(
+        _ work: Work,
+        to pool: Slot.Kind,
+        expiry: UInt32,
+        _ items: inout ItemTable,
+        _ now: Now
+    ) -> UInt64? {
+        if items.segments.freeCount == 0 { _ = account.borrow(1, .urgent, for: &items) }
+        return items.move(work.location, bytes: work.bytes, to: pool, expiry: expiry, now: now)
+    }
+
+    // MARK: The exit
+
+    /// Removes a live item for lack of memory. What leaves the small pool is remembered for a while.
+    ///
+    /// - Parameter isRecorded: whether other nodes are to hear of it.
+    mutating func evict(
+        _ slot: SlotPointer,
+        _ hash: UInt64,
+        isRecorded: Bool = true,
+        _ items: inout ItemTable,
+        now: Now
+    ) {
+        if !Slot.isMain(slot.pointee) { ghosts.insert(hash) }
+        let record = items.record(slot.pointee)
+        items.counters.countEviction(of: record, now: now)
+        if isRecorded, !evictionLog.record(Eviction(hash: hash, version: record.version)) {
+            items.counters.evictionsUnreported &+= 1
+        }
+        items.unlink(slot, hash)
+    }
+}

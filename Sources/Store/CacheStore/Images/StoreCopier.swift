@@ -1,0 +1,191 @@
+public import ClusterCore
+
+extension StoreImage {
+    /// Replicas the items and tombstones into a new store, for settings that the layout does not suit.
+    ///
+    /// If not all items fit, those are left out that would have been evicted first.
+    ///
+    /// - Parameters:
+    ///   - memory: returns the new arena, and must keep its content when that is released.
+    ///   - hash: as the shards have it.
+    ///   - progress: called after each segment.
+    /// - Returns: the image of the new arena.
+    public func copy(
+        from arena: some ArenaReader,
+        to memory: any MemorySource,
+        _ configuration: StoreConfiguration,
+        shardCount: Int,
+        now: Now,
+        hash: @escaping @Sendable (UnsafeRawBufferPointer) -> UInt64 = { KeyHash.hash($0) },
+        progress: () -> Void = {}
+    ) throws(MalformedBytes) -> StoreImage {
+        var copier = StoreCopier(self, arena, to: memory, configuration, shardCount: shardCount, hash: hash)
+        for (shard, segment) in copier.plan() {
+            try copier.copy(segment, of: shard, now: now)
+            progress()
+        }
+        return copier.result
+    }
+}
+
+/// Reads an old store segment by segment, and writes its records into a new one.
+private struct StoreCopier<Arena: ArenaReader>: ~Copyable {
+    private let old: StoreImage
+    private let arena: Arena
+    /// The rows of the old shards, by segment number. `live` counts what is still to be read.
+    private var rows: [[SegmentRow]]
+    private let pool: SegmentPool
+    private let shards: UnsafeMutablePointer<Shard>
+    private let segment: UnsafeMutableRawBufferPointer
+
+    init(
+        _ old: StoreImage,
+        _ arena: Arena,
+        to memory: any MemorySource,
+        _ configuration: StoreConfiguration,
+        shardCount: Int,
+        hash: @escaping @Sendable (UnsafeRawBufferPointer) -> UInt64
+    ) {
+        self.old = old
+        self.arena = arena
+        rows = old.shards.map { shard in
+            var rows = Array(repeating: SegmentRow(), count: shard.segments.reduce(0) { max($0, Int($1.number) + 1) })
+            for used in shard.segments { rows[Int(used.number)] = used.row }
+            return rows
+        }
+        pool = SegmentPool(configuration, shardCount: shardCount, memory: memory)
+        segment = .allocate(byteCount: old.layout.segmentBytes, alignment: 8)
+        // The new shards begin with the versions and flushes of their slices, and nothing else.
+        var slices = old.shards.flatMap(\.slices)
+        for slice in slices.indices {
+            (slices[slice].count, slices[slice].tombstones, slices[slice].bytes) = (0, 0, 0)
+            slices[slice].isSweepPending = false
+        }
+        let ranges = (0..<shardCount).map { ($0 * Slice.count / shardCount)..<(($0 + 1) * Slice.count / shardCount) }
+        let empty = ranges.map { ShardImage(slices: Array(slices[$0]), segments: [], pages: [], shares: [:]) }
+        let image = StoreImage(of: pool, shards: empty)
+        shards = .allocate(capacity: shardCount)
+        for (number, range) in ranges.enumerated() {
+            (shards + number).initialize(to: Shard(slices: range, number: number, of: pool, image: image, hash: hash))
+        }
+    }
+
+    deinit {
+        shards.deinitialize(count: pool.layout.shardCount)
+        shards.deallocate()
+        segment.deallocate()
+    }
+
+    var result: StoreImage { StoreImage(of: pool, shards: (0..<pool.layout.shardCount).map { shards[$0].image }) }
+
+    /// The segments to replica: the tombstones, the main pools, and then the small pools. The shards take turns, oldest
+    /// first.
+    func plan() -> [(shard: Int, segment: Int)] {
+        func segments(_ role: SegmentRow.Role) -> [(shard: Int, segment: Int)] {
+            old.shards.enumerated().flatMap { shard, image in
+                let list = image.segments.filter { $0.row.role == role }
+                return list.enumerated().map { (Double($0 + 1) / Double(list.count), shard, Int($1.number)) }
+            }.sorted { $0 < $1 }.map { ($0.1, $0.2) }
+        }
+        func bytes(_ list: some Sequence<(shard: Int, segment: Int)>) -> Int {
+            list.reduce(0) { $0 + Int(rows[$1.shard][$1.segment].live) }
+        }
+        var (main, small) = (segments(.main)[...], segments(.small)[...])
+        // Slightly more is copied than fits, and the new store evicts the rest.
+        var excess = bytes(main) + bytes(small) - pool.capacity * pool.layout.segmentBytes
+        let smallMin = pool.capacity * pool.layout.segmentBytes / 10
+        var smallBytes = bytes(small)
+        while excess > 0, let next = smallBytes > smallMin || main.isEmpty ? small.popFirst() : main.popFirst() {
+            let row = rows[next.shard][next.segment]
+            excess -= Int(row.live)
+            if row.role == .small { smallBytes -= Int(row.live) }
+        }
+        return segments(.tombstones) + main + small
+    }
+
+    mutating func copy(_ number: Int, of shard: Int, now: Now) throws(MalformedBytes) {
+        let row = rows[shard][number]
+        // It had only chunks, which were read with their heads.
+        guard row.live > 0, let start = segment.baseAddress else { return }
+        try arena.read(at: old.layout.offset(of: Int(row.block)), into: .init(rebasing: segment[..<Int(row.used)]))
+        var offset = 0
+        while offset < Int(row.used) {
+            let record = Record(start + offset)
+            guard record.byteCount > 0, offset + record.byteCount <= Int(row.used) else { throw MalformedBytes() }
+            offset += record.byteCount
+            guard record.kind == .item || record.kind == .tombstone else { continue }
+            if record.isChunked {
+                let value = UnsafeMutableRawBufferPointer.allocate(byteCount: record.chunkedBytes, alignment: 8)
+                defer { value.deallocate() }
+                try readChunks(of: record, shard, into: value)
+                insert(record, value: UnsafeRawBufferPointer(value), isMain: row.role == .main, now)
+            } else {
+                insert(record, value: record.body, isMain: row.role == .main, now)
+            }
+            noteRead(bytes: record.byteCount, of: number, shard)
+        }
+    }
+
+    private mutating func readChunks(
+        of head: Record,
+        _ shard: Int,
+        into value: UnsafeMutableRawBufferPointer
+    ) throws(MalformedBytes) {
+        let layout = old.layout
+        for chunk in 0..<head.chunkCount {
+            let location = Int(head.chunkLocation(chunk)) * Record.unitBytes
+            let (number, offset) = location.quotientAndRemainder(dividingBy: layout.segmentBytes)
+            guard number < rows[shard].count, rows[shard][number].holdsItems else { throw MalformedBytes() }
+            let part = value.dropFirst(chunk * layout.chunkBytes).prefix(layout.chunkBytes)
+            let start = layout.offset(of: Int(rows[shard][number].block)) + offset
+            try arena.read(at: start + ChunkRecord.headerBytes, into: .init(rebasing: part))
+            noteRead(bytes: Record.round(ChunkRecord.headerBytes + part.count), of: number, shard)
+        }
+    }
+
+    /// The old arena shrinks while the new one grows.
+    private mutating func noteRead(bytes: Int, of number: Int, _ shard: Int) {
+        rows[shard][number].live -= UInt32(bytes)
+        guard rows[shard][number].live == 0 else { return }
+        let block = Int(rows[shard][number].block)
+        arena.discard(old.layout.offset(of: block)..<old.layout.offset(of: block + 1))
+    }
+
+    private func insert(_ record: Record, value: UnsafeRawBufferPointer, isMain: Bool, _ now: Now) {
+        let hash = shards[0].items.hash(record.key)
+        shards[Slice.index(of: hash) * pool.layout.shardCount / Slice.count]
+            .insert(record, value: value, hash: hash, pool: isMain ? .main : .small, now: now)
+    }
+}
+
+extension Shard {
+    /// Stores a record of another store, whose key this shard does not have.
+    fileprivate mutating func insert(
+        _ record: Record,
+        value: UnsafeRawBufferPointer,
+        hash: UInt64,
+        pool: Slot.Kind,
+        now: Now
+    ) {
+        if items.isDead(record, hash, now) { return }
+        guard record.kind == .item else {
+            return leaveTombstone(hash: hash, key: record.key, version: record.version, over: nil, now: now)
+        }
+        let content = Content(
+            hash: hash,
+            key: record.key,
+            first: value,
+            flags: record.flags,
+            expiry: record.expiry,
+            version: record.version,
+            unique: record.unique,
+            metaFlags: record.metaFlags,
+            isFetched: record.isFetched,
+            pool: pool
+        )
+        guard write(content, over: nil, now: now), let slot = items.locate(hash, record.key) else { return }
+        items.record(slot.pointee).noteAccess(record.lastAccess, isRead: false)
+        // The frequency was in the old index.
+        if record.isFetched { raiseFrequency(slot, hash) }
+    }
+}

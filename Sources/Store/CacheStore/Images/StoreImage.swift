@@ -1,0 +1,162 @@
+public import ClusterCore
+
+/// A segment in use. It is closed, and no cleaning is under way in it.
+struct SegmentImage: Sendable {
+    let number: UInt32
+    let row: SegmentRow
+
+    /// Nil if nothing in the segment is in use.
+    init?(number: UInt32, _ row: SegmentRow) {
+        guard row.live > 0 || row.role == .index else { return nil }
+        var row = row
+        (row.isOpen, row.hasCursor) = (false, false)
+        (self.number, self.row) = (number, row)
+    }
+
+    fileprivate init(_ reader: inout ByteReader) throws(MalformedBytes) {
+        var row = SegmentRow()
+        number = try reader.integer()
+        (row.block, row.used, row.live) = (try reader.integer(), try reader.integer(), try reader.integer())
+        (row.expiry, row.freeExtent, row.openedAt) = (try reader.integer(), try reader.integer(), try reader.integer())
+        guard let role = SegmentRow.Role(rawValue: try reader.integer()), role != .free else { throw MalformedBytes() }
+        (row.role, row.isExpiring) = (role, try reader.integer(UInt8.self) != 0)
+        self.row = row
+    }
+
+    fileprivate func append(to buffer: inout ByteBuffer) {
+        buffer.appendInteger(number)
+        buffer.appendInteger(row.block)
+        buffer.appendInteger(row.used)
+        buffer.appendInteger(row.live)
+        buffer.appendInteger(row.expiry)
+        buffer.appendInteger(row.freeExtent)
+        buffer.appendInteger(row.openedAt)
+        buffer.append(row.role.rawValue)
+        buffer.append(row.isExpiring ? 1 : 0 as UInt8)
+    }
+}
+
+/// What a shard has outside the arena. Counters, ghosts and the reports for other nodes are left out.
+public struct ShardImage: Sendable {
+    var slices: [SliceRow]
+    /// Those of one role are in the order in which they were opened.
+    var segments: [SegmentImage]
+    /// None for an empty index.
+    var pages: [Page]
+    var shares: [UInt32: TenantShare]
+
+    static func readShares(_ reader: inout ByteReader) throws(MalformedBytes) -> [UInt32: TenantShare] {
+        var shares: [UInt32: TenantShare] = [:]
+        for _ in 0..<(try reader.integer(UInt64.self)) {
+            var (tenant, share) = (try reader.integer(UInt32.self), TenantShare())
+            (share.items, share.bytes) = (try reader.integer(), try reader.integer())
+            shares[tenant] = share
+        }
+        return shares
+    }
+}
+
+extension Shard {
+    /// It is valid only while nothing changes the shard's segments.
+    public var image: ShardImage { items.image }
+}
+
+/// All that another process needs beside the arena to continue a store.
+public struct StoreImage: Sendable {
+    /// Ranges of `usedRanges` that are closer than this are one.
+    private static let gapBytesMax = 2 << 20
+
+    /// Equal for programs that can use each other's arenas and images. It covers the hash function of keys, too. Raise
+    /// the first number with any change to the meaning of their bytes, and keep a reader for the formats of releases.
+    public static var format: UInt64 {
+        var buffer = ByteBuffer()
+        for number in [2, Slice.count, Record.headerBytes, MemoryLayout<SliceRow>.stride, MemoryLayout<Page>.stride] {
+            buffer.appendInteger(number)
+        }
+        return KeyHash.hash(buffer.bytes)
+    }
+
+    public let layout: StoreLayout
+    /// The store's `StoreConfiguration.memoryBytes`, and the blocks that it was allowed.
+    public let memoryBytes: Int
+    let capacity: Int
+    let shards: [ShardImage]
+
+    public init(of pool: SegmentPool, shards: [ShardImage]) {
+        self.init(
+            layout: pool.layout,
+            memoryBytes: pool.configuration.memoryBytes,
+            capacity: pool.capacity,
+            shards: shards
+        )
+    }
+
+    init(layout: StoreLayout, memoryBytes: Int, capacity: Int, shards: [ShardImage]) {
+        precondition(shards.count == layout.shardCount, "\(shards.count) of \(layout.shardCount) shards")
+        (self.layout, self.memoryBytes, self.capacity, self.shards) = (layout, memoryBytes, capacity, shards)
+    }
+
+    /// The caller has verified a checksum of the bytes.
+    public init(_ reader: inout ByteReader) throws(MalformedBytes) {
+        layout = try StoreLayout(&reader)
+        (memoryBytes, capacity) = (try reader.integer(), try reader.integer())
+        var shards: [ShardImage] = []
+        for _ in 0..<layout.shardCount {
+            var fields = ByteReader(try reader.block())
+            var shard = ShardImage(
+                slices: try Array(bytes: fields.block()),
+                segments: [],
+                pages: try Array(bytes: fields.block()),
+                shares: try ShardImage.readShares(&fields)
+            )
+            var segments = ByteReader(try fields.block())
+            while segments.remaining > 0 { shard.segments.append(try SegmentImage(&segments)) }
+            shards.append(shard)
+        }
+        self.shards = shards
+    }
+
+    public func append(to buffer: inout ByteBuffer) {
+        layout.append(to: &buffer)
+        for number in [memoryBytes, capacity] { buffer.appendInteger(number) }
+        for shard in shards {
+            buffer.appendBlock { buffer in
+                buffer.appendBlock { buffer in shard.slices.withUnsafeBytes { buffer.append($0) } }
+                buffer.appendBlock { buffer in shard.pages.withUnsafeBytes { buffer.append($0) } }
+                buffer.appendInteger(shard.shares.count)
+                for (tenant, share) in shard.shares.sorted(by: { $0.key < $1.key }) {
+                    buffer.appendInteger(tenant)
+                    for number in [share.items, share.bytes] { buffer.appendInteger(number) }
+                }
+                buffer.appendBlock { for segment in shard.segments { segment.append(to: &$0) } }
+            }
+        }
+    }
+
+    /// Those that have expired or were flushed, and are not yet swept, count too.
+    public var itemCount: Int { shards.reduce(0) { $0 + $1.slices.reduce(0) { $0 + Int($1.count) } } }
+
+    /// The blocks in use, in ascending order.
+    var blocks: [UInt32] { shards.flatMap { $0.segments.map(\.row.block) }.sorted() }
+
+    /// The parts of the arena that hold all its content, in ascending order.
+    public var usedRanges: [Range<Int>] {
+        var ranges: [Range<Int>] = []
+        for block in blocks {
+            var start = layout.offset(of: Int(block))
+            if let last = ranges.last, start - last.upperBound < Self.gapBytesMax {
+                start = ranges.removeLast().lowerBound
+            }
+            ranges.append(start..<layout.offset(of: Int(block) + 1))
+        }
+        return ranges
+    }
+}
+
+extension Array where Element: BitwiseCopyable {
+    /// The elements that lie in `bytes`, one every `stride` bytes.
+    init(bytes: UnsafeRawBufferPointer, stride: Int = MemoryLayout<Element>.stride) throws(MalformedBytes) {
+        guard bytes.count % stride == 0 else { throw MalformedBytes() }
+        self = (0..<(bytes.count / stride)).map { bytes.loadUnaligned(fromByteOffset: $0 * stride, as: Element.self) }
+    }
+}

@@ -1,0 +1,41 @@
+typealias SlotPointer = UnsafeMutablePointer<UInt64>
+
+/// The fields of a slot.
+enum Slot {
+    static let tagShift: UInt64 = 38
+    static let frequencyShift: UInt64 = 36
+    static let kindShift: UInt64 = 34
+    static let locationMask: UInt64 = 1 << 34 - 1
+    static let kindMask: UInt64 = 3 << kindShift
+    static let frequencyMax: UInt8 = 3
+
+    /// A slot is empty only if all its bits are 0, so the raw value 0 is free for one more kind.
+    enum Kind: UInt64 {
+        case small = 1
+        case main = 2
+        case tombstone = 3
+    }
+
+    @inline(__always)
+    static func make(tag: UInt64, kind: Kind, frequency: UInt8, location: UInt64) -> UInt64 {
+        tag &<< tagShift | UInt64(frequency) &<< frequencyShift | kind.rawValue &<< kindShift | location
+    }
+
+    @inline(__always)
+    static func location(_ slot: UInt64) -> UInt64 { slot & locationMask }
+
+    @inline(__always)
+    static func frequency(_ slot: UInt64) -> UInt8 { UInt8(truncatingIfNeeded: slot &>> frequencyShift & 3) }
+
+    @inline(__always)
+    static func isMain(_ slot: UInt64) -> Bool { slot & kindMask == Kind.main.rawValue &<< kindShift }
+
+    @inline(__always)
+    static func isTombstone(_ slot: UInt64) -> Bool { slot & kindMask == kindMask }
+
+    /// The slot of the same item in another place.
+    @inline(__always)
+    static func moved(_ slot: UInt64, kind: Kind, frequency: UInt8, location: UInt64) -> UInt64 {
+        make(tag: slot &>> tagShift, kind: kind, frequency: frequency, location: location)
+    }
+}

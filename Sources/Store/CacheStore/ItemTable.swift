@@ -1,0 +1,226 @@
+import ClusterCore
+import Glibc
+
+/// What a shard holds: its records, the index that finds them, and the sums of both. It keeps the three consistent, and
+/// decides nothing.
+struct ItemTable: ~Copyable {
+    private let inPlace = InPlace()
+    let layout: StoreLayout
+    /// Gives the hash of a key again, when a record is all that is known.
+    let hash: @Sendable (UnsafeRawBufferPointer) -> UInt64
+    var rows: SliceRows
+    var index: HashIndex
+    var segments: SegmentTable
+    var open: OpenSegments
+    /// Only the counters of events are kept in it.
+    var counters = StoreStatistics()
+    private(set) var itemCount = 0
+    private(set) var itemBytes = 0
+    private(set) var tombstoneCount = 0
+    private(set) var tombstoneBytes = 0
+    /// What each tenant has; see `StoredKey`.
+    private(set) var shares: [UInt32: TenantShare]
+
+    init(
+        slices: Range<Int>,
+        pool: SegmentPool,
+        image: ShardImage?,
+        hash: @escaping @Sendable (UnsafeRawBufferPointer) -> UInt64
+    ) {
+        var segments = SegmentTable(firstBlock: pool.firstBlock, segmentBytes: pool.layout.segmentBytes)
+        if let image { segments.restore(image.segments) }
+        layout = pool.layout
+        self.hash = hash
+        rows = SliceRows(slices, image: image?.slices)
+        index = HashIndex(layout: pool.layout, slices: slices, pages: image?.pages ?? [], segments: segments)
+        self.segments = segments
+        open = OpenSegments(segmentCount: pool.evenShare)
+        shares = image?.shares ?? [:]
+        for row in image?.slices ?? [] {
+            itemCount += Int(row.count)
+            itemBytes += Int(row.bytes)
+            tombstoneCount += Int(row.tombstones)
+        }
+        for used in image?.segments ?? [] where used.row.role == .tombstones { tombstoneBytes += Int(used.row.live) }
+    }
+
+    deinit {
+        rows.deallocate()
+        index.deallocate()
+        segments.deallocate()
+        open.deallocate()
+    }
+
+    var image: ShardImage {
+        ShardImage(slices: rows.image, segments: segments.image, pages: index.image, shares: shares)
+    }
+
+    /// Makes a free segment of a block. Pointers to segment rows, and views of values in chunks, are invalid afterwards.
+    mutating func add(block: UInt32) {
+        segments.add(block: block)
+        index.addresses = segments.addresses
+    }
+
+    // MARK: Reading
+
+    /// The record that a slot points to.
+    @inline(__always)
+    func record(_ slot: UInt64) -> Record { segments.record(Slot.location(slot)) }
+
+    /// The slot of a key's item or tombstone.
+    @inline(__always)
+    func locate(_ hash: UInt64, _ key: UnsafeRawBufferPointer) -> SlotPointer? {
+        let slice = Slice.index(of: hash)
+        precondition(rows.slices.contains(slice), "slice \(slice) is not in \(rows.slices)")
+        return index.first(hash) { record($0).hasKey(key) }
+    }
+
+    /// Whether an item is expired, or an item or tombstone flushed.
+    @inline(__always)
+    func isDead(_ record: Record, _ hash: UInt64, _ now: Now) -> Bool {
+        if rows.isFlushed(record.version, hash, now) { return true }
+        let expiry = record.expiry
+        return expiry != 0 && now.unixSeconds >= expiry && record.kind == .item
+    }
+
+    /// `head` is the record's from before the read, if it is one.
+    @inline(__always)
+    func view(_ record: Record, _ slot: UInt64, _ hash: UInt64, head: UInt64) -> ItemView {
+        let isTombstone = record.kind == .tombstone
+        let frequency = Slot.frequency(slot)
+        return ItemView(
+            key: record.key,
+            value: record.isChunked
+                ? ItemValue(chunked: record, addresses: segments.addresses, chunkBytes: layout.chunkBytes)
+                : ItemValue(record.body),
+            flags: record.flags,
+            expiry: isTombstone ? 0 : record.expiry,
+            version: record.version,
+            unique: isTombstone ? 0 : record.unique,
+            hash: hash,
+            head: head,
+            frequency: Slot.isMain(slot) ? max(1, frequency) : frequency,
+            isTombstone: isTombstone
+        )
+    }
+
+    /// What an item takes in the segments, its chunks included.
+    func bytes(of record: Record) -> Int {
+        var bytes = record.byteCount
+        if record.isChunked {
+            for index in 0..<record.chunkCount { bytes &+= segments.record(record.chunkLocation(index)).byteCount }
+        }
+        return bytes
+    }
+
+    func walk(_ slice: Int) -> SliceWalk {
+        precondition(rows.slices.contains(slice), "slice \(slice) is not in \(rows.slices)")
+        return SliceWalk(slice: slice, index: index, hash: hash)
+    }
+
+    // MARK: Records
+
+    /// Whether the open segment for an item that expires then has that much room.
+    func hasRoom(_ bytes: Int, pool: Slot.Kind, expiry: UInt32, now: Now) -> Bool {
+        segments.hasRoom(open.segment(pool, expiry: expiry, expiringCount: segments.expiringCount, now: now), bytes)
+    }
+
+    /// Takes bytes at the end of a pool, and returns their location. Nil if there is no room.
+    @inline(__always)
+    mutating func append(_ bytes: Int, pool: Slot.Kind, expiry: UInt32, now: Now) -> UInt64? {
+        open.append(bytes, pool: pool, expiry: expiry, &segments, now: now)
+    }
+
+    /// Moves a record, without its chunks, to the end of a pool. The caller updates what points to it.
+    mutating func move(_ old: UInt64, bytes: Int, to pool: Slot.Kind, expiry: UInt32, now: Now) -> UInt64? {
+        guard let location = append(bytes, pool: pool, expiry: expiry, now: now) else { return nil }
+        memcpy(segments.record(location).raw, segments.record(old).raw, bytes)
+        counters.movedBytes &+= UInt64(bytes)
+        segments.fill(old, bytes: bytes)
+        return location
+    }
+
+    /// Turns a record, and its chunks, into fillers.
+    mutating func release(_ location: UInt64, withChunks: Bool) {
+        let record = segments.record(location)
+        if withChunks, record.isChunked {
+            for index in 0..<record.chunkCount { release(record.chunkLocation(index), withChunks: false) }
+        }
+        segments.fill(location, bytes: record.byteCount)
+    }
+
+    // MARK: Items and tombstones
+
+    /// Puts a new item into the index and all sums.
+    mutating func link(
+        _ hash: UInt64,
+        _ key: UnsafeRawBufferPointer,
+        _ pool: Slot.Kind,
+        _ location: UInt64,
+        _ bytes: Int,
+        frequency: UInt8 = 0
+    ) {
+        index.insert(hash, kind: pool, frequency: frequency, location: location)
+        count(hash, key, items: 1, bytes: bytes)
+    }
+
+    mutating func linkTombstone(_ hash: UInt64, _ location: UInt64, _ bytes: Int) {
+        index.insert(hash, kind: .tombstone, frequency: 0, location: location)
+        tombstoneCount &+= 1
+        tombstoneBytes &+= bytes
+        rows[hash: hash].pointee.tombstones &+= 1
+    }
+
+    /// An item takes other bytes than before.
+    @inline(__always)
+    mutating func resize(_ hash: UInt64, _ key: UnsafeRawBufferPointer, to bytes: Int, from oldBytes: Int) {
+        count(hash, key, items: 0, bytes: bytes &- oldBytes)
+    }
+
+    /// Takes an item or tombstone out of the index and of all sums, and gives its bytes back.
+    mutating func unlink(_ slot: SlotPointer, _ hash: UInt64) {
+        let (record, location) = (record(slot.pointee), Slot.location(slot.pointee))
+        if Slot.isTombstone(slot.pointee) {
+            tombstoneCount &-= 1
+            tombstoneBytes &-= record.byteCount
+            rows[hash: hash].pointee.tombstones &-= 1
+        } else {
+            count(hash, record.key, items: -1, bytes: -bytes(of: record))
+        }
+        index.remove(slot, hash)
+        release(location, withChunks: true)
+    }
+
+    /// Discards an expired or flushed item, and counts it.
+    mutating func reap(_ slot: SlotPointer, _ hash: UInt64, _ now: Now) {
+        let record = record(slot.pointee)
+        if record.kind == .item {
+            if record.version <= rows[hash: hash].pointee.flushVersion(now: now) {
+                counters.flushed &+= 1
+            } else {
+                counters.reclaimed &+= 1
+                if !record.isFetched { counters.expiredUnfetched &+= 1 }
+            }
+        }
+        unlink(slot, hash)
+    }
+
+    @inline(__always)
+    private mutating func count(_ hash: UInt64, _ key: UnsafeRawBufferPointer, items: Int, bytes: Int) {
+        itemCount &+= items
+        itemBytes &+= bytes
+        let row = rows[hash: hash]
+        row.pointee.count &+= UInt32(truncatingIfNeeded: items)
+        row.pointee.bytes &+= UInt64(truncatingIfNeeded: bytes)
+        if !StoredKey.isPlain(key, tenant: 0) { count(tenant: StoredKey.tenant(of: key), items: items, bytes: bytes) }
+    }
+
+    @inline(never)
+    private mutating func count(tenant: UInt32, items: Int, bytes: Int) {
+        if tenant == 0 { return }
+        var share = shares[tenant] ?? TenantShare()
+        share.items += items
+        share.bytes += bytes
+        shares[tenant] = share.items == 0 ? nil : share
+    }
+}
