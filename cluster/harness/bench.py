@@ -23,7 +23,7 @@ import subprocess
 import sys
 from typing import Any, Iterator
 
-from . import bench_overload, bench_special, memcached
+from . import bench_overload, bench_sizing, bench_special, memcached
 from .bench_cases import CASES, NAMES, OVERLOAD, SPECIAL, Case, Side, Skipped, describe
 from .bench_context import CONNECTIONS, Bench, spread
 from .bench_servers import Pinning, Ports, Server, has_memcached
@@ -285,7 +285,7 @@ def run(options: argparse.Namespace) -> int:
         )
     for each, chosen in passes:
         run_costs(each, chosen, report)
-        for name, run_case in (bench_special.RUN | bench_overload.RUN).items():
+        for name, run_case in (bench_special.RUN | bench_sizing.RUN | bench_overload.RUN).items():
             if name in chosen:
                 try:
                     report["cases"].append({"case": name, **run_case(each)})

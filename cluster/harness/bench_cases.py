@@ -125,7 +125,7 @@ CASES = [
     Case("gateway-3-r1-16", Side("gateway-3-r1"), Side("nutcracker"), get_share=0.9, depth=16, goal=at_most(0.35)),
 ]
 
-# Measured in a way of their own, each by a function of `bench_special`.
+# Measured in a way of their own, each by a function of `bench_special` or `bench_sizing`.
 SPECIAL = {
     "latency": "open loop at 25, 50 and 75 % of saturation, 9 gets to 1 set",
     "latency-3-r1": "the same of three nodes with one replica; beside nutcracker and three memcacheds",
@@ -135,6 +135,8 @@ SPECIAL = {
     "expiry": "share of expired items among those held",
     "idle": "processor time of 3 and of 16 nodes that nobody asks anything",
     "store": "the store in-process: henge-store-bench",
+    "sizing": "one node of 3, 24 and 100 evicts nothing of what the formula in docs/sizing.md allows",
+    "first-eviction": "share of --memory in use at the first eviction, for one node of 4 to 500",
 }
 
 # Three nodes with one replica, each case by a function of `bench_overload`; --memory, --workers and --encrypted apply.
