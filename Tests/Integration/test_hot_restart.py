@@ -61,6 +61,18 @@ class HotRestarts(ClusterTest):
         return self.up(cluster), file, link
 
     @staticmethod
+    def install_other_store_format(cluster: Cluster, link: pathlib.Path) -> None:
+        """Replaces the link with a program whose preflight finds that it cannot read the running node's store."""
+        link.unlink()
+        link.write_text(
+            f"""#!/bin/bash
+first=$(sed -E 's/"storeFormat":[0-9]+/"storeFormat":12345/' <<<"$1")
+exec -a "$0" {cluster.henge} "$first" "${{@:2}}"
+"""
+        )
+        link.chmod(0o755)
+
+    @staticmethod
     def takeovers(cluster: Cluster, name: str) -> int:
         return cluster.node(name).log.read_text().count("took over from the previous process")
 
@@ -192,12 +204,13 @@ class HotRestartTest(HotRestarts):
             ('[client]\nusers-file = "/nowhere"\n', "/nowhere"),
             ('[cluster]\nname = "other"\n', "cluster.name has changed"),
             (f'[admin]\nmetrics-listen = "127.0.0.1:{taken.getsockname()[1]}"\n', "in use"),
-            ('[store]\nmemory = "128MiB"\n', "--force"),
         ):
             file.write_text(text)
             self.assertIn(words, self.restart(cluster, code=4))
         file.write_text("")
         self.assertIn("n1 can restart", self.restart(cluster, "--dry-run"))
+        self.install_other_store_format(cluster, link)
+        self.assertIn("--force", self.restart(cluster, code=4))
         for script, words in (
             ("kill -SEGV $$", "signal 11"),
             ("echo \"Unknown option '$1'\"; exit 2", "does not support hot restarts"),
@@ -225,10 +238,10 @@ class HotRestartTest(HotRestarts):
         self.assertEqual(talk.get("key"), "value")
         self.assertEqual(os.readlink(f"/proc/{cluster.node('n1').process.pid}/exe"), str(link))
 
-    def test_workers_listeners_and_memory_may_change(self) -> None:
+    def test_workers_listeners_and_memory_may_change_and_another_store_format_needs_force(self) -> None:
         old, new = (("127.0.0.1", port) for port in ports.free(2))
         settings = 'workers = {}\n[store]\nmemory = "{}"\n[admin]\nmetrics-listen = "{}"\n'.format
-        cluster, file, _ = self.configured(1, settings(1, "256MiB", ports.text_of(old)))
+        cluster, file, link = self.configured(1, settings(1, "256MiB", ports.text_of(old)))
         talk = self.talk(cluster.node("n1").client)
         talk.set("key", "value")
         file.write_text(settings(3, "256MiB", ports.text_of(new)))
@@ -237,19 +250,25 @@ class HotRestartTest(HotRestarts):
         self.assertIn("STAT threads 3\r\n", talk.ask("stats", "END"))
         self.assertEqual((nodes.http_get(new, "/readyz")[0], ports.is_free(old[1])), (200, True))
         file.write_text(settings(3, "128MiB", ports.text_of(new)))
+        self.restart(cluster)
+        self.assertEqual(talk.get("key"), "value")
+        self.assertIn(f"STAT limit_maxbytes {128 << 20}\r\n", talk.ask("stats", "END"))
+        self.install_other_store_format(cluster, link)
         self.restart(cluster, "--force")
         self.assertIsNone(talk.get("key"))
-        self.assertIn(f"STAT limit_maxbytes {128 << 20}\r\n", talk.ask("stats", "END"))
 
-    def test_a_change_of_memory_loses_nothing_in_a_cluster_and_a_refusal_ends_the_task(self) -> None:
-        cluster, file, _ = self.configured(3)
+    def test_another_memory_or_store_format_loses_nothing_in_a_cluster_and_a_refusal_ends_the_task(self) -> None:
+        cluster, file, link = self.configured(3)
         checker, keys = self.filled(cluster, 5_000)
         file.write_text('[store]\nmemory = "128MiB"\n')
         self.restart(cluster, "--all")
+        self.install_other_store_format(cluster, link)
+        self.restart(cluster, "--all")
+        self.assertIn("keeps-items=false", cluster.node("n1").log.read_text())
         self.assert_all_there(cluster, checker, keys)
         file.write_text("nonsense")
         self.assertIn("n2: ", self.restart(cluster, "--all", code=1))
-        self.assertEqual([self.takeovers(cluster, node.name) for node in cluster.nodes], [1, 1, 1])
+        self.assertEqual([self.takeovers(cluster, node.name) for node in cluster.nodes], [2, 2, 2])
         cluster.stop("n3")
         self.assertIn("n3 is down", self.restart(cluster, "--all", code=4))
 

@@ -72,7 +72,7 @@ class MemoryOptionUpgradeTest(MixedTest):
         return self.nodes
 
     @support.long
-    def test_a_full_store_passes_between_the_releases_whole(self) -> None:
+    def test_a_store_that_has_grown_under_the_release_keeps_its_size(self) -> None:
         cluster = self.cluster(1, start=False, memory="128", arguments=("--save-on-stop",))
         keys = [f"key:{number}" for number in range(1600)]
 
@@ -89,13 +89,20 @@ class MemoryOptionUpgradeTest(MixedTest):
         self.hot_restart("n1", self.new)
         fill()
         smaller = present()
-        self.hot_restart("n1", self.old)
-        self.assertEqual(present(), smaller)
+        self.hot_restart("n1", self.old, "--force")
         fill()
         whole = present()
         self.assertGreater(whole, smaller)
         self.hot_restart("n1", self.new)
         self.assertEqual(present(), whole)
-        self.hot_restart("n1", self.old)
+        self.hot_restart("n1", self.new)
+        self.assertEqual(present(), whole)
+        self.restart("n1")
+        self.assertEqual(present(), whole)
+
+        self.hot_restart("n1", self.old, "--force")
+        fill()
+        whole = present()
+        self.assertGreater(whole, smaller)
         self.restart("n1", self.new)
         self.assertEqual(present(), whole)

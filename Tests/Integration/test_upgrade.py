@@ -294,10 +294,10 @@ class MixedTest(VersionTest):
     def assert_runs(self, pid: int, program: str) -> None:
         self.assertEqual(str(pathlib.Path(f"/proc/{pid}/exe").readlink()), program)
 
-    def hot_restart(self, name: str, program: str) -> None:
+    def hot_restart(self, name: str, program: str, *flags: str) -> None:
         """Replaces a node's program file, and runs that file's `henge restart`."""
         self.nodes.install(name, program)
-        self.henge("restart", via=name, program=program)
+        self.henge("restart", *flags, via=name, program=program)
         self.assert_runs(self.nodes.node(name).process.pid, program)
         self.nodes.wait_ready(self.running(), PATIENCE_SECONDS)
         self.nodes.wait_settled(timeout=PATIENCE_SECONDS)
