@@ -1,8 +1,8 @@
 """Records the file of `store.save-on-stop` of a single node, with what a client read of each item before the stop.
 
-A node loads the file only if it is younger than `store.saved-lifetime`, has the id and the generation of node.json, and
-was written with the same `store.memory`. So the archive has the whole data directory, and a test sets the node's wall
-clock to shortly after the recorded stop.
+A node loads the file only if it is younger than `store.saved-lifetime` and has the id and the generation of node.json.
+A file of 0.3 also needs the same `store.memory`. So the archive has the whole data directory, and a test sets the
+node's wall clock to shortly after the recorded stop.
 """
 
 from __future__ import annotations
@@ -82,10 +82,12 @@ class Client:
         """What `mg` returns for one flag, such as `t` or `c`."""
         return int(self.ask(f"mg {key} {flag}").split()[1].removeprefix(flag))
 
+    def stats(self) -> list[str]:
+        return [self.ask("stats"), *iter(self._line, "END")]
+
     def time(self) -> int:
         """The cluster time, in Unix seconds."""
-        lines = [self.ask("stats"), *iter(self._line, "END")]
-        return next(int(line.split()[2]) for line in lines if line.startswith("STAT time "))
+        return next(int(line.split()[2]) for line in self.stats() if line.startswith("STAT time "))
 
     def _line(self) -> str:
         line = self._replies.readline()
@@ -99,7 +101,7 @@ def _value(seed: str, size: int) -> bytes:
     return (hashlib.shake_128(seed.encode()).digest(61) * (size // 61 + 1))[:size]
 
 
-def _write(client: Client, user: str, prefix: str) -> dict[str, int]:
+def write_every_kind(client: Client, user: str, prefix: str) -> dict[str, int]:
     """Leaves items of every kind, and returns the expiry time by key. Some of the keys end up without an item."""
     now, expiries = client.time(), {}
 
@@ -150,7 +152,7 @@ def record(program: str, release: str) -> None:
         expiries: dict[str, dict[str, int]] = {}
         for user in USERS:
             with Client(node.client, user) as client:
-                expiries[user] = _write(client, user, "cas64")
+                expiries[user] = write_every_kind(client, user, "cas64")
                 if user == "flushed":
                     client.do("flush_all", expected="OK")
         # Items with short CAS values have another layout.
@@ -158,7 +160,7 @@ def record(program: str, release: str) -> None:
         cluster.run("reload", via="n1").check_returncode()
         with Client(node.client) as client:
             nodes.poll("short CAS values", time.monotonic() + 30, lambda: has_short_cas_values(client))
-            expiries[""] |= _write(client, "", "cas32")
+            expiries[""] |= write_every_kind(client, "", "cas32")
 
         items = []
         for user in USERS:
