@@ -37,6 +37,7 @@ import Testing
                     let frame = RequestFrame(id: 1, epoch: 0, verb: .get, key: key)
                     switch shard.readInFailover(frame, hash: KeyHash.hash(key), check, &turn) {
                     case .done(let outcome): return "= " + String(decoding: outcome.value.array, as: UTF8.self)
+                    case .awaitsItem: return "= pending"
                     case .unavailable: return "= unavailable"
                     case .ask(let next, let grown):
                         (node, check) = (next.map { Int($0.value) - 1 } ?? node, grown)
@@ -65,6 +66,12 @@ import Testing
             #expect(throws: Never.self) { try cluster.run() }
         }
         #expect(steps == ["voters", "voters", "= b"])
+    }
+
+    @Test func `a lookup is pending only once the voters have confirmed its round`() throws {
+        let cluster = try cluster(2, inSync: 2)
+        TestSource(cluster.nodes[1].shards).pending = [String(decoding: key, as: UTF8.self)]
+        #expect(read(cluster, at: 1) == ["voters", "= pending"])
     }
 
     @Test func `a replica without a lease does not answer`() throws {

@@ -62,6 +62,19 @@ import Testing
         #expect(read(cluster) == primary)
     }
 
+    @Test func `a lookup is pending only under a permit, and does not outlive it`() throws {
+        let cluster = try cluster()
+        let source = TestSource(cluster.nodes[1].shards)
+        source.pending = [String(decoding: keys[0], as: UTF8.self)]
+        #expect(read(cluster) == primary)
+        permit(cluster)
+        #expect(read(cluster) == .awaitsItem)
+        source.pending = []
+        #expect(read(cluster) == hit("a"))
+        cluster.pass(250)
+        #expect(read(cluster) == primary)
+    }
+
     @Test func `the answer must leave before the permit ends`() throws {
         let cluster = try cluster()
         permit(cluster)

@@ -10,6 +10,7 @@ import Testing
 enum Result: Equatable {
     case done(ReplyStatus, [UInt8])
     case pending
+    case awaitsItem
     case elsewhere(PeerNumber)
     case busy
 }
@@ -394,6 +395,7 @@ final class TestCluster {
                     case .done(let outcome): return .done(outcome.head.status, outcome.value.array)
                     case .pending: return .pending
                     case .elsewhere(let peer): return .elsewhere(peer)
+                    case .awaitsItem: return .awaitsItem
                     case .busy: return .busy
                     }
                 }

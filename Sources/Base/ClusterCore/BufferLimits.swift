@@ -21,6 +21,8 @@ package struct BufferLimits: Hashable, Sendable {
     package let entryBacklogBytes: Int
     /// Values in one shard's replies that wait for replicas.
     package let pendingValueBytes: Int
+    /// Reads that wait for their item, beyond which further ones miss.
+    package let pendingLookupBytes: Int
     /// Idle buffers that are kept for reuse.
     package let idleBytes: Int
 
@@ -34,6 +36,7 @@ package struct BufferLimits: Hashable, Sendable {
         responseBacklogBytes = workerBytes / 16
         entryBacklogBytes = workerBytes / 4
         pendingValueBytes = workerBytes / 16
+        pendingLookupBytes = workerBytes / 16
         idleBytes = min(BufferPool.idleBytesMax, workerBytes / 8)
     }
 }

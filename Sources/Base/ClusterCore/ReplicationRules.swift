@@ -68,6 +68,8 @@ package struct ReplicationRules: RuleSet {
     package var awaitsProgressingReplicas = true
     /// A client's write waits for its earlier reads of the slice, which may be repeated.
     package var writesAwaitReads = true
+    /// A read that has waited for its item is executed again, not answered with what was found before the wait.
+    package var repeatsPendingLookups = true
     /// A primary adds no large values to a link that has a backlog.
     package var boundsLinkBacklog = true
     /// A node that regains its lease serves only when its shards have carried out all earlier commands.

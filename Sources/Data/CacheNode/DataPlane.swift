@@ -66,8 +66,11 @@ package struct DataPlane: ~Copyable {
     /// Executes what was gathered, in that order; the sessions' outputs have the answers that are ready.
     package mutating func executeGathered(_ turn: inout Turn) { sessions.executeGathered(&router, &turn) }
 
-    /// Requests that wait for replicas, other nodes or a primary.
+    /// Requests that wait for replicas, other nodes, a primary or their item. A hot restart waits for them.
     package var requestCount: Int { router.pendingCount }
+
+    /// Executes the reads again that wait for a key; see `ItemSource.fetch`.
+    package mutating func wake(hash: UInt64, _ turn: inout Turn) { router.wake(hash: hash, &sessions.responder, &turn) }
 
     /// Sessions that have new output, or input that can be taken again; the shell takes them after each turn.
     package var touched: [ClientSession] { sessions.responder.scheduler.touched }
@@ -261,7 +264,7 @@ package struct DataPlane: ~Copyable {
         link: UInt32,
         _ turn: inout Turn
     ) throws(MalformedBytes) {
-        try router.serve(body, from: peer, link: link, &sessions.responder, &turn)
+        try router.serve(body, for: RemoteCaller(peer: peer, link: link), &sessions.responder, &turn)
     }
 
     /// The same from a gateway, which gets `denied` for what its key or this node's settings do not allow.
@@ -272,8 +275,8 @@ package struct DataPlane: ~Copyable {
         link: UInt32,
         _ turn: inout Turn
     ) throws(MalformedBytes) {
-        let sampler = sessions.responder.metrics.sampler
-        try router.serve(body, ofGateway: access, sampler: sampler, from: peer, link: link, &sessions.responder, &turn)
+        let caller = RemoteCaller(peer: peer, link: link, sampler: sessions.responder.metrics.sampler)
+        try router.serve(body, ofGateway: access, for: caller, &sessions.responder, &turn)
     }
 
     /// A response from another node.

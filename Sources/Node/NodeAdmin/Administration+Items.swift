@@ -33,7 +33,7 @@ extension Administration {
         guard let shards = node.shared.shards else { preconditionFailure("a node without shards") }
         let now = node.shared.now
         let item = key.stored.withUnsafeBytes { key in
-            shards.withShard(shards.index(of: place.slice)) { $0.store.peek(hash: place.hash, key: key, now: now) }
+            shards.withShard(shards.index(of: place.slice)) { $0.peek(hash: place.hash, key: key, now: now) }
         }
         return item.map { item in
             KeyReport.Item(

@@ -44,5 +44,21 @@ extension Metrics.Page {
             "Client connections that were closed because they held buffer memory without progress while others waited.",
             buffers.stalledClients
         )
+        gauge(
+            "henge_pending_lookup_bytes",
+            "Bytes of the reads that wait for their item; at most a sixteenth of store.buffer-memory.",
+            UInt64(buffers.pendingLookupBytes)
+        )
+        counter("henge_lookup_waits_total", "Times a read waited for its item.", buffers.lookupWaits)
+        counter(
+            "henge_lookup_timeouts_total",
+            "Reads that missed because their item was not ready in time.",
+            buffers.lookupTimeouts
+        )
+        counter(
+            "henge_lookup_overflows_total",
+            "Reads that missed because too many others waited for their items.",
+            buffers.lookupOverflows
+        )
     }
 }

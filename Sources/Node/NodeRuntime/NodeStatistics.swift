@@ -53,7 +53,7 @@ extension SharedState {
         var store = StoreStatistics()
         var longestPauseNanoseconds: UInt64 = 0
         shards?.withEach {
-            store.add($0.store.statistics)
+            store.add($0.storeStatistics)
             longestPauseNanoseconds = max(longestPauseNanoseconds, $0.longestPauseNanoseconds)
         }
         var commands = CommandCounters()

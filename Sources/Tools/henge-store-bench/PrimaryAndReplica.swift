@@ -224,7 +224,7 @@ struct PrimaryAndReplica: ~Copyable {
             switch execution {
             case .done(.hit): return true
             case .done, .pending: return false
-            case .elsewhere, .busy: preconditionFailure("the holder answered \(verb) with \(execution)")
+            case .elsewhere, .busy, .awaitsItem: preconditionFailure("the holder answered \(verb) with \(execution)")
             }
         }
     }

@@ -13,6 +13,12 @@ package struct BufferStatistics: Counts, Hashable {
     package var memoryWaits: UInt64 = 0
     /// Connections that were closed because they held memory without progress while others waited for it.
     package var stalledClients: UInt64 = 0
+    /// What the reads take that wait in `PendingLookups`, and how often one has begun to wait there.
+    package var pendingLookupBytes = 0
+    package var lookupWaits: UInt64 = 0
+    /// Reads that missed because they had waited until their deadline, or because there was no room to wait.
+    package var lookupTimeouts: UInt64 = 0
+    package var lookupOverflows: UInt64 = 0
 
     package init() {}
 }

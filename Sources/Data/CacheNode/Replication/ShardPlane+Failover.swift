@@ -17,6 +17,8 @@ enum FailoverAnswer {
     case done(Outcome)
     /// Ask that node next, or this one again if it is nil.
     case ask(PeerNumber?, ReplicaCheck)
+    /// The lookup is pending. The read has to be executed again, with the same check.
+    case awaitsItem
     case unavailable
 }
 
@@ -63,15 +65,17 @@ extension ShardPlane {
         }
 
         if check.round == 0 { check.round = rounds.next }
-        guard rounds.isConfirmed(check.round) || !configuration.rules.failoverReadsNeedQuorum else {
+        let read = KeyRead(frame, hash: hash, slice: slice)
+        switch lookUp(read, as: .failover(round: check.round), mayUsePermit: false, &turn) {
+        case .hit(let item, _): return .done(frame.outcome(ofHit: item, now: now))
+        case .miss: return .done(.miss)
+        case .pending: return .awaitsItem
+        case .elsewhere:
             if let round = beginRound(now: now.instant) {
                 turn.signals.append(.wantsReadRound(ReadRound(firstSlice: slices.lowerBound, number: round)))
             }
             return .ask(nil, check)
         }
-        guard let outcome = read(frame, hash: hash, now) else { return .unavailable }
-        turn.usedLease = true
-        return .done(outcome)
     }
 
     /// Adds this replica's version, and returns the replica that is still to be asked or has an older one.

@@ -2,13 +2,32 @@ import CacheStore
 import ClusterCore
 import SliceTable
 
-// What a request reads of its slice beside the store. There are too many slices for the processor's caches, and a replicated
-// write follows pointers from its slice's state: one by one, each of these lines would be waited for.
+// What a request reads in the store, and of its slice beside the store.
+//
+// There are too many slices for the processor's caches, and a replicated write follows pointers from its slice's state: one
+// by one, each of these lines would be waited for.
 
 extension ShardPlane {
-    /// The epoch of each slice, for `Shard.prefetchWrite`.
+    /// The first of three passes over a batch of keys: asks for the header of the key's index page.
     @inline(__always)
-    var servedEpochs: UnsafePointer<UInt32> { services.epochsAddress }
+    func prefetchPage(hash: UInt64, slice: Int, isWrite: Bool) {
+        store.prefetchPage(hash: hash)
+        prefetchSlice(slice, isWrite: isWrite)
+    }
+
+    /// The second pass: asks for the key's line of the index.
+    @inline(__always)
+    func prefetchBucket(hash: UInt64, isWrite: Bool) {
+        store.prefetchIndex(hash: hash)
+        if isWrite { store.prefetchWrite(hash: hash, words: services.epochsAddress) }
+    }
+
+    /// The third pass: asks for the item.
+    @inline(__always)
+    func prefetchItem(hash: UInt64, slice: Int, isWrite: Bool) {
+        store.prefetchItem(hash: hash)
+        if isWrite { prefetchStreams(slice) }
+    }
 
     /// Asks for the slice's words, and for its state where a write goes into a stream or comes from one.
     @inline(__always)

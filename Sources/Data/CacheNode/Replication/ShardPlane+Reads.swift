@@ -16,36 +16,26 @@ package import SliceTable
 extension ShardPlane {
     // MARK: - The replica's side
 
-    /// A read that this node's replica answers; nil where the primary is to be asked.
-    mutating func readAsReplica(_ frame: RequestFrame, _ slice: Int, hash: UInt64, _ turn: inout Turn) -> Outcome? {
-        guard frame.isPlainRead else { return nil }
-        let leavesNoTrace = frame.parameters.options.contains(.leavesNoTrace)
-        let found = findAsReplica(slice, hash: hash, key: frame.key, leavesNoTrace: leavesNoTrace, &turn)
-        guard let item = found else { return nil }
-        if frame.verb == .get { return .hit(item) }
-        // Who is to make a value anew is for the primary to say.
-        return item.metaFlags.isDisjoint(with: [.stale, .won]) ? .told(item, item.facts(now: turn.now)) : nil
-    }
-
-    /// An item that this node may show as a replica of the slice.
-    mutating func findAsReplica(
-        _ slice: Int,
-        hash: UInt64,
-        key: UnsafeRawBufferPointer,
-        leavesNoTrace: Bool = false,
-        _ turn: inout Turn
-    ) -> ItemView? {
+    /// The part of `lookUp` that answers under a read permit. What the replica lacks is no miss: the primary is asked.
+    @inline(never)
+    mutating func findAsReplica(_ read: KeyRead, _ turn: inout Turn) -> Lookup {
         let now = turn.now
-        guard turn.context.mayUsePermits, let permit = reading.permit(slice - slices.lowerBound, now: now.instant),
-            store.row(slice).pointee.flushAt == 0,
-            let item = store.look(hash: hash, key: key, leavesNoTrace: leavesNoTrace, now: now),
+        guard case .nearest = configuration.reads, RequestFrame.isPlainRead(read.verb, read.options),
+            turn.context.mayUsePermits, let permit = reading.permit(read.slice - slices.lowerBound, now: now.instant),
+            store.row(read.slice).pointee.flushAt == 0
+        else { return .elsewhere }
+        if hasItemSource, isPending(hash: read.hash, key: read.key) { return .pending }
+        let leavesNoTrace = read.options.contains(.leavesNoTrace)
+        guard let item = store.look(hash: read.hash, key: read.key, leavesNoTrace: leavesNoTrace, now: now),
             permit.pointee.covers(version: item.version, expiry: item.expiry, now: now.instant)
                 || !configuration.rules.replicasReadSettled
-        else { return nil }
+        else { return .elsewhere }
         counters.replicaReads += 1
         turn.usedLease = true
         turn.permittedUntil = min(turn.permittedUntil, permit.pointee.until)
-        return item
+        // Only the primary can name the client that recomputes a value.
+        guard read.verb == .get || item.metaFlags.isDisjoint(with: [.stale, .won]) else { return .elsewhere }
+        return .hit(item, isPermitted: true)
     }
 
     /// Follows from a slice's state whether there is something to tell of it. Who is about to end tells nothing: the others go on

@@ -12,6 +12,8 @@ package enum Execution {
     case done(Outcome)
     /// Taken effect here; the answer follows as a completion when the replicas have it.
     case pending
+    /// A read whose lookup is pending. Nothing took effect, and it has to be executed again.
+    case awaitsItem
     /// This node does not serve the slice now, or has no room for the request; it may know who serves it. Nothing took effect.
     case elsewhere(PeerNumber)
     /// Too many writes wait for replicas.
@@ -28,13 +30,6 @@ enum FlushExecution {
 }
 
 extension ShardPlane {
-    /// Whether a plain read of the slice may be answered from here, whatever it finds.
-    @inline(__always)
-    func mayRead(_ slice: Int, _ context: Context) -> Bool {
-        let local = slice &- slices.lowerBound
-        return services.level(local) != .none && context.mayServe && replies.isReplicated(local)
-    }
-
     /// Whether an answer about the key would show a write that some replica may lack. Were this node lost then, what a
     /// client has seen would vanish.
     private func showsWriteUnderWay(_ slice: Int, hash: UInt64, key: UnsafeRawBufferPointer, now: Now) -> Bool {
@@ -58,17 +53,19 @@ extension ShardPlane {
         let now = turn.now
         let slice = Slice.index(of: hash)
         let local = slice - slices.lowerBound
-        let level = services.level(local)
-        guard level != .none, turn.mayServe else {
-            if case .nearest = configuration.reads, let outcome = readAsReplica(frame, slice, hash: hash, &turn) {
-                return .done(outcome)
+        if frame.isRead {
+            switch lookUp(KeyRead(frame, hash: hash, slice: slice), as: .primary, mayUsePermit: true, &turn) {
+            case .hit(let item, let isPermitted):
+                let outcome = frame.outcome(ofHit: item, now: now)
+                return isPermitted ? .done(outcome) : answer(outcome, frame, slice, hash: hash, origin: origin, &turn)
+            case .miss: return answer(.miss, frame, slice, hash: hash, origin: origin, &turn)
+            case .pending: return .awaitsItem
+            case .elsewhere: break
             }
-            return .elsewhere(hint(local))
         }
+        let level = services.level(local)
+        guard level != .none, turn.mayServe else { return .elsewhere(hint(local)) }
         turn.usedLease = true
-        if let outcome = read(frame, hash: hash, now) {
-            return answer(outcome, frame, slice, hash: hash, origin: origin, &turn)
-        }
         guard level != .reads else { return .elsewhere(.none) }
         guard replies.hasRoom else { return .busy }
         if level == .replicated, isShortOfBuffers(turn), mustThrottle(frame, local, hash: hash, turn) {
@@ -253,32 +250,8 @@ extension ShardPlane {
         return .pending
     }
 
-    /// What a request finds that changes nothing; nil for one that may change something.
-    mutating func read(_ frame: RequestFrame, hash: UInt64, _ now: Now) -> Outcome? {
-        switch frame.verb {
-        case .get:
-            return store.find(hash: hash, key: frame.key, now: now).map { .hit($0) } ?? .miss
-        case .inspect:
-            guard let item = store.peek(hash: hash, key: frame.key, now: now), !item.isTombstone else {
-                return .miss
-            }
-            return .told(item, item.facts(now: now))
-        case .metaGet:
-            guard frame.isRead else { return nil }
-            let leavesNoTrace = frame.parameters.options.contains(.leavesNoTrace)
-            let found = store.look(hash: hash, key: frame.key, leavesNoTrace: leavesNoTrace, now: now)
-            guard let item = found else { return .miss }
-            // Somebody is to be told to make it anew, which is a write, or may have been told.
-            if item.awaitsWinner || (frame.ageMilliseconds > 0 && item.metaFlags.contains(.won)) { return nil }
-            return Self.told(.told(item, item.facts(now: now)), frame)
-        case .getAndTouch, .set, .add, .replace, .append, .prepend, .compareAndSet, .increment, .decrement, .touch,
-            .delete, .discard, .flush, .list:
-            return nil
-        }
-    }
-
     /// A meta get that names the CAS unique of what it has is told so, instead of the value.
-    private static func told(_ outcome: Outcome, _ frame: RequestFrame) -> Outcome {
+    static func told(_ outcome: Outcome, _ frame: RequestFrame) -> Outcome {
         guard case .told(let item, var facts) = outcome, frame.parameters.options.contains(.compares),
             frame.unique == item.unique
         else { return outcome }

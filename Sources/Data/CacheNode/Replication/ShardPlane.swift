@@ -78,6 +78,9 @@ package struct ShardPlane: ~Copyable {
     private(set) var recentWrites: RecentWrites
     var pulls = PullQueue()
     package var counters = Counters()
+    private var itemSource: (any ItemSource)?
+    /// Whether there is one. Reading this counts no references.
+    private(set) var hasItemSource = false
 
     package struct Counters: Counts {
         /// Slices that this node handed off to another, began to serve, and gave up.
@@ -218,6 +221,19 @@ package struct ShardPlane: ~Copyable {
     @inline(__always)
     mutating func withRecentWrites<Failure>(_ body: (inout RecentWrites) throws(Failure) -> Void) throws(Failure) {
         try body(&recentWrites)
+    }
+
+    /// Lets a source make reads wait from now on.
+    package mutating func attach(_ source: any ItemSource) { (itemSource, hasItemSource) = (source, true) }
+
+    @inline(never)
+    func isPending(hash: UInt64, key: UnsafeRawBufferPointer) -> Bool {
+        itemSource?.isPending(hash: hash, key: key) ?? false
+    }
+
+    /// See `ItemSource.fetch`.
+    func fetch(hash: UInt64, key: UnsafeRawBufferPointer, for worker: UInt16) {
+        itemSource?.fetch(hash: hash, key: key, for: worker)
     }
 
     /// Whether a flush of the slice is done without any work; see `LastFlushes`.

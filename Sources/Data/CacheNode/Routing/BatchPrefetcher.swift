@@ -66,15 +66,9 @@ struct BatchPrefetcher: ~Copyable {
                 let entry = keys + Int(index)
                 let (hash, slice, isWrite) = (entry.pointee.hash, Int(entry.pointee.slice), !entry.pointee.isPlainRead)
                 switch pass {
-                case .pages:
-                    plane.pointee.store.prefetchPage(hash: hash)
-                    plane.pointee.prefetchSlice(slice, isWrite: isWrite)
-                case .buckets:
-                    plane.pointee.store.prefetchIndex(hash: hash)
-                    if isWrite { plane.pointee.store.prefetchWrite(hash: hash, words: plane.pointee.servedEpochs) }
-                case .items:
-                    plane.pointee.store.prefetchItem(hash: hash)
-                    if isWrite { plane.pointee.prefetchStreams(slice) }
+                case .pages: plane.pointee.prefetchPage(hash: hash, slice: slice, isWrite: isWrite)
+                case .buckets: plane.pointee.prefetchBucket(hash: hash, isWrite: isWrite)
+                case .items: plane.pointee.prefetchItem(hash: hash, slice: slice, isWrite: isWrite)
                 }
                 index = entry.pointee.next
             }

@@ -111,6 +111,13 @@ struct FailoverReads {
         schedule(id, attempt, after: next == nil ? Self.pollMilliseconds : 0, now)
     }
 
+    /// Makes the last step again with the same check, unless the attempt has moved on from `peer`.
+    mutating func repeatStep(_ id: UInt64, at peer: PeerNumber, now: Instant) {
+        guard var attempt = attempts[id], attempt.isSent, attempt.peer == peer else { return }
+        attempt.isSent = false
+        schedule(id, attempt, after: 0, now)
+    }
+
     /// Starts again after a pause, with another replica if there is one.
     mutating func restart(_ id: UInt64, now: Instant) {
         guard let old = attempts[id] else { return }

@@ -109,7 +109,7 @@ private struct Flush<Tag> {
         var looked = 0
         let execution: FlushExecution = shards.withShard(of: slice) { shard in
             guard shard.laterEpoch(than: epoch, slice: slice) == 0 else { return .elsewhere }
-            if tenant != nil { looked = Int(shard.store.row(slice).pointee.count) }
+            if tenant != nil { looked = shard.itemCount(of: slice) }
             return shard.flush(slice, exptime: exptime, tenant: tenant, origin: origin, &turn)
         }
         switch execution {

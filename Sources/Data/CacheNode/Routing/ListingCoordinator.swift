@@ -164,8 +164,7 @@ struct ListingCoordinator<Tag>: ~Copyable {
         for slice in request.slices {
             var next: UInt64?
             let isServed = shards?.withShard(of: slice) { shard in
-                guard shard.serves(slice), context.mayServe else { return false }
-                next = shard.store.scan(slice: slice, from: head.number, now: context.now) { item in
+                shard.list(slice, from: head.number, next: &next, context) { item in
                     if !item.isTombstone, StoredKey.tenant(of: item.key) == request.tenant {
                         ListedItem(item, now: context.now).append(to: &items)
                     }
@@ -173,7 +172,6 @@ struct ListingCoordinator<Tag>: ~Copyable {
                     isFull = items.count >= request.bytesMax || visits >= Self.visitsMax
                     return !isFull
                 }
-                return true
             }
             guard isServed == true || isLocal else { break }
             (head.status, head.number) = (.done, next ?? 0)

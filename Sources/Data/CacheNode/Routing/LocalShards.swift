@@ -1,3 +1,5 @@
+import CacheStore
+
 /// A node's shards, used without reference counting. The `Router` keeps the table alive.
 struct LocalShards {
     private let table: Unmanaged<ShardTable>
@@ -25,5 +27,17 @@ struct LocalShards {
         let shard = lock(index)
         defer { unlock(index) }
         return body(&shard.pointee)
+    }
+
+    /// What the store holds, for one tenant or, where that is 0, for everybody. Of a tenant's items only number and size are
+    /// counted apart.
+    func statistics(tenant: UInt32) -> StoreStatistics {
+        let table = table.takeUnretainedValue()
+        var statistics = table.storeStatistics()
+        if tenant == 0 { return statistics }
+        let share = table.share(of: tenant)
+        statistics.items = share.items
+        statistics.bytes = share.bytes
+        return statistics
     }
 }

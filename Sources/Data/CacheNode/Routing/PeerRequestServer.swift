@@ -2,23 +2,126 @@ import CacheStore
 import ClusterCore
 import PeerProtocol
 
-/// Executes the requests that other nodes forward to this one, and sends the responses.
+/// The peer or gateway that has sent a request.
+struct RemoteCaller {
+    let peer: PeerNumber
+    /// Where the response goes.
+    let link: UInt32
+    /// Set for a gateway. Its requests are counted and sampled here, because it is no member. It outlives the router.
+    var sampler: UnsafeMutablePointer<RequestSampler>?
+}
+
+/// Executes the requests that peers and gateways forward to this node, and sends the responses.
 struct PeerRequestServer {
+    private enum Service {
+        case served(ServedRequest)
+        /// It was not executed, so its sender will repeat it or give up.
+        case refused
+        /// Nothing was sent: the lookup is pending.
+        case awaitsItem
+    }
+
     private let worker: UInt16
     private let shards: LocalShards?
     private let backlogBytesMax: Int
+    private let allowsFlush: Bool
+    private let allowsListings: Bool
 
     init(worker: UInt16, shards: LocalShards?, configuration: DataPlaneConfiguration) {
         backlogBytesMax = configuration.rules.boundsLinkBacklog ? configuration.buffers.responseBacklogBytes : .max
+        (allowsFlush, allowsListings) = (configuration.allowsFlush, configuration.listings != .none)
         self.worker = worker
         self.shards = shards
     }
 
-    /// Serves a request about one key. `link` is where the response goes.
+    /// Returns whether a gateway's key and this node's settings allow its request. If not, it responds `denied`.
+    @inline(__always)
+    func admit(_ frame: inout RequestFrame, _ access: GatewayAccess, link: UInt32, _ turn: inout Turn) -> Bool {
+        let hasAccess = access.admit(&frame)
+        if hasAccess, frame.verb == .flush ? allowsFlush : frame.verb != .list || allowsListings { return true }
+        deny(frame.id, hasAccess ? .setting : .key, link, &turn)
+        return false
+    }
+
+    @inline(never)
+    private func deny(_ id: UInt64, _ denial: Denial, _ link: UInt32, _ turn: inout Turn) {
+        turn.send(to: .link(link)) { ResponseFrame(id: id, denial.head).append(to: &$0) }
+    }
+
+    /// Serves a request about one key.
     ///
-    /// - Returns: nil if the request was not executed, so that its sender will repeat it or give up.
+    /// - Parameter deadline: see `PendingLookups.add`.
     @inline(__always)
     func serve(
+        _ frame: RequestFrame,
+        hash: UInt64,
+        for caller: RemoteCaller,
+        until deadline: Instant? = nil,
+        _ routes: borrowing RouteTable,
+        _ lookups: inout PendingLookups,
+        _ counters: inout RoutingCounters,
+        _ turn: inout Turn
+    ) {
+        let served: ServedRequest
+        switch execute(frame, hash: hash, from: caller.peer, link: caller.link, routes, &counters, &turn) {
+        case .served(let result): served = result
+        case .refused: return
+        case .awaitsItem:
+            if awaitItem(frame, hash: hash, for: caller, until: deadline, &lookups, &turn) { return }
+            served = ServedRequest(frame, foundBytes: nil)
+        }
+        // A repetition may have been counted already, here or at the previous primary.
+        guard let sampler = caller.sampler, frame.ageMilliseconds == 0 else { return }
+        switch served.outcome {
+        case .hit: counters.gatewayHits &+= 1
+        case .miss: counters.gatewayMisses &+= 1
+        case .write: counters.gatewayWrites &+= 1
+        }
+        if sampler.pointee.isDue() { sampler.pointee.note(frame.key, served.outcome, valueBytes: served.valueBytes) }
+    }
+
+    /// Returns whether a read waits for its item. If it may not, it responds with a miss.
+    @inline(never)
+    private func awaitItem(
+        _ frame: RequestFrame,
+        hash: UInt64,
+        for caller: RemoteCaller,
+        until deadline: Instant?,
+        _ lookups: inout PendingLookups,
+        _ turn: inout Turn
+    ) -> Bool {
+        var bytes = ByteBuffer()
+        frame.append(to: &bytes)
+        let reader = PendingLookups.Reader.remote(caller, frame: bytes.array())
+        if lookups.add(reader, hash: hash, key: frame.key, until: deadline, turn.now) { return true }
+        turn.send(to: .link(caller.link)) { ResponseFrame(id: frame.id, ReplyHead(.miss)).append(to: &$0) }
+        return false
+    }
+
+    /// Serves a read again that has waited for its item.
+    @inline(never)
+    func serve(
+        _ waiter: PendingLookups.Waiter,
+        frame bytes: UnsafeRawBufferPointer,
+        for caller: RemoteCaller,
+        _ routes: borrowing RouteTable,
+        _ lookups: inout PendingLookups,
+        _ counters: inout RoutingCounters,
+        _ turn: inout Turn
+    ) {
+        guard let frame = try? RequestFrame(UnsafeRawBufferPointer(rebasing: bytes[Frame.headerBytes...])) else {
+            preconditionFailure("a waiting read cannot be read back")
+        }
+        if let found = waiter.found {
+            let origin = Origin(worker: worker, link: caller.link, id: frame.id)
+            return complete(Turn.Completion(origin: origin, reply: found), &turn)
+        }
+        let hash = KeyHash.hash(frame.key)
+        serve(frame, hash: hash, for: caller, until: waiter.deadline, routes, &lookups, &counters, &turn)
+    }
+
+    @inline(__always)
+    private func execute(
         _ frame: RequestFrame,
         hash: UInt64,
         from peer: PeerNumber,
@@ -26,33 +129,38 @@ struct PeerRequestServer {
         _ routes: borrowing RouteTable,
         _ counters: inout RoutingCounters,
         _ turn: inout Turn
-    ) -> ServedRequest? {
+    ) -> Service {
         let slice = Slice.index(of: hash)
         guard let shards else {
             redirect(frame.id, slice: slice, hint: .none, link, routes, &turn)
-            return nil
+            return .refused
         }
         let index = shards.index(of: slice)
         let shard = shards.lock(index)
         defer { shards.unlock(index) }
-        if turn.unsentBytes >= backlogBytesMax, deferValue(frame, hash: hash, shard, peer, link, &turn) { return nil }
-        if frame.verb == .get, shard.pointee.mayRead(slice, turn.context) {
+        if turn.unsentBytes >= backlogBytesMax, deferValue(frame, hash: hash, shard, peer, link, &turn) {
+            return .refused
+        }
+        if frame.verb == .get {
             // Most of what nodes ask each other.
-            turn.usedLease = true
-            let found = shard.pointee.store.find(hash: hash, key: frame.key, now: turn.now)
-            turn.send(to: .link(link)) { buffer in
-                guard let item = found else {
-                    ResponseFrame(id: frame.id, ReplyHead(.miss)).append(to: &buffer)
-                    return
+            let read = KeyRead(frame, hash: hash, slice: slice)
+            switch shard.pointee.lookUp(read, as: .settledPrimary, mayUsePermit: false, &turn) {
+            case .hit(let item, _):
+                turn.send(to: .link(link)) { buffer in
+                    let head = ReplyHead(.hit, unique: item.unique, flags: item.flags)
+                    if let value = item.value.whole {
+                        ResponseFrame(id: frame.id, head, value: value).append(to: &buffer)
+                    } else {
+                        Self.appendResponse(frame.id, head, item.value, to: &buffer)
+                    }
                 }
-                let head = ReplyHead(.hit, unique: item.unique, flags: item.flags)
-                if let value = item.value.whole {
-                    ResponseFrame(id: frame.id, head, value: value).append(to: &buffer)
-                } else {
-                    Self.appendResponse(frame.id, head, item.value, to: &buffer)
-                }
+                return .served(ServedRequest(frame, foundBytes: item.value.count))
+            case .miss:
+                turn.send(to: .link(link)) { ResponseFrame(id: frame.id, ReplyHead(.miss)).append(to: &$0) }
+                return .served(ServedRequest(frame, foundBytes: nil))
+            case .pending: return .awaitsItem
+            case .elsewhere: break
             }
-            return ServedRequest(frame, foundBytes: found?.value.count)
         }
         if !frame.value.isEmpty, frame.isPlainRead, !shard.pointee.serves(slice) {
             return readInFailover(frame, hash: hash, shard, link, routes, &turn)
@@ -62,17 +170,17 @@ struct PeerRequestServer {
         if later > 0 {
             counters.outdated += 1
             refuse(frame.id, link, named: routes.own, epoch: later, routes, &turn)
-            return nil
+            return .refused
         }
         switch shard.pointee.refusal(of: frame, hash: hash, turn.context) {
         case nil: break
         case .overtaken:
             counters.overtaken += 1
             sendTime(as: frame.id, link, &turn)
-            return nil
+            return .refused
         case .superseded:
             turn.send(to: .link(link)) { ResponseFrame(id: frame.id, ReplyHead(.superseded)).append(to: &$0) }
-            return nil
+            return .refused
         }
         let execution = shard.pointee.execute(
             frame,
@@ -86,12 +194,13 @@ struct PeerRequestServer {
         case .busy:
             turn.send(to: .link(link)) { ResponseFrame(id: frame.id, ReplyHead(.busy)).append(to: &$0) }
         case .pending:
-            let item =
-                frame.isCarriedOutOnce ? nil : shard.pointee.store.peek(hash: hash, key: frame.key, now: turn.now)
-            return ServedRequest(frame, foundBytes: item?.isTombstone == false ? item?.value.count : nil)
+            let bytes =
+                frame.isCarriedOutOnce ? nil : shard.pointee.valueBytes(hash: hash, key: frame.key, now: turn.now)
+            return .served(ServedRequest(frame, foundBytes: bytes))
+        case .awaitsItem: return .awaitsItem
         case .elsewhere(let hint): redirect(frame.id, slice: slice, hint: hint, link, routes, &turn)
         }
-        return nil
+        return .refused
     }
 
     @inline(__always)
@@ -100,10 +209,10 @@ struct PeerRequestServer {
         with outcome: Outcome,
         _ link: UInt32,
         _ turn: inout Turn
-    ) -> ServedRequest {
+    ) -> Service {
         let (head, value) = (outcome.head, outcome.value(for: frame))
         turn.send(to: .link(link)) { Self.appendResponse(frame.id, head, value, to: &$0) }
-        return ServedRequest(frame, foundBytes: head.status == .hit ? value.count : nil)
+        return .served(ServedRequest(frame, foundBytes: head.status == .hit ? value.count : nil))
     }
 
     /// Sends this node's steady time. With the id of a write, that also returns the write.
@@ -122,7 +231,7 @@ struct PeerRequestServer {
         _ link: UInt32,
         _ routes: borrowing RouteTable,
         _ turn: inout Turn
-    ) -> ServedRequest? {
+    ) -> Service {
         var reader = ByteReader(frame.value)
         var answer = FailoverAnswer.unavailable
         if let check = try? ReplicaCheck(&reader) {
@@ -138,10 +247,11 @@ struct PeerRequestServer {
             head = ReplyHead(.unverified)
             check.append(to: &value)
             if let nodeGeneration { value.append(nodeGeneration) }
+        case .awaitsItem: return .awaitsItem
         case .unavailable: break
         }
         turn.send(to: .link(link)) { ResponseFrame(id: frame.id, head, value: value.bytes).append(to: &$0) }
-        return nil
+        return .refused
     }
 
     /// Copies a value that may be stored in several parts directly into the frame.
@@ -164,7 +274,7 @@ struct PeerRequestServer {
         _ turn: inout Turn
     ) -> Bool {
         guard frame.returnsValue, frame.allowanceBytes > 0, turn.isCongested(peer, limit: backlogBytesMax),
-            let bytes = shard.pointee.store.peek(hash: hash, key: frame.key, now: turn.now)?.value.count,
+            let bytes = shard.pointee.valueBytes(hash: hash, key: frame.key, now: turn.now),
             bytes > frame.allowanceBytes
         else { return false }
         let response = ResponseFrame(id: frame.id, ReplyHead(.deferred, number: UInt64(bytes)))

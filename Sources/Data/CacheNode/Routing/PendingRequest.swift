@@ -13,6 +13,8 @@ enum RequestState {
     case queued
     /// A read that waits until its caller has room for the value. It does not time out.
     case deferred
+    /// A read that waits for its item in `PendingLookups`.
+    case awaitingItem
 }
 
 /// A client's request that left the call stack.
@@ -148,7 +150,7 @@ struct PendingRequest<Tag> {
     /// Whether it has been sent nowhere since its last attempt ended.
     var isUnsent: Bool {
         switch state {
-        case .parked, .queued, .deferred: true
+        case .parked, .queued, .deferred, .awaitingItem: true
         case .executing, .forwarded: false
         }
     }
@@ -233,6 +235,8 @@ struct PendingRequest<Tag> {
     }
 
     mutating func executeHere() { state = .executing }
+
+    mutating func awaitItem() { state = .awaitingItem }
 
     mutating func occupyWindow(of primary: PeerNumber) { window = primary }
 

@@ -22,3 +22,8 @@ struct ReplyView {
         value = outcome.value
     }
 }
+
+extension ResponseFrame {
+    /// Whether the number of a `deferred` response can be the length of a value.
+    var isValueSize: Bool { (1...UInt64(Frame.bodyBytesMax)).contains(head.number) }
+}

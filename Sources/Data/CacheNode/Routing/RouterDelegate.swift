@@ -34,7 +34,7 @@ protocol RouterDelegate: ~Copyable {
 
     /// A request has to wait. Either `finish` or `discard` follows, once.
     ///
-    /// - Parameter isForwarded: false if it was executed here and waits for replicas.
+    /// - Parameter isForwarded: false if it has taken effect here and waits for replicas.
     mutating func suspend(_ request: Submitted, of caller: Caller, isForwarded: Bool) -> Suspension<Tag>
     /// - Parameter hasRoom: whether the router takes further requests now.
     mutating func finish(

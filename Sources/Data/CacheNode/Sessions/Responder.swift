@@ -205,7 +205,7 @@ struct Responder: ~Copyable, RouterDelegate {
         let isOrdered = isForwarded && !entry.pointee.frame.isRead
         if isOrdered { storage.pointee.order.began(Int(entry.pointee.slice)) }
         let returnsValue = entry.pointee.frame.returnsValue
-        if returnsValue { storage.pointee.order.beganRead(Int(entry.pointee.slice)) }
+        if returnsValue || entry.pointee.frame.isRead { storage.pointee.order.beganRead(Int(entry.pointee.slice)) }
         storage.pointee.load.begin(returnsValue: returnsValue, valueBytes: entry.pointee.frame.value.count)
         return Suspension(
             tag: OwedReply(
@@ -244,7 +244,7 @@ struct Responder: ~Copyable, RouterDelegate {
             session.storage.pointee.abandonment.noteProgress(waitingSince: request.pointee.since, now: now)
             counts(of: session).pointee.count(reply, request.pointee.tag.format)
             if request.pointee.tag.isOrdered { session.storage.pointee.order.ended(request.pointee.slice) }
-            if request.pointee.returnsValue { session.storage.pointee.order.endedRead() }
+            if request.pointee.returnsValue || request.pointee.isRead { session.storage.pointee.order.endedRead() }
             session.storage.pointee.load.end(
                 returnsValue: request.pointee.returnsValue,
                 transferBytes: request.pointee.transferBytes,

@@ -1,0 +1,130 @@
+import CacheStore
+import ClusterCore
+import PeerProtocol
+
+/// A worker's reads whose lookup is pending, by key: those of its own clients, of peers and of gateways.
+///
+/// A read keeps nothing that it has found. It is executed again from the start when the `ItemSource` wakes it, so it cannot
+/// outlive a delete, a flush, a handoff or a lease. At its deadline it is executed a last time, and misses if it is still
+/// pending. memcached suspends flash reads in the same way (`io_pending_t`), and foyer lets later misses join the first.
+struct PendingLookups {
+    /// Who waits, and what is needed to execute the read again.
+    enum Reader {
+        /// A request in `OpenRequests`. It may end there while it waits here.
+        case client(id: UInt64)
+        /// An attempt of the `FailoverCoordinator` at this node's replica.
+        case failover(attempt: UInt64)
+        /// Another process's request, as a whole frame.
+        case remote(RemoteCaller, frame: [UInt8])
+    }
+
+    struct Waiter {
+        let reader: Reader
+        let deadline: Instant
+        /// Only without the rule `repeatsPendingLookups`: what the first read of the key has found.
+        let found: Reply?
+
+        fileprivate var bytes: Int {
+            guard case .remote(_, let frame) = reader else { return PendingLookups.waiterBytes }
+            return PendingLookups.waiterBytes + frame.count
+        }
+    }
+
+    /// What a read counts for in the budget, apart from a frame that is kept here.
+    static let waiterBytes = 512
+    /// The shortest time between two passes over all deadlines.
+    private static let checkMilliseconds: UInt64 = 5
+
+    private let worker: UInt16
+    private let shards: LocalShards?
+    private let bytesMax: Int
+    private let timeoutMilliseconds: UInt64
+    private let repeatsLookups: Bool
+    /// By the key's hash, oldest first; no list is empty. Keys with one hash share a wake, after which each waits anew.
+    private var waiters: [UInt64: [Waiter]] = [:]
+    /// How many are `remote`.
+    private(set) var remoteCount = 0
+    /// Only its counts of lookups.
+    private(set) var statistics = BufferStatistics()
+    /// When `takeOverdue` may have something.
+    private(set) var nextDeadline = Instant.distantFuture
+
+    init(worker: UInt16, shards: LocalShards?, configuration: DataPlaneConfiguration) {
+        self.worker = worker
+        self.shards = shards
+        bytesMax = configuration.buffers.pendingLookupBytes
+        timeoutMilliseconds = configuration.lookupMilliseconds
+        repeatsLookups = configuration.rules.repeatsPendingLookups
+    }
+
+    /// Lets a read wait. The first one of a key starts the fetch, so the key's shard must not be locked.
+    ///
+    /// - Parameter deadline: that of a read which has waited here before; nil for a new one.
+    /// - Returns: false if the read is a miss, because its deadline has passed or the budget is used up.
+    @inline(never)
+    mutating func add(
+        _ reader: Reader,
+        hash: UInt64,
+        key: UnsafeRawBufferPointer,
+        until deadline: Instant?,
+        _ now: Now
+    ) -> Bool {
+        let deadline = deadline ?? now.instant.advanced(byMilliseconds: timeoutMilliseconds)
+        guard now.instant < deadline else {
+            statistics.lookupTimeouts += 1
+            return false
+        }
+        guard statistics.pendingLookupBytes < bytesMax else {
+            statistics.lookupOverflows += 1
+            return false
+        }
+        var found = waiters[hash]?.first?.found
+        if waiters[hash] == nil {
+            shards?.withShard(of: Slice.index(of: hash)) { shard in
+                shard.fetch(hash: hash, key: key, for: worker)
+                guard !repeatsLookups else { return }
+                let outcome = shard.peek(hash: hash, key: key, now: now).map {
+                    $0.isTombstone ? .miss : Outcome.hit($0)
+                }
+                found = Reply(outcome?.head ?? ReplyHead(.miss), value: outcome?.value)
+            }
+        }
+        let waiter = Waiter(reader: reader, deadline: deadline, found: found)
+        waiters[hash, default: []].append(waiter)
+        if case .remote = reader { remoteCount += 1 }
+        statistics.pendingLookupBytes += waiter.bytes
+        statistics.lookupWaits += 1
+        nextDeadline = min(nextDeadline, deadline)
+        return true
+    }
+
+    /// Removes the reads of a key, which are to be executed again.
+    mutating func take(hash: UInt64) -> [Waiter] { release(waiters.removeValue(forKey: hash) ?? []) }
+
+    /// The same for the reads whose deadline has passed. Those that have joined them later wait on.
+    mutating func takeOverdue(now: Instant) -> [Waiter] {
+        var (hashes, earliest) = ([UInt64](), Instant.distantFuture)
+        for (hash, list) in waiters {
+            if list.contains(where: { $0.deadline <= now }) { hashes.append(hash) }
+            for waiter in list where waiter.deadline > now { earliest = min(earliest, waiter.deadline) }
+        }
+        nextDeadline = max(earliest, now.advanced(byMilliseconds: Self.checkMilliseconds))
+        var overdue: [Waiter] = []
+        for hash in hashes.sorted() {
+            let list = waiters[hash] ?? []
+            let left = list.filter { $0.deadline > now }
+            overdue += list.filter { $0.deadline <= now }
+            waiters[hash] = left.isEmpty ? nil : left
+        }
+        return release(overdue)
+    }
+
+    private mutating func release(_ list: [Waiter]) -> [Waiter] {
+        for waiter in list {
+            if case .remote = waiter.reader { remoteCount -= 1 }
+            statistics.pendingLookupBytes -= waiter.bytes
+        }
+        if waiters.isEmpty { nextDeadline = .distantFuture }
+        return list
+    }
+}
