@@ -42,6 +42,31 @@ import Testing
         #expect(count > 0)
     }
 
+    /// Whether a line names the store of a shard. In the data path nothing else has a property of that name.
+    private func namesStore(_ line: String, isDataPath: Bool) -> Bool {
+        isDataPath
+            ? line.contains(/[\w)\]?]\.store(?![\w(])/)
+            : line.contains(/(\$\d|pointee|[sS]hard|[pP]lane)\??\.store(?![\w(])/)
+    }
+
+    /// Reads go through `ShardPlane.lookUp`. Simulators and benchmarks may inspect the store.
+    @Test(arguments: ["Data", "Control", "Node"])
+    func `only the replication layer names a shard's store`(_ folder: String) throws {
+        for file in try SourceTree.swiftFiles("Sources/\(folder)") where !file.name.contains("CacheNode/Replication/") {
+            #expect(file.lines.filter { namesStore($0, isDataPath: folder == "Data") } == [], "\(file.name)")
+        }
+    }
+
+    @Test(arguments: [false, true])
+    func `a shard's store is told from other stores`(_ isDataPath: Bool) {
+        for line in ["shard.pointee.store.find(", "withEach { sum.add($0.store.statistics) }", "f(&shard.store)"] {
+            #expect(namesStore(line, isDataPath: isDataPath), "\(line)")
+        }
+        for line in ["word.pointee.store(0)", "case .store: break", "$0.storeStatistics"] {
+            #expect(!namesStore(line, isDataPath: isDataPath), "\(line)")
+        }
+    }
+
     /// The data path is one module, because calls between modules are slow. So the compiler cannot check this.
     @Test(arguments: [("Routing", "Sessions"), ("Replication", "Sessions"), ("Replication", "Routing")])
     func `a layer of the data path names no type of a layer above it`(_ lower: String, _ upper: String) throws {
