@@ -489,6 +489,7 @@ extension World {
     /// A read that found nobody to ask until its deadline is answered as a miss: an error in disguise. Behind another that was
     /// given up the deadline is half a second. What is lost is missed by quicker reads too.
     private func missed(isExcused: Bool, _ command: Command, _ key: String) {
+        if !command.isWrite, command.invoked <= monitor.lookupMissedAt { return }
         if time - command.invoked >= 450_000_000 || monitor.isAnswerExcused {
             monitor.errors += 1
             return

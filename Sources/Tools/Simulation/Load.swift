@@ -29,6 +29,8 @@ package struct Load: Hashable, Sendable {
     package var turnMillisecondsMax: UInt64 = 0
     /// A command reaches the replication thread up to so many milliseconds late.
     package var lagMillisecondsMax: UInt64 = 0
+    /// Lookups are pending for up to so many milliseconds (`SlowSource`). 0: none is.
+    package var sourceMillisecondsMax: UInt64 = 0
     /// The longest that a client waits before its next request, in milliseconds.
     package var pauseMillisecondsMax: UInt64 = 20
     /// After so long without a reply a client closes its connection and carries on at any node. Nil: it waits.

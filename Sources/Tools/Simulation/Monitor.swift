@@ -15,6 +15,8 @@ struct Monitor {
     var unanswered: UInt64 = 0
     /// The answer that is being judged comes from a gateway that has reached no node, so a miss is an error.
     var isAnswerExcused = false
+    /// When a read last missed because it could not wait for the `SlowSource`. That excuses the reads in flight then.
+    var lookupMissedAt: UInt64 = 0
     var refusals: [String] = []
     /// Nodes that were hurt since all was well last.
     var impaired: Set<Int> = []

@@ -10,6 +10,8 @@ import Raft
 enum ThreadMessage {
     case topology(Topology)
     case complete([Turn.Completion])
+    /// From the `SlowSource`.
+    case wake(hash: UInt64)
     case signals([ReplicationSignal])
     case connection(peer: PeerNumber, worker: UInt8, isUp: Bool)
     case interruption(from: PeerNumber)
@@ -113,6 +115,8 @@ final class SimulatedThread {
 /// A worker's data plane, at a stable address.
 final class WorkerBox {
     var plane: DataPlane
+    /// Its reads that have missed because they could not wait for the `SlowSource`.
+    var lookupMissCount: UInt64 = 0
 
     init(plane: consuming DataPlane) {
         self.plane = plane

@@ -210,6 +210,12 @@ package struct ReplicationControl: Sendable {
             in: "nodes=3 replicas=1 clients=40 keys=4 values=2000 buffers=16384; run 1000"
         ),
         ReplicationControl(
+            "pendingLookupsAreRepeated",
+            NodeRules(.without(\.repeatsPendingLookups)),
+            breaks: .nothingStale,
+            in: "nodes=3 replicas=1 clients=24 keys=4 source=30; run 500"
+        ),
+        ReplicationControl(
             "busyReplicasAreAwaited",
             NodeRules(.without(\.awaitsProgressingReplicas)),
             breaks: .busyReplicasStay,

@@ -261,6 +261,7 @@ extension Scenario {
             _ = world.run(atMostMilliseconds: 13_000) { world.clients.allSatisfy(\.isIdle) }
             let waiting = world.clients.count { !$0.inFlight.isEmpty }
             if waiting > 0 { world.fail("\(waiting) clients wait for ever") }
+            world.checkLookups()
         }
         checkStrict(world, strictErrors)
         world.checkRaces()
@@ -395,7 +396,7 @@ extension Scenario {
     private static let takeoverMillisecondsMax: UInt64 = 2000
 
     /// The scenarios that are run by name.
-    package static let all = basics + recoveries + restarts + ofGateways
+    package static let all = basics + recoveries + restarts + ofGateways + lookups
 
     /// With clients that contend for few keys, and close their connection after 100 ms without a reply.
     private static func impatient(_ scenario: Scenario) -> Scenario {
@@ -704,6 +705,7 @@ extension Scenario {
             scenario.load.hasLightNodes = true
             (scenario.load.largeOneIn, scenario.load.valueBytesMax) = (0, 12_000)
         }
+        if !isPlain, KeyHash.mix(seed ^ 0x736c_6f77).isMultiple(of: 4) { scenario.load.sourceMillisecondsMax = 20 }
         if !isPlain { scenario.drawClientHabits(seed: seed) }
         return scenario
     }

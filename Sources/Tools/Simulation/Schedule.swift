@@ -59,6 +59,7 @@ package struct Schedule: Sendable {
         if let rate = load.linkBytesPerSecond { options.append("bandwidth=\(rate)") }
         if load.turnMillisecondsMax != 0 { options.append("turns=\(load.turnMillisecondsMax)") }
         if load.lagMillisecondsMax != 0 { options.append("lag=\(load.lagMillisecondsMax)") }
+        if load.sourceMillisecondsMax != 0 { options.append("source=\(load.sourceMillisecondsMax)") }
         if load.pauseMillisecondsMax != usual.pauseMillisecondsMax {
             options.append("pauses=\(load.pauseMillisecondsMax)")
         }
@@ -120,6 +121,7 @@ package struct Schedule: Sendable {
         case "bandwidth": scenario.load.linkBytesPerSecond = try count(100_000...10_000_000_000)
         case "turns": scenario.load.turnMillisecondsMax = UInt64(try count(0...1000))
         case "lag": scenario.load.lagMillisecondsMax = UInt64(try count(0...10_000))
+        case "source": scenario.load.sourceMillisecondsMax = UInt64(try count(0...2000))
         case "pauses": scenario.load.pauseMillisecondsMax = UInt64(try count(1...10_000))
         case "timeout":
             let range = Load.timeoutMillisecondsRange

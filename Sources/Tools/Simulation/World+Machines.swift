@@ -116,6 +116,10 @@ extension World {
             )
         }
         for worker in process.workers { worker.plane.closureProbe = closedConnections }
+        if options.load.sourceMillisecondsMax > 0 {
+            let source = SlowSource(self, process)
+            shards.withEach { $0.attach(source) }
+        }
         let roles: [SimulatedThread.Role] = [.control] + process.workers.map { _ in .worker } + [.replication]
         process.threads = roles.enumerated().map { SimulatedThread(index: $0, role: $1, rules: options.rules) }
         processes.append(process)

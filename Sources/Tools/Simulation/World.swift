@@ -285,6 +285,7 @@ package final class World {
         thread.turn.context = context(process)
         // It takes time, and the default limits are out of reach.
         if options.load.bufferBytes != nil { thread.turn.backlog = backlog(process, thread) }
+        defer { if options.load.sourceMillisecondsMax > 0 { noteLookupMisses(process, thread) } }
         return try body(&process.workers[thread.index - 1].plane, &thread.turn)
     }
 
@@ -347,6 +348,8 @@ package final class World {
             adopt(topology, process, thread)
         case .complete(let completions):
             for completion in completions { work(process, thread) { $0.complete(completion, &$1) } }
+        case .wake(let hash):
+            work(process, thread) { $0.wake(hash: hash, &$1) }
         case .signals(let signals):
             for signal in signals {
                 tell(process) { $0.receive(signal, &$1) }
