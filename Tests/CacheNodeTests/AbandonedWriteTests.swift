@@ -232,6 +232,23 @@ import Testing
         }
     }
 
+    @Test func `a pipeline that moves behind a reply that does not come is overdue`() throws {
+        worker.publish(Slice.index(of: KeyHash.hash(Array("other".utf8))), PeerNumber(2))
+        worker.connect(2)
+        probe.isClosed = true
+        let client = TestClient(worker)
+        client.send("get other\r\n" + String(repeating: "set far 0 0 1\r\n1\r\n", count: 3))
+        var verbs: [RequestFrame.Verb] = []
+        for _ in 0..<3 {
+            let request = try #require(try worker.takeForwarded().first { $0.verb != .get })
+            verbs.append(request.verb)
+            worker.pass(50)
+            worker.respond(request, .stored)
+            client.pump()
+        }
+        #expect(verbs == [.set, .set, .discard])
+    }
+
     @Test func `a write that the primary returns is sent again, unless its client has left`() throws {
         worker.connect(2)
         let start: UInt64 = 9000

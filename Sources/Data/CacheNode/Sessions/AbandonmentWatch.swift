@@ -18,7 +18,7 @@ package struct AbandonmentWatch {
     /// A session's part.
     struct Record {
         fileprivate var suspectUntil = Instant(nanoseconds: 0)
-        /// When its input was last taken, or one of its requests ended.
+        /// When its input was last taken, or one of its requests ended, while no earlier reply was owed.
         fileprivate var progressAt = Instant(nanoseconds: 0)
         /// When its connection was last seen open.
         fileprivate var probedAt = Instant(nanoseconds: 0)
@@ -28,12 +28,14 @@ package struct AbandonmentWatch {
         fileprivate var hasOverdueInput = false
 
         /// Input or a request that has been waiting since then moves on. A long pipeline is not overdue while it moves.
+        ///
+        /// - Parameter isBehindReply: the client still waits for an earlier reply, so it notices nothing and may time out.
         @inline(__always)
-        mutating func noteProgress(waitingSince since: Instant?, now: Instant) {
+        mutating func noteProgress(waitingSince since: Instant?, isBehindReply: Bool, now: Instant) {
             if let since, now.milliseconds(since: max(since, progressAt)) >= AbandonedWrite.overdueMilliseconds {
                 noteStall(now: now)
             }
-            progressAt = now
+            if !isBehindReply { progressAt = now }
         }
 
         mutating func noteStall(now: Instant) {

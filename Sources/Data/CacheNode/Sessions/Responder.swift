@@ -241,7 +241,12 @@ struct Responder: ~Copyable, RouterDelegate {
                 if !isShort { session.storage.pointee.state.gaveUpAt = now }
             }
             measure(request, reply, of: session, now)
-            session.storage.pointee.abandonment.noteProgress(waitingSince: request.pointee.since, now: now)
+            let isNext = session.storage.pointee.replies.isNext(request.pointee.tag.place)
+            session.storage.pointee.abandonment.noteProgress(
+                waitingSince: request.pointee.since,
+                isBehindReply: !isNext,
+                now: now
+            )
             counts(of: session).pointee.count(reply, request.pointee.tag.format)
             if request.pointee.tag.isOrdered { session.storage.pointee.order.ended(request.pointee.slice) }
             if request.pointee.returnsValue || request.pointee.isRead { session.storage.pointee.order.endedRead() }

@@ -76,6 +76,7 @@ struct SessionDispatcher: ~Copyable {
         let hasWaited = storage.pointee.state.wantsResume || storage.pointee.waitsForRequest
         storage.pointee.abandonment.noteProgress(
             waitingSince: hasWaited ? Instant(nanoseconds: 0) : nil,
+            isBehindReply: session.hasPlaces,
             now: turn.now.instant
         )
         storage.pointee.state.wantsResume = false
