@@ -20,7 +20,7 @@ struct SavedStore {
 
     private static let magic = Array("henge-store 2\n".utf8)
     private static let firstMagic = Array("henge-store 1\n".utf8)
-    private static let headerBytesMax = 1 << 30
+    private static let headerBytesMax = 1 << 32
     /// Hashed and copied while it is in the processor's cache. It is the size of a huge page.
     private static let blockBytes = 2 << 20
     /// A `NodeGeneration` and a checksum.
