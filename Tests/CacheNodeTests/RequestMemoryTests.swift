@@ -71,13 +71,29 @@ import Testing
         memory.appendCheckpoint(to: &checkpoint, now: at(300))
         try checkpoint.array().withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)
-            try restored.restore(from: &reader, now: at(300))
+            try restored.restore(4..<6, from: &reader, now: at(300))
         }
         #expect([restored.find(1, slice: 4)?.requestID, restored.find(2, slice: 5)?.requestID] == [nil, 2])
 
         memory.note(entry(3, slice: 4, at: 400))
         #expect(memory.find(2, slice: 5) != nil)
         #expect(memory.knownMilliseconds(of: 5, now: at(1000)) == 1000)
+    }
+
+    @Test(arguments: [5..<6, 4..<8])
+    func `a shard takes its own slices from the checkpoint of a larger or smaller one`(slices: Range<Int>) throws {
+        var memory = RequestMemory(slices: 4..<6, entriesMax: 2)
+        memory.restart(5, at: at(50))
+        memory.note(entry(1, slice: 4, at: 100))
+        memory.note(entry(2, slice: 5, at: 200))
+        var checkpoint = ByteBuffer()
+        memory.appendCheckpoint(to: &checkpoint, now: at(300))
+        var restored = RequestMemory(slices: slices, entriesMax: 2)
+        try ByteReader.read(checkpoint.array()) { reader throws(MalformedBytes) in
+            try restored.restore(4..<6, from: &reader, now: at(300))
+        }
+        #expect(restored.find(2, slice: 5)?.requestID == 2)
+        #expect(restored.knownMilliseconds(of: 5, now: at(300)) == 250)
     }
 
     @Test func `a checkpoint with a slice of another shard is malformed`() {
@@ -89,7 +105,7 @@ import Testing
         #expect(throws: MalformedBytes.self) {
             try encoded.withUnsafeBytes { bytes in
                 var (other, reader) = (RequestMemory(slices: 6..<8, entriesMax: 2), ByteReader(bytes))
-                try other.restore(from: &reader, now: at(300))
+                try other.restore(6..<8, from: &reader, now: at(300))
             }
         }
     }
