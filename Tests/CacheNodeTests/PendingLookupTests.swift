@@ -108,7 +108,7 @@ import Testing
         rig.forwardRead()
         rig.moveSlice()
         rig.wake()
-        #expect(try rig.takeResponses() == ["notHolder"])
+        #expect(try rig.takeResponses() == ["notPrimary"])
         rig.worker.pass(2)
         let forwarded = try #require(try rig.worker.takeForwarded().first)
         #expect(rig.reader.take() == "" && forwarded.peer == PeerNumber(2))
@@ -125,7 +125,7 @@ import Testing
         rig.wake()
         rig.worker.pass(100)
         #expect(rig.reader.take() == "")
-        #expect(try rig.takeResponses() == ["notHolder"])
+        #expect(try rig.takeResponses() == ["notPrimary"])
         rig.worker.turn.context.leaseUntil = .distantFuture
         rig.worker.pass(2)
         #expect(rig.reader.take() == old)
