@@ -190,6 +190,14 @@ import Testing
         #expect(rules.due(at(60_000)).isEmpty)
     }
 
+    @Test func `a member that is back while its connection lingers is called anew at once`() {
+        var rules = connected(2)
+        #expect(rules.adopt(topology([1]), now: at(10)).isEmpty)
+        #expect(rules.adopt(topology([1, 2]), now: at(20)) == [20])
+        #expect(rules.ended(20, now: at(20)) == [.connection(to: PeerNumber(2), isUp: false)])
+        #expect(rules.due(at(20 + LinkRules.retryMilliseconds)).map(\.number) == [PeerNumber(2)])
+    }
+
     @Test func `what was answered under a lease leaves only while that lasts`() {
         func areOutdated(began: UInt64, now: UInt64, leaseUntil: UInt64, permittedUntil: UInt64 = 10_000) -> Bool {
             LinkRules.areAnswersOutdated(

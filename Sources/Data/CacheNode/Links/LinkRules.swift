@@ -110,6 +110,10 @@ package struct LinkRules: Sendable {
             case .called, .reached, .works: gone.append(number)
             }
         }
+        // Nothing is sent on a connection that lingers, so a member that is back needs a new one at once.
+        for (number, link) in links where topology.peer(link.peer) != nil && !gone.contains(number) {
+            if case .lingers = link.stage { gone.append(number) }
+        }
         refreshDeadline()
         return gone.sorted()
     }
