@@ -66,8 +66,8 @@ extension ShardPlane {
 
         if check.round == 0 { check.round = rounds.next }
         let read = KeyRead(frame, hash: hash, slice: slice)
-        switch lookUp(read, as: .failover(round: check.round), mayUsePermit: false, &turn) {
-        case .hit(let item, _): return .done(frame.outcome(ofHit: item, now: now))
+        switch lookUp(read, as: .failover(round: check.round), mayUsePermit: false, &turn, use: { item, _ in item }) {
+        case .hit(let item): return .done(frame.outcome(ofHit: item, now: now))
         case .miss: return .done(.miss)
         case .pending: return .awaitsItem
         case .elsewhere:

@@ -39,9 +39,8 @@ enum ReadAuthority {
 }
 
 /// The result of `ShardPlane.lookUp`.
-enum Lookup {
-    /// The view is valid until the shard changes. With `isPermitted`, a replica has answered: see `Turn.permittedUntil`.
-    case hit(ItemView, isPermitted: Bool)
+enum Lookup<Hit> {
+    case hit(Hit)
     case miss
     /// This node may not answer, or the read has to name who recomputes the value, which is a write.
     case elsewhere
@@ -52,14 +51,18 @@ enum Lookup {
 extension ShardPlane {
     /// Decides whether this node may answer a read, and finds its item.
     ///
-    /// - Parameter mayUsePermit: whether a replica may answer under a read permit if this node lacks the authority.
+    /// - Parameters:
+    ///   - mayUsePermit: whether a replica may answer under a read permit if this node lacks the authority.
+    ///   - use: gets the item, which is valid until the shard changes. With `isPermitted`, a replica has answered: see
+    ///     `Turn.permittedUntil`. Returning the view instead would copy it three times, a tenth of a local hit's time.
     @inline(__always)
-    mutating func lookUp(
+    mutating func lookUp<Hit>(
         _ read: KeyRead,
         as authority: ReadAuthority,
         mayUsePermit: @autoclosure () -> Bool,
-        _ turn: inout Turn
-    ) -> Lookup {
+        _ turn: inout Turn,
+        use: (ItemView, _ isPermitted: Bool) -> Hit
+    ) -> Lookup<Hit> {
         let local = read.slice &- slices.lowerBound
         let hasAuthority =
             switch authority {
@@ -68,23 +71,29 @@ extension ShardPlane {
             case .failover(let round): rounds.isConfirmed(round) || !configuration.rules.failoverReadsNeedQuorum
             }
         guard hasAuthority, turn.context.mayServe else {
-            return mayUsePermit() ? findAsReplica(read, &turn) : .elsewhere
+            switch mayUsePermit() ? findAsReplica(read, &turn) : .elsewhere {
+            case .hit(let item): return .hit(use(item, true))
+            case .miss: return .miss
+            case .elsewhere: return .elsewhere
+            case .pending: return .pending
+            }
         }
         turn.usedLease = true
         if hasItemSource, isPending(hash: read.hash, key: read.key) { return .pending }
-        let found: ItemView?
         if read.verb == .get {
-            found = store.find(hash: read.hash, key: read.key, now: turn.now)
-        } else if read.verb == .metaGet {
-            let leavesNoTrace = read.options.contains(.leavesNoTrace)
-            found = store.look(hash: read.hash, key: read.key, leavesNoTrace: leavesNoTrace, now: turn.now)
-            // A client is to be told to recompute the value, or may have been told.
-            if let found, found.awaitsWinner || (read.isRetry && found.metaFlags.contains(.won)) { return .elsewhere }
-        } else {
-            found = peekItem(hash: read.hash, key: read.key, now: turn.now)
+            guard let item = store.find(hash: read.hash, key: read.key, now: turn.now) else { return .miss }
+            return .hit(use(item, false))
         }
-        guard let found else { return .miss }
-        return .hit(found, isPermitted: false)
+        if read.verb == .metaGet {
+            let leavesNoTrace = read.options.contains(.leavesNoTrace)
+            guard let item = store.look(hash: read.hash, key: read.key, leavesNoTrace: leavesNoTrace, now: turn.now)
+            else { return .miss }
+            // A client is to be told to recompute the value, or may have been told.
+            if item.awaitsWinner || (read.isRetry && item.metaFlags.contains(.won)) { return .elsewhere }
+            return .hit(use(item, false))
+        }
+        guard let item = peekItem(hash: read.hash, key: read.key, now: turn.now) else { return .miss }
+        return .hit(use(item, false))
     }
 
     /// The item or the tombstone of a key, whether or not it may be served. It does not count as an access.

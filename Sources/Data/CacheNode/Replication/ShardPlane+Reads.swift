@@ -18,7 +18,7 @@ extension ShardPlane {
 
     /// The part of `lookUp` that answers under a read permit. What the replica lacks is no miss: the primary is asked.
     @inline(never)
-    mutating func findAsReplica(_ read: KeyRead, _ turn: inout Turn) -> Lookup {
+    mutating func findAsReplica(_ read: KeyRead, _ turn: inout Turn) -> Lookup<ItemView> {
         let now = turn.now
         guard case .nearest = configuration.reads, RequestFrame.isPlainRead(read.verb, read.options),
             turn.context.mayUsePermits, let permit = reading.permit(read.slice - slices.lowerBound, now: now.instant),
@@ -35,7 +35,7 @@ extension ShardPlane {
         turn.permittedUntil = min(turn.permittedUntil, permit.pointee.until)
         // Only the primary can name the client that recomputes a value.
         guard read.verb == .get || item.metaFlags.isDisjoint(with: [.stale, .won]) else { return .elsewhere }
-        return .hit(item, isPermitted: true)
+        return .hit(item)
     }
 
     /// Follows from a slice's state whether there is something to tell of it. Who is about to end tells nothing: the others go on

@@ -54,9 +54,15 @@ extension ShardPlane {
         let slice = Slice.index(of: hash)
         let local = slice - slices.lowerBound
         if frame.isRead {
-            switch lookUp(KeyRead(frame, hash: hash, slice: slice), as: .primary, mayUsePermit: true, &turn) {
-            case .hit(let item, let isPermitted):
-                let outcome = frame.outcome(ofHit: item, now: now)
+            let read = KeyRead(frame, hash: hash, slice: slice)
+            switch lookUp(
+                read,
+                as: .primary,
+                mayUsePermit: true,
+                &turn,
+                use: { (frame.outcome(ofHit: $0, now: now), $1) }
+            ) {
+            case .hit(let (outcome, isPermitted)):
                 return isPermitted ? .done(outcome) : answer(outcome, frame, slice, hash: hash, origin: origin, &turn)
             case .miss: return answer(.miss, frame, slice, hash: hash, origin: origin, &turn)
             case .pending: return .awaitsItem

@@ -144,8 +144,9 @@ struct PeerRequestServer {
         if frame.verb == .get {
             // Most of what nodes ask each other.
             let read = KeyRead(frame, hash: hash, slice: slice)
-            switch shard.pointee.lookUp(read, as: .settledPrimary, mayUsePermit: false, &turn) {
-            case .hit(let item, _):
+            switch shard.pointee.lookUp(read, as: .settledPrimary, mayUsePermit: false, &turn, use: { item, _ in item })
+            {
+            case .hit(let item):
                 turn.send(to: .link(link)) { buffer in
                     let head = ReplyHead(.hit, unique: item.unique, flags: item.flags)
                     if let value = item.value.whole {

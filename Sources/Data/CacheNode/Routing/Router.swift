@@ -201,16 +201,15 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ delegate: inout Delegate,
         _ turn: inout Turn
     ) {
-        let (index, slice) = (Int(entry.pointee.shard), Int(entry.pointee.slice))
+        let (index, slice, now) = (Int(entry.pointee.shard), Int(entry.pointee.slice), turn.now)
         let lookup = shards.lock(index).pointee.lookUp(
             KeyRead(entry.pointee.frame, hash: entry.pointee.hash, slice: slice),
             as: .settledPrimary,
             mayUsePermit: mayReadReplica && routes.role(in: slice) == .replica,
             &turn
-        )
+        ) { delegate.hit($0, isReplica: $1, entry, of: caller, now) }
         switch lookup {
-        case .hit(let item, let isPermitted):
-            delegate.hit(item, isReplica: isPermitted, entry, of: caller, turn.now)
+        case .hit:
             shards.unlock(index)
         case .miss:
             shards.unlock(index)
