@@ -88,7 +88,7 @@ public enum Slice {
     @inlinable public static var placeBits: UInt64 { 64 - bits }
 
     /// The slice of a key hash.
-    @inlinable
+    @inlinable @inline(__always)
     public static func index(of hash: UInt64) -> Int {
         Int(truncatingIfNeeded: hash >> placeBits)
     }
