@@ -12,7 +12,8 @@ public import ClusterCore
 //
 // The idea used. A `Shard` is a value over a contiguous range of slices; the runtime puts a lock around it. It borrows
 // *segments* from the node's one `SegmentPool`, and a `MemoryBalancer` keeps the shards' parts fair when that is empty.
-// Items are appended to open segments as in a log (Segcache, Yang
+//
+// Items are appended to open segments as in a log, by the `OpenSegments` of their pool and expiry time (Segcache, Yang
 // and others, NSDI 2021): items that die at about the same time share a segment, which goes as a whole when its time
 // has come. Space comes back by cleaning one segment after the other, item by item, by S3-FIFO (Yang and others, "FIFO
 // queues are all you need for cache eviction", SOSP 2023): new items are in the small pool, a tenth of the memory; its
