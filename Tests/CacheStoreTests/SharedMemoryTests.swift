@@ -71,6 +71,33 @@ import Testing
         #expect(store.statistics.evictions == 0 && store.faults().isEmpty)
     }
 
+    /// As when a node joins a full cluster and is drained again. The slices return to one shard after the other, or to all.
+    @Test(arguments: [true, false])
+    func `a full store has room again for the slices that it gave away`(isShardByShard: Bool) {
+        let (store, slices) = (store(megabytes: 200, shards: 4), Array(stride(from: 0, to: Slice.count, by: 16)))
+        let hashes = (0..<110_000).map { TestStore.hash($0, in: slices) }
+        func write(_ hashes: some Sequence<UInt64>) {
+            for (count, hash) in hashes.enumerated() {
+                store.set(hash, [UInt8](repeating: 1, count: hash % 100 == 0 ? 100_000 : Int(hash % 4000)))
+                if count % 300 == 0 { store.tick() }
+            }
+        }
+        write(hashes.prefix(95_000))
+        for hash in hashes where store.has(hash) {
+            store.shard(of: Slice.index(of: hash)).pointee.noteAccess(hash: hash)
+        }
+        write(hashes.dropFirst(95_000))
+        let had = store.statistics.items
+        let moved = hashes.filter { Slice.index(of: $0) % 64 == 0 && store.has($0) }
+        for slice in slices where slice % 64 == 0 {
+            while !store.shard(of: slice).pointee.drop(slice: slice, limit: 999) {}
+        }
+        for _ in 0..<100 { store.tick() }
+        for shard in 0..<4 { store.shards[shard].prefersCompaction = true }
+        write(moved.sorted { isShardByShard ? $0 < $1 : $0 << 2 < $1 << 2 })
+        #expect(store.statistics.items * 1000 >= had * 997 && store.faults().isEmpty)
+    }
+
     @Test func `a flood in one shard spares the items that are being read in another`() {
         let store = store(megabytes: 64, shards: 4)
         var number = 0

@@ -17,7 +17,7 @@ struct Cleaner: ~Copyable {
     /// How many records a write may consider for eviction without freeing a segment, before read items are evicted too.
     static let examinedMax = 4096
     /// With `prefersCompaction`, a segment is compacted if so many hundredths of it are gaps.
-    static let resyncGapPercent = 6
+    private static let resyncGapPercent = 6
     /// The small pool's share of the items' segments: one part in this many.
     private static let smallShare = 10
     /// Records that are looked up together, so that their cache misses overlap.
@@ -114,7 +114,7 @@ struct Cleaner: ~Copyable {
         if account.borrow(missing, .convenient, isResync: prefersCompaction, for: &items) { return true }
         let next = chooseVictim(&items.segments, now)
         let wouldEvict = next == nil || next?.purpose == .evict
-        if wouldEvict || prefersCompaction, account.borrow(missing, .urgent, isResync: prefersCompaction, for: &items) {
+        if wouldEvict, account.borrow(missing, .urgent, isResync: prefersCompaction, for: &items) {
             return true
         }
         account.note(shortage: wouldEvict ? 1 : 0, isResync: prefersCompaction)

@@ -66,7 +66,7 @@ public struct MemoryBalancer {
         }
 
         if spare < wanted {
-            let gapPercent = isResync ? Cleaner.resyncGapPercent : 100 - SegmentTable.sparseBelow
+            let gapPercent = isResync ? 0 : 100 - SegmentTable.sparseBelow
             for shard in donors.sorted(by: { (reports[$0].gapBytes, $0) > (reports[$1].gapBytes, $1) }) {
                 let gaps = reports[shard].gapBytes / pool.layout.segmentBytes
                 let excess = gaps - reports[shard].segmentCount * gapPercent / 100
