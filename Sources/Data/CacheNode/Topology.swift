@@ -91,6 +91,8 @@ package final class Topology: Sendable {
     package let needsPrimaryResponses: Bool
     /// Of a gateway that reaches no node. Its requests fail at once.
     package let isCutOff: Bool
+    /// The cluster's settings. They are off before cluster version 3, whose frames carry the bounds of misses.
+    package let cacheAside: CacheAsideSettings
 
     package init(
         version: UInt64,
@@ -105,7 +107,8 @@ package final class Topology: Sendable {
         clusterVersion: ClusterVersion = .first,
         replicas: Int = 1,
         needsPrimaryResponses: Bool = false,
-        isCutOff: Bool = false
+        isCutOff: Bool = false,
+        cacheAside: CacheAsideSettings = CacheAsideSettings()
     ) {
         self.version = version
         self.own = own
@@ -120,6 +123,7 @@ package final class Topology: Sendable {
         self.replicas = replicas
         self.needsPrimaryResponses = needsPrimaryResponses
         self.isCutOff = isCutOff
+        self.cacheAside = clusterVersion >= .third ? cacheAside : CacheAsideSettings()
     }
 
     package func peer(_ number: PeerNumber) -> Peer? {
