@@ -58,6 +58,8 @@ import Testing
             "admin.socket": "/run/a.sock", "admin.tokens-file": "/etc/tokens", "admin.metrics-listen": "0.0.0.0:9",
             "admin.insecure": "", "admin.tls-certificate": "c.pem --admin-tls-key k.pem",
             "admin.tls-key": "k.pem --admin-tls-certificate c.pem", "admin.prefix-separator": "/",
+            "cache-aside.prefixes": "user:", "cache-aside.wait": "50ms", "cache-aside.window": "1m",
+            "cache-aside.max-open-misses": "2000",
         ]
         let value = try #require(values[key])
         let recorder = Recorder()

@@ -63,6 +63,8 @@ private let others: [(key: String, text: String, toml: String)] = [
     ("client.disable-flush-all", "true", "true"), ("admin.hide-keys", "true", "true"),
     ("admin.prefix-separator", "/", "\"/\""), ("client.disable-watch", "true", "true"),
     ("admin.tls-certificate", "a.pem", "\"a.pem\""), ("admin.tls-key", "b.pem", "\"b.pem\""),
+    ("cache-aside.prefixes", "user:,page:", "[\"user:\", \"page:\"]"), ("cache-aside.wait", "0", "0"),
+    ("cache-aside.window", "1m", "\"1m\""), ("cache-aside.max-open-misses", "2000", "2000"),
 ]
 
 private func expectOthers(_ settings: NodeSettings) {
@@ -97,6 +99,10 @@ private func expectOthers(_ settings: NodeSettings) {
     #expect(settings.backlog == 77 && settings.listings == .node && settings.casBits == .short)
     #expect(settings.disablesFlush && settings.disablesWatch && settings.hidesKeys)
     #expect(settings.logLevel == .debug)
+    #expect(
+        settings.cacheAside == .init(prefixes: ["page:", "user:"], waitMilliseconds: 0, windowMilliseconds: 60_000)
+    )
+    #expect(settings.openMissesMax == 2000)
 }
 
 @Suite struct LayerTests {

@@ -72,6 +72,11 @@ struct GatewayCommand: ContextCommand {
     ) var bufferMemory: String?
     @Option(help: ArgumentHelp("maximum size of an item; set it as on the nodes", valueName: "SIZE")) var maxItemSize:
         String?
+    @Option(help: help("cache-aside.max-open-misses", "N")) var maxOpenMisses: String?
+    // Accepted only to be refused with the reason: a gateway follows the cluster's values.
+    @Option(help: .private) var cacheAside: String?
+    @Option(help: .private) var cacheAsideWait: String?
+    @Option(help: .private) var cacheAsideWindow: String?
     @Option(help: ArgumentHelp("how long /readyz fails after SIGTERM before the client port closes", valueName: "TIME"))
     var stopDelay: String?
     @Option(help: help("admin.listen", "ADDR")) var admin: String?
@@ -111,6 +116,8 @@ struct GatewayCommand: ContextCommand {
             ("admin.tls-certificate", adminTlsCertificate), ("admin.tls-key", adminTlsKey),
             ("admin.metrics-listen", metricsListen), ("admin.insecure", adminInsecure ? "true" : nil),
             ("log.level", logLevel), ("client.disable-watch", disableWatch ? "true" : nil),
+            ("cache-aside.max-open-misses", maxOpenMisses), ("cache-aside.prefixes", cacheAside),
+            ("cache-aside.wait", cacheAsideWait), ("cache-aside.window", cacheAsideWindow),
         ]
         var flags = NodeFlags()
         (flags.isGateway, flags.file) = (true, config)

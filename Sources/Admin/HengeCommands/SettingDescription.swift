@@ -15,7 +15,7 @@ struct SettingDescription {
     private static let reloadedValues: Set<String> = [
         "client.max-connections", "client.idle-timeout", "cluster.replicas", "cluster.partition", "cluster.fill-delay",
         "cluster.fence-delay", "cluster.cas-bits", "cluster.finalize-delay", "cluster.rebalance-rate",
-        "store.save-on-stop", "stop.delay",
+        "store.save-on-stop", "cache-aside.prefixes", "cache-aside.wait", "cache-aside.window", "stop.delay",
         "log.level",
     ]
     private static let reloadedFiles: Set<String> = [
@@ -26,7 +26,7 @@ struct SettingDescription {
     private static let clusterWide: Set<String> = [
         "client.users-file", "cluster.name", "cluster.key-file", "cluster.gossip", "cluster.replicas",
         "cluster.partition", "cluster.fence-delay", "cluster.cas-bits", "cluster.fill-delay", "store.max-item-size",
-        "admin.tokens-file", "cluster.gateways-file",
+        "admin.tokens-file", "cluster.gateways-file", "cache-aside.prefixes", "cache-aside.wait", "cache-aside.window",
     ]
     private static let computedDefaults: [String: String] = [
         "name": "the host name up to the first dot",

@@ -57,6 +57,10 @@ struct SettingsFlags: ParsableArguments {
     @Option(name: .customLong("max-item-size"), help: help("store.max-item-size", "SIZE")) var maxItemSize: String?
     @Flag(name: .long, help: help("store.save-on-stop", "")) var saveOnStop = false
     @Option(name: .long, help: help("store.saved-lifetime", "TIME")) var savedLifetime: String?
+    @Option(name: .long, help: help("cache-aside.prefixes", "PREFIX,…")) var cacheAside: [String] = []
+    @Option(name: .long, help: help("cache-aside.wait", "TIME")) var cacheAsideWait: String?
+    @Option(name: .long, help: help("cache-aside.window", "TIME")) var cacheAsideWindow: String?
+    @Option(name: .long, help: help("cache-aside.max-open-misses", "N")) var maxOpenMisses: String?
     @Option(name: .customLong("on-stop"), help: help("stop.on-stop", "POLICY")) var onStop: String?
     @Option(name: .long, help: help("stop.delay", "TIME")) var stopDelay: String?
     @Option(name: .long, help: help("admin.listen", "ADDR")) var admin: String?
@@ -153,6 +157,10 @@ struct SettingsFlags: ParsableArguments {
         add("store.max-item-size", "--max-item-size", maxItemSize)
         add("store.save-on-stop", "--save-on-stop", saveOnStop ? "true" : nil)
         add("store.saved-lifetime", "--saved-lifetime", savedLifetime)
+        add("cache-aside.prefixes", "--cache-aside", cacheAside)
+        add("cache-aside.wait", "--cache-aside-wait", cacheAsideWait)
+        add("cache-aside.window", "--cache-aside-window", cacheAsideWindow)
+        add("cache-aside.max-open-misses", "--max-open-misses", maxOpenMisses)
         add("stop.on-stop", "--on-stop", onStop)
         add("stop.delay", "--stop-delay", stopDelay)
         add("admin.listen", "--admin", admin)

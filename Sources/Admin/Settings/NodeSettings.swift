@@ -137,6 +137,10 @@ package struct NodeSettings: Hashable, Sendable {
     package var disablesFlush = false
     package var disablesWatch = false
     package var casBits = CASBits.long
+    package var cacheAside = CacheAsideSettings()
+    /// How many misses of cache-aside keys the process remembers until their refills.
+    package var openMissesMax = 131_072
+    static let openMissesRange = 1024...16_777_216
     /// Whether callers on loopback need a token to see cache keys at the admin port.
     package var hidesKeys = false
 
@@ -242,6 +246,7 @@ package struct NodeSettings: Hashable, Sendable {
         partition = newer.partition
         fenceDelayMilliseconds = newer.fenceDelayMilliseconds
         casBits = newer.casBits
+        cacheAside = newer.cacheAside
         stopDelaySeconds = newer.stopDelaySeconds
         savesOnStop = newer.savesOnStop
         logLevel = newer.logLevel

@@ -5,6 +5,7 @@ package struct Setting: Sendable {
         case text
         case place
         case places
+        case prefixes
         case integer
         case decimal
         case bytes

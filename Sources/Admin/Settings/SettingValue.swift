@@ -127,9 +127,9 @@ package enum SettingValue: Hashable, Sendable {
         return value
     }
 
-    /// A time with a unit; a plain number could be seconds or milliseconds.
+    /// A time with a unit; a plain number other than 0 could be seconds or milliseconds.
     func asMilliseconds(in range: ClosedRange<UInt64>) throws(SettingsError) -> UInt64 {
-        guard let value = words.flatMap(Units.milliseconds), range.contains(value) else {
+        guard let value = words == "0" ? 0 : words.flatMap(Units.milliseconds), range.contains(value) else {
             let (least, most) = (Units.text(milliseconds: range.lowerBound), Units.text(milliseconds: range.upperBound))
             throw mismatch("a duration such as 1500ms or 2s, from \(least) to \(most)")
         }
@@ -165,6 +165,65 @@ package enum SettingValue: Hashable, Sendable {
         func parts(_ text: String) -> [String] { text.split { $0 == "," || $0.isWhitespace }.map(\.unwrapped) }
         // Quotes may be around the whole list, or around each element.
         return texts.flatMap { parts($0.unwrapped.contains { $0 == "\"" || $0 == "'" } ? $0 : $0.unwrapped) }
+    }
+
+    /// Key prefixes, sorted and distinct. Commas separate them, also within the strings of a TOML array.
+    func asPrefixes() throws(SettingsError) -> [String] {
+        let texts: [String]
+        switch self {
+        case .text(let text), .string(let text): texts = text.unwrapped.isEmpty ? [] : [text]
+        case .list(let elements): texts = elements
+        default: throw mismatch("a list of key prefixes such as \"user:,page:\", or \"*\" for all keys")
+        }
+        // Quotes may be around the whole list, or around each element.
+        let parts = texts.map { $0.unwrapped.contains { $0 == "\"" || $0 == "'" } ? $0 : $0.unwrapped }
+            .flatMap { $0.unicodeScalars.split(separator: ",", omittingEmptySubsequences: false) }
+        let prefixes = CacheAsideSettings.sorted(parts.map { String($0).unwrapped })
+        for prefix in prefixes { try Self.check(prefix: prefix) }
+        guard prefixes.count <= CacheAsideSettings.prefixesMax else {
+            throw SettingsError(
+                """
+                too many prefixes: \(prefixes.count), but the limit is \(CacheAsideSettings.prefixesMax); use shorter \
+                ones that cover several
+                """
+            )
+        }
+        // Their counters would be confused.
+        guard Set(prefixes).count == prefixes.count else {
+            throw SettingsError(
+                "two prefixes differ only in their Unicode normalization: keep the one that clients send"
+            )
+        }
+        return prefixes
+    }
+
+    private static func check(prefix: String) throws(SettingsError) {
+        guard !prefix.isEmpty else {
+            throw SettingsError("a prefix is empty: remove it or the extra comma, or write '*' for all keys")
+        }
+        guard prefix.utf8.count <= CacheAsideSettings.prefixBytesMax else {
+            throw SettingsError(
+                """
+                a prefix has \(prefix.utf8.count) bytes, but a key has at most \(CacheAsideSettings.prefixBytesMax): \
+                shorten it
+                """
+            )
+        }
+        let unprintable = prefix.unicodeScalars.first {
+            $0.properties.isWhitespace || $0.properties.generalCategory == .control
+        }
+        if let unprintable {
+            throw SettingsError(
+                """
+                a prefix contains a space or control character (code \(unprintable.value)): \
+                remove it, and separate prefixes with commas
+                """
+            )
+        }
+        guard prefix != CacheAsideSettings.allKeys, prefix.unicodeScalars.contains("*") else { return }
+        let start = String(prefix.unicodeScalars.prefix { $0 != "*" })
+        let remedy = start.isEmpty ? "'*' alone for all keys" : "'\(start)' for all keys that begin with it"
+        throw SettingsError("'\(prefix)' is a pattern, not a prefix: write \(remedy)")
     }
 
     /// Addresses of other nodes.

@@ -140,7 +140,10 @@ package struct SettingsLayers: Sendable {
         for setting in SettingsTable.all
         where isGateway && !SettingsTable.gateway.contains(where: { $0.key == setting.key }) {
             guard let origin = resolved.origins[setting.key] else { continue }
-            faults.append(SettingsError("\(setting.key) does not apply to a gateway: remove it").at(origin))
+            let remedy =
+                setting.section == "cache-aside"
+                ? ", which follows the cluster: remove it here, and set it on all nodes" : ": remove it"
+            faults.append(SettingsError("\(setting.key) does not apply to a gateway\(remedy)").at(origin))
         }
         return (resolved, faults + resolved.settings.faults)
     }

@@ -4,7 +4,7 @@ import ClusterCore
 /// derive from it; the flags of `henge serve` are compared with it by a test.
 package enum SettingsTable {
     /// All settings: the top level first, then section by section.
-    package static let all: [Setting] = top + client + cluster + store + other
+    package static let all: [Setting] = top + client + cluster + store + cacheAside + other
 
     /// The setting with that key path.
     package static func setting(_ key: String) -> Setting? {
@@ -16,7 +16,7 @@ package enum SettingsTable {
         switch setting.key {
         case "client.listings", "admin.prefix-separator", "admin.hide-keys": false
         case "name", "workers", "zone", "cluster.name", "cluster.gateway-key-file", "cluster.seeds",
-            "store.buffer-memory",
+            "store.buffer-memory", "cache-aside.max-open-misses",
             "store.max-item-size", "stop.delay", "log.level":
             true
         default: setting.section == "client" || setting.section == "admin"
@@ -518,6 +518,63 @@ package enum SettingsTable {
             show: { quoted(Units.text(bytes: $0.itemBytesMax)) },
             apply: { value, settings throws(SettingsError) in
                 settings.itemBytesMax = try value.asBytes(in: 1024...(128 << 20))
+            }
+        ),
+    ]
+
+    private static let cacheAside: [Setting] = [
+        Setting(
+            "cache-aside.prefixes",
+            "--cache-aside",
+            .prefixes,
+            help: """
+                prefixes of the keys to protect from stale sets and stampedes, at most 64, or '*' for all keys; only for \
+                values that applications can recompute, never for sessions or locks; the cluster adopts a new value \
+                when all members have it
+                """,
+            show: { "[" + $0.cacheAside.prefixes.map(quoted).joined(separator: ", ") + "]" },
+            apply: { value, settings throws(SettingsError) in settings.cacheAside.prefixes = try value.asPrefixes() }
+        ),
+        Setting(
+            "cache-aside.wait",
+            "--cache-aside-wait",
+            .milliseconds,
+            help: """
+                how long a read of a missing cache-aside key waits for another client's refill, at most 5s; keep it \
+                below the clients' timeout; 0 turns waiting off; the cluster adopts a new value when all members have it
+                """,
+            show: { quoted(Units.text(milliseconds: $0.cacheAside.waitMilliseconds)) },
+            apply: { value, settings throws(SettingsError) in
+                let range = CacheAsideSettings.waitMillisecondsRange
+                settings.cacheAside.waitMilliseconds = try value.asMilliseconds(in: range)
+            }
+        ),
+        Setting(
+            "cache-aside.window",
+            "--cache-aside-window",
+            .milliseconds,
+            help: """
+                how long after a miss a set or add still counts as its refill, 1s to 600s; keep it above the slowest \
+                query; the cluster adopts a new value when all members have it
+                """,
+            show: { quoted(Units.text(milliseconds: $0.cacheAside.windowMilliseconds)) },
+            apply: { value, settings throws(SettingsError) in
+                let range = CacheAsideSettings.windowMillisecondsRange
+                settings.cacheAside.windowMilliseconds = try value.asMilliseconds(in: range)
+            }
+        ),
+        Setting(
+            "cache-aside.max-open-misses",
+            "--max-open-misses",
+            .integer,
+            unit: "misses",
+            help: """
+                maximum number of misses of cache-aside keys that this process remembers until their refills, 1024 to \
+                16777216, at 56 bytes each; when more are open, some refills are not stored
+                """,
+            show: { String($0.openMissesMax) },
+            apply: { value, settings throws(SettingsError) in
+                settings.openMissesMax = try value.asInteger(in: NodeSettings.openMissesRange)
             }
         ),
     ]

@@ -17,6 +17,8 @@ extension ClusterSettings {
         case partition = 2
         case fenceDelay = 3
         case casBits = 4
+        /// Left out while it is off.
+        case cacheAside = 5
     }
 
     /// In the fixed layout, this bit of the partition policy's byte stands for `hasShortUniques`.
@@ -25,6 +27,7 @@ extension ClusterSettings {
     package init(_ reader: inout ByteReader, as layout: Layout) throws(MalformedBytes) {
         // What a missing field means. These values are part of the format, even if a setting's default changes.
         var (replicas, partitionCode, fenceDelay, casBits): (UInt8, UInt8, UInt16, UInt8) = (1, 0, 600, 64)
+        var cacheAside = CacheAsideSettings()
         switch layout {
         case .fixed:
             replicas = try reader.integer()
@@ -44,6 +47,7 @@ extension ClusterSettings {
                 case .partition: partitionCode = try value.integer()
                 case .fenceDelay: fenceDelay = try value.integer()
                 case .casBits: casBits = try value.integer()
+                case .cacheAside: cacheAside = try CacheAsideSettings(&value)
                 }
                 guard value.remaining == 0 else { throw MalformedBytes() }
             }
@@ -58,6 +62,7 @@ extension ClusterSettings {
             fenceDelayMilliseconds: UInt64(fenceDelay),
             hasShortUniques: casBits == 32
         )
+        self = with(cacheAside)
     }
 
     package func append(to buffer: inout ByteBuffer, as layout: Layout) {
@@ -67,14 +72,18 @@ extension ClusterSettings {
             buffer.append(partitionCode | (hasShortUniques ? Self.shortUniquesBit : 0))
             buffer.appendInteger(UInt16(fenceDelayMilliseconds))
         case .tagged:
-            buffer.append(UInt8(Tag.allCases.count))
-            for tag in Tag.allCases {
+            let tags = Tag.allCases.filter { $0 != .cacheAside || cacheAside.isOn }
+            buffer.append(UInt8(tags.count))
+            for tag in tags {
                 buffer.append(tag.rawValue)
                 switch tag {
                 case .replicas: Self.appendValue(replicas, to: &buffer)
                 case .partition: Self.appendValue(partitionCode, to: &buffer)
                 case .fenceDelay: Self.appendValue(UInt16(fenceDelayMilliseconds), to: &buffer)
                 case .casBits: Self.appendValue(UInt8(hasShortUniques ? 32 : 64), to: &buffer)
+                case .cacheAside:
+                    buffer.appendInteger(UInt16(cacheAside.encodedBytes))
+                    cacheAside.append(to: &buffer)
                 }
             }
         }

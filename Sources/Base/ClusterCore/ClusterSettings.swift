@@ -11,6 +11,8 @@ package struct ClusterSettings: Hashable, Sendable {
     package let fenceDelayMilliseconds: UInt64
     /// See `ItemRules`.
     package var hasShortUniques: Bool
+    /// Normalized, and off before cluster version 3.
+    package private(set) var cacheAside = CacheAsideSettings()
 
     package init(replicas: UInt8, partitionCode: UInt8, fenceDelayMilliseconds: UInt64, hasShortUniques: Bool = false) {
         precondition(
@@ -22,4 +24,17 @@ package struct ClusterSettings: Hashable, Sendable {
         self.fenceDelayMilliseconds = fenceDelayMilliseconds
         self.hasShortUniques = hasShortUniques
     }
+
+    package func with(_ cacheAside: CacheAsideSettings) -> ClusterSettings {
+        var settings = self
+        settings.cacheAside = cacheAside.normalized
+        precondition(settings.cacheAside.isWithinLimits, "\(cacheAside.text) is out of range")
+        return settings
+    }
+
+    /// What the fixed layout can hold.
+    package var withoutCacheAside: ClusterSettings { with(CacheAsideSettings()) }
+
+    /// What a cluster of that version can follow.
+    package func limited(to version: ClusterVersion) -> ClusterSettings { version >= .third ? self : withoutCacheAside }
 }

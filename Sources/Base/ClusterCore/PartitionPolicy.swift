@@ -34,6 +34,6 @@ extension ClusterSettings {
     /// The settings as `name=value` words, for messages.
     package var text: String {
         "replicas=\(replicas) partition=\(partition.rawValue) fence-delay=\(fenceDelayMilliseconds)ms"
-            + (hasShortUniques ? " cas-bits=32" : "")
+            + (hasShortUniques ? " cas-bits=32" : "") + (cacheAside.isOn ? " \(cacheAside.text)" : "")
     }
 }

@@ -23,6 +23,7 @@ package struct ChangeableSettings: Hashable, Sendable {
     package var partition: PartitionPolicy?
     package var fenceDelayMilliseconds: UInt64?
     package var hasShortUniques = false
+    package var cacheAside = CacheAsideSettings()
 
     package init() {}
 }

@@ -35,6 +35,8 @@ package enum ControlEvent: Sendable {
     case settingsChanged(ClusterSettings)
     /// Its own settings differ from the cluster's.
     case settingsDiffer(String)
+    /// It is configured with cache-aside, which the cluster version does not allow yet.
+    case cacheAsideAwaitsUpgrade
     /// Its disk does not keep the cluster log any more.
     case logFailed
     case drainStarted(slices: Int)

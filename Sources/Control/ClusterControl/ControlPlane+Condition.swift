@@ -76,6 +76,14 @@ extension ControlPlane {
             same values on all nodes, then run 'henge reload' on each changed node
             """
         }
+        if isCacheAsideAwaitingUpgrade {
+            condition.settingsWarnings.append(
+                """
+                cache-aside is configured but off, because it needs cluster version \(ClusterVersion.third): upgrade all \
+                nodes and gateways, then run 'henge upgrade finalize'
+                """
+            )
+        }
         condition.settingsBeingAdopted = settingsBeingAdopted(now: now.instant)?.text
         if condition.unserved > 0 { condition.awaitedSlices = awaitedSlices(now: now.instant) }
         condition.quorumTrouble = quorumTrouble(now: now.instant)

@@ -172,16 +172,20 @@ extension ControlPlane {
 
     mutating func publishIfDue(_ call: inout ControlCall) {
         guard publisher.nextDeadline <= call.now.instant else { return }
-        let (version, replicas) = (clusterVersion, replicas)
+        let (version, replicas, cacheAside) = (clusterVersion, replicas, profiles.settings.cacheAside)
+        let before = self.topology.cacheAside
         if version != self.topology.clusterVersion { call.send(.version(version)) }
         let topology = publisher.publish(
             peers: peers,
             ring: ring,
             clusterVersion: version,
             replicas: replicas,
+            cacheAside: cacheAside,
             isDeparting: lifecycle.isDeparting,
             now: call.now
         )
+        // Shards that have no ring yet get the settings with the first.
+        if topology.cacheAside != before, !ring.members.isEmpty { call.send(.ring(topology)) }
         call.effects.append(.publish(topology))
     }
 }

@@ -103,7 +103,8 @@ extension ControlPlane {
     private mutating func bootstrap(_ call: inout ControlCall) {
         let supported = presentMembers.filter(\.record.isLiving).compactMap { supportedVersion($0.index) }
         let version = max(supported.min() ?? .first, clusterVersion)
-        let start = version > .first ? (version, ownSettings, call.now.unixMilliseconds) : nil
+        let start =
+            version > .first ? (version, configuredSettings.limited(to: version), call.now.unixMilliseconds) : nil
         if version > clusterVersion { setVersion(version, &call) }
         replaceLog(ClusterLog.founding([log.id], configuration.log, start: start), nil, &call)
     }

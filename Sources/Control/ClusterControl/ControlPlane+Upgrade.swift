@@ -16,14 +16,22 @@ extension ControlPlane {
     package var partition: PartitionPolicy { profiles.settings.partition }
 
     /// What this node is configured with, which may differ from the cluster's settings.
-    var ownSettings: ClusterSettings {
+    var configuredSettings: ClusterSettings {
         ClusterSettings(
             replicas: configuration.changeable.replicas ?? configuration.replication.replicas,
             partition: configuration.changeable.partition ?? configuration.replication.partition,
             fenceDelayMilliseconds: configuration.changeable.fenceDelayMilliseconds
                 ?? configuration.replication.fenceDelayMilliseconds,
             hasShortUniques: configuration.changeable.hasShortUniques
-        )
+        ).with(configuration.changeable.cacheAside)
+    }
+
+    /// The part of `configuredSettings` that the cluster version allows. Nodes report, compare and propose only this.
+    var ownSettings: ClusterSettings { configuredSettings.limited(to: clusterVersion) }
+
+    /// Whether this node is configured with cache-aside, in a cluster whose version cannot have it.
+    var isCacheAsideAwaitingUpgrade: Bool {
+        configuration.changeable.cacheAside.isOn && clusterVersion < .third && leaseUntil.nanoseconds > 0
     }
 
     var itemRules: ItemRules {
@@ -36,8 +44,11 @@ extension ControlPlane {
 
     /// The members whose own settings differ from the cluster's, by name.
     package var settingsDifferences: [(name: String, settings: ClusterSettings)] {
-        presentMembers.compactMap { index, record in
-            guard let own = reportedSettings(index), own != profiles.settings else { return nil }
+        let ignoresCacheAside = awaitsTaggedReports
+        return presentMembers.compactMap { index, record in
+            guard let own = reportedSettings(index), own != profiles.settings,
+                !ignoresCacheAside || own.withoutCacheAside != profiles.settings.withoutCacheAside
+            else { return nil }
             return (record.name, own)
         }.sorted { $0.name < $1.name }
     }
@@ -48,8 +59,7 @@ extension ControlPlane {
     /// The settings that all members have, from then until all follow them and have begun to move slices; otherwise nil.
     func settingsBeingAdopted(now: Instant) -> ClusterSettings? {
         let (own, members) = (ownSettings, presentMembers)
-        guard log.table.profile != nil, members.allSatisfy({ $0.record.isLiving && reportedSettings($0.index) == own })
-        else { return nil }
+        guard log.table.profile != nil, areAgreed(own) else { return nil }
         if own != profiles.settings { return own }
         guard let adoptedAt = profiles.adoptedAt, now.milliseconds(since: adoptedAt) < Self.staleReportMilliseconds
         else {
@@ -61,8 +71,26 @@ extension ControlPlane {
         return isFollowed && stored == Slice.count * min(replicas + 1, ring.members.count) ? nil : own
     }
 
+    /// Nil also while a member reports only a part of them.
     private func reportedSettings(_ index: Int) -> ClusterSettings? {
-        index == PeerTable.ownIndex ? ownSettings : peers[index].report.settings
+        if index == PeerTable.ownIndex { return ownSettings }
+        return hasPartialReport(index) ? nil : peers[index].report.settings?.limited(to: clusterVersion)
+    }
+
+    /// Whether a member's last report is from before it learned of cluster version 3, and so lacks its cache-aside settings.
+    private func hasPartialReport(_ index: Int) -> Bool {
+        index != PeerTable.ownIndex && clusterVersion >= .third && peers[index].report.settings != nil
+            && peers[index].report.settingsLayout == .fixed
+    }
+
+    /// True for a moment after a finalization, when it is not known yet whether the members agree on cache-aside.
+    private var awaitsTaggedReports: Bool {
+        presentMembers.contains { $0.record.isLiving && hasPartialReport($0.index) }
+    }
+
+    /// Whether all members are up and have these settings.
+    private func areAgreed(_ settings: ClusterSettings) -> Bool {
+        presentMembers.allSatisfy { $0.record.isLiving && reportedSettings($0.index) == settings }
     }
 
     /// Adopts the log's version and settings. It runs before the log's writes go to the shell, so that the data directory
@@ -189,12 +217,12 @@ extension ControlPlane {
         }
         guard leaseUntil > now, let id = log.table.clusterID else { return }
         let own = ownSettings
-        if let text = profiles.takeWarning(own: own) { call.effects.append(.log(.settingsDiffer(text))) }
+        warnAboutSettings(own, &call)
         guard profiles.mayPropose(at: now) else { return }
         let profile: ClusterProfile
         if isFinalizationDue(from: version, now: now) {
             profile = ClusterProfile(version: configuration.newestVersion, id: id, settings: profiles.settings)
-        } else if areAgreedAndNew(own) {
+        } else if version == clusterVersion || !own.cacheAside.isOn, areAgreedAndNew(own) {
             // At the log's version: a pending upgrade does not hold back a change of settings.
             profile = ClusterProfile(version: version, id: id, settings: own)
         } else {
@@ -202,6 +230,16 @@ extension ControlPlane {
         }
         profiles.noteProposal(at: now)
         withLog(&call) { log, now, effects in log.propose([.configure(profile)], now: now, effects: &effects) }
+    }
+
+    private mutating func warnAboutSettings(_ own: ClusterSettings, _ call: inout ControlCall) {
+        if profiles.noteCacheAside(isAwaitingUpgrade: isCacheAsideAwaitingUpgrade) {
+            call.effects.append(.log(.cacheAsideAwaitsUpgrade))
+        }
+        // After a finalization, cache-aside comes on by itself.
+        let differsInCacheAside = own != profiles.settings && own.withoutCacheAside == profiles.settings
+        if differsInCacheAside, awaitsTaggedReports || areAgreed(own) { return }
+        if let text = profiles.takeWarning(own: own) { call.effects.append(.log(.settingsDiffer(text))) }
     }
 
     private func isFinalizationDue(from version: ClusterVersion, now: Instant) -> Bool {
@@ -217,6 +255,6 @@ extension ControlPlane {
     /// Whether this node leads, all members are up and have these settings, and the log records others.
     private func areAgreedAndNew(_ settings: ClusterSettings) -> Bool {
         guard log.raft.isLeader, let recorded = log.table.profile, recorded.settings != settings else { return false }
-        return presentMembers.allSatisfy { $0.record.isLiving && reportedSettings($0.index) == settings }
+        return areAgreed(settings)
     }
 }

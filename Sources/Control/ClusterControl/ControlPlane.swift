@@ -116,7 +116,7 @@ package struct ControlPlane: ~Copyable {
             fenceDelayMilliseconds: replication.fenceDelayMilliseconds,
             hasShortUniques: configuration.changeable.hasShortUniques
         )
-        let settings = profile?.settings ?? configured
+        let settings = profile?.settings ?? configured.with(configuration.changeable.cacheAside).limited(to: version)
         profiles = ProfileTracker(
             version: version,
             settings: settings,
@@ -147,7 +147,12 @@ package struct ControlPlane: ~Copyable {
         reporting = Routine(due: now)
         ticking = Routine(due: now)
         nextSeekingNote = now.advanced(byMilliseconds: 1000)
-        publisher = TopologyPublisher(own: Self.own, version: version, replicas: Int(settings.replicas))
+        publisher = TopologyPublisher(
+            own: Self.own,
+            version: version,
+            replicas: Int(settings.replicas),
+            cacheAside: settings.cacheAside
+        )
         localLog.log.mayBranch = !isSafe
         if configuration.changeable.savesOnStop, configuration.rules.awaitsSavedSlices, memory.members != nil {
             let until = now.advanced(byMilliseconds: configuration.changeable.rereplicationDelayMilliseconds)

@@ -11,6 +11,7 @@ struct ProfileTracker: Sendable {
     var upgrades = UpgradeWatch()
     /// The differing own settings that were last warned about.
     private var warnedSettings: ClusterSettings?
+    private var isCacheAsideAwaitingUpgrade = false
     private var nextProposal = Instant(nanoseconds: 0)
     private let retryMilliseconds: UInt64
 
@@ -39,6 +40,11 @@ struct ProfileTracker: Sendable {
         return
             "this node has \(own.text), but follows the cluster's \(settings.text); the cluster adopts new values "
             + "\(condition)when all members have them"
+    }
+
+    /// Returns whether the wait has just begun.
+    mutating func noteCacheAside(isAwaitingUpgrade: Bool) -> Bool {
+        !exchange(&isCacheAsideAwaitingUpgrade, with: isAwaitingUpgrade) && isAwaitingUpgrade
     }
 
     func mayPropose(at now: Instant) -> Bool { nextProposal <= now }

@@ -18,7 +18,7 @@ struct TopologyPublisher: Sendable {
     var keptIndex: UInt64?
     private var publishAt = Instant(nanoseconds: 0)
 
-    init(own: PeerNumber, version: ClusterVersion, replicas: Int) {
+    init(own: PeerNumber, version: ClusterVersion, replicas: Int, cacheAside: CacheAsideSettings = .init()) {
         topology = Topology(
             version: 0,
             own: own,
@@ -29,7 +29,8 @@ struct TopologyPublisher: Sendable {
             ownerCount: 1,
             desired: Array(repeating: .none, count: Slice.count),
             clusterVersion: version,
-            replicas: replicas
+            replicas: replicas,
+            cacheAside: cacheAside
         )
     }
 
@@ -56,6 +57,7 @@ struct TopologyPublisher: Sendable {
         ring: DesiredRing,
         clusterVersion: ClusterVersion,
         replicas: Int,
+        cacheAside: CacheAsideSettings = .init(),
         isDeparting: Bool = false,
         now: Now
     ) -> Topology {
@@ -91,7 +93,8 @@ struct TopologyPublisher: Sendable {
             clusterVersion: clusterVersion,
             replicas: replicas,
             needsPrimaryResponses: isDeparting || peers.own.record?.lifecycle == .joining
-                || shown.contains { peers[Int($0.number.value)].isStopping }
+                || shown.contains { peers[Int($0.number.value)].isStopping },
+            cacheAside: cacheAside
         )
         isOutdated = false
         publishAt = now.instant.advanced(byMilliseconds: Self.intervalMilliseconds)

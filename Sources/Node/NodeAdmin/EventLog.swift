@@ -117,6 +117,10 @@ package final class EventLog: Sendable {
                     "replicas": "\(settings.replicas)", "partition": "\(settings.partition.rawValue)",
                     "fence-delay": "\(settings.fenceDelayMilliseconds)ms",
                     "cas-bits": settings.hasShortUniques ? "32" : "64",
+                    "cache-aside": settings.cacheAside.isOn
+                        ? "\(settings.cacheAside.prefixes.joined(separator: ","))" : "off",
+                    "cache-aside.wait": "\(settings.cacheAside.waitMilliseconds)ms",
+                    "cache-aside.window": "\(settings.cacheAside.windowMilliseconds)ms",
                 ]
             )
         case .settingsDiffer(let difference):
@@ -124,6 +128,8 @@ package final class EventLog: Sendable {
                 "this node's settings differ from the cluster's; following the cluster's",
                 metadata: ["difference": "\(difference)"]
             )
+        case .cacheAsideAwaitsUpgrade:
+            logger.warning("cache-aside is configured but stays off until 'henge upgrade finalize'")
         case .logFailed:
             logger.error(
                 "cannot write the cluster log to disk; this node does not vote until it is restarted",

@@ -61,6 +61,8 @@ package struct RuntimeConfiguration: Sendable {
     /// Only `stats settings` uses these two.
     package var backlog = 1024
     package var prefixSeparator = ":"
+    /// The size of the table of open misses; see `OpenMisses`.
+    package var openMissesMax = 131_072
     /// What the disk holds of the cluster log.
     package var storedLog = StoredLog()
     /// What the node remembers about its cluster.

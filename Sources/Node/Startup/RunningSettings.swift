@@ -143,6 +143,7 @@ package final class RunningSettings: Sendable {
         live.control.partition = settings.partition
         live.control.fenceDelayMilliseconds = settings.fenceDelayMilliseconds
         live.control.hasShortUniques = settings.casBits == .short
+        live.control.cacheAside = settings.cacheAside
         // Earlier releases compare this text as a whole, so its words cannot change.
         var compared = [
             "version=\(Release.version)", "replicas=\(settings.replicas)", "partition=\(settings.partition.rawValue)",

@@ -97,6 +97,7 @@ extension RuntimeConfiguration {
         configuration.withheldBytes = settings.withheldBytes
         configuration.backlog = settings.backlog
         configuration.prefixSeparator = String(Unicode.Scalar(settings.prefixSeparator))
+        configuration.openMissesMax = settings.openMissesMax
         configuration.memory = identity.memory
         configuration.storedVersion = identity.version
         return configuration

@@ -213,7 +213,8 @@ package struct NodeReport: Hashable, Sendable {
         drain?.appendFields(to: &buffer)
         buffer.append(settings == nil ? 0 : settingsLayout.rawValue)
         guard let settings else { return }
-        settings.append(to: &buffer, as: settingsLayout)
+        // The fields have no room for the prefixes, which follow the text.
+        settings.withoutCacheAside.append(to: &buffer, as: settingsLayout)
         buffer.appendInteger(syncMilliseconds)
         buffer.appendInteger(hold.serial)
         buffer.appendInteger(hold.version)
@@ -223,6 +224,7 @@ package struct NodeReport: Hashable, Sendable {
 
     func appendText(to buffer: inout ByteBuffer) {
         buffer.appendShortText(blocked.cut(toBytes: Self.blockedBytesMax))
+        if settingsLayout == .tagged, let settings, settings.cacheAside.isOn { settings.cacheAside.append(to: &buffer) }
     }
 
     init(_ fields: inout ByteReader, text: inout ByteReader) throws(MalformedBytes) {
@@ -251,6 +253,7 @@ package struct NodeReport: Hashable, Sendable {
             if fields.remaining >= NodeDiagnostics.encodedBytes { diagnostics = try NodeDiagnostics(&fields) }
         }
         blocked = try text.shortText()
+        if settingsLayout == .tagged, text.remaining > 0 { settings = settings?.with(try CacheAsideSettings(&text)) }
     }
 }
 

@@ -70,6 +70,8 @@ package struct TopologyUpdate: Hashable, Sendable {
     package var ownerCount = 1
     /// All of them; none if the version is the known one.
     package var nodes: [Node] = []
+    /// The cluster's settings, which are off before cluster version 3. They travel with `nodes`.
+    package var cacheAside = CacheAsideSettings()
     /// The slices that have changed, in order.
     package var routes: [Route] = []
     /// The desired owners of those slices, `ownerCount` for each.
@@ -84,6 +86,7 @@ package struct TopologyUpdate: Hashable, Sendable {
         buffer.appendInteger(clusterVersion.number)
         buffer.append(UInt8(ownerCount))
         buffer.appendInteger(UInt16(nodes.count))
+        if cacheAside.isOn { buffer.append(1) }
         Frame.endFields(start, in: &buffer)
         for node in nodes {
             buffer.appendVarint(node.number.value)
@@ -91,6 +94,7 @@ package struct TopologyUpdate: Hashable, Sendable {
             for text in [node.name, node.cluster.description, node.zone] { buffer.appendShortText(text) }
             buffer.append(node.readsReplicas ? 1 : 0)
         }
+        if cacheAside.isOn { cacheAside.append(to: &buffer) }
         var next = 0
         for (index, route) in routes.enumerated() {
             buffer.appendVarint(UInt32(route.slice - next))
@@ -127,6 +131,7 @@ package struct TopologyUpdate: Hashable, Sendable {
                 )
             )
         }
+        if fields.remaining > 0, try fields.integer(UInt8.self) != 0 { cacheAside = try CacheAsideSettings(&reader) }
         while reader.remaining > 0 {
             let slice = (routes.last.map { $0.slice + 1 } ?? 0) + Int(try reader.varint())
             guard slice < Slice.count else { throw MalformedBytes() }

@@ -19,6 +19,7 @@ struct GatewayRoutes {
     private var desired = [PeerNumber](repeating: .none, count: Slice.count)
     private var ownerCount = 1
     private var clusterVersion = ClusterVersion.first
+    private var cacheAside = CacheAsideSettings()
 
     init(nodeGeneration: NodeGeneration, name: String, zone: String, clients: Topology.Clients) {
         own = Topology.Peer(
@@ -32,7 +33,7 @@ struct GatewayRoutes {
     }
 
     mutating func apply(_ update: TopologyUpdate) {
-        (nodes, clusterVersion) = (update.nodes, update.clusterVersion)
+        (nodes, clusterVersion, cacheAside) = (update.nodes, update.clusterVersion, update.cacheAside)
         if ownerCount != update.ownerCount {
             ownerCount = update.ownerCount
             desired = Array(repeating: .none, count: Slice.count * ownerCount)
@@ -81,7 +82,8 @@ struct GatewayRoutes {
             replicas: ownerCount - 1,
             // A replica has no link on which it could respond to a gateway unasked.
             needsPrimaryResponses: true,
-            isCutOff: isCutOff
+            isCutOff: isCutOff,
+            cacheAside: cacheAside
         )
     }
 }

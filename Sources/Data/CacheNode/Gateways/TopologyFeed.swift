@@ -54,6 +54,7 @@ package struct TopologyFeed: Sendable {
     }
 
     private func addChanges(since known: UInt64, _ topology: Topology, to update: inout TopologyUpdate) {
+        update.cacheAside = topology.cacheAside
         update.nodes = topology.peers.map {
             TopologyUpdate.Node(
                 number: $0.number,
