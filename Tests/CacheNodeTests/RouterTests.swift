@@ -18,7 +18,10 @@ import Testing
             results.append("local hit")
         }
 
-        mutating func miss(_ request: Submitted, of caller: Int) { results.append("local miss") }
+        mutating func miss(_ request: Submitted, _ head: ReplyHead?, of caller: Int) { results.append("local miss") }
+        func beginWait(of request: UnsafeMutablePointer<PendingRequest<Int>>, id: UInt64, _ now: Instant) -> Bool {
+            false
+        }
 
         mutating func stored(_ outcome: Outcome, _ request: Submitted, of caller: Int) { results.append("local write") }
 

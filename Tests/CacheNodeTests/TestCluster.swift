@@ -393,6 +393,7 @@ final class TestCluster {
                     )
                     switch execution {
                     case .done(let outcome): return .done(outcome.head.status, outcome.value.array)
+                    case .missed(let head): return .done(head.status, [])
                     case .pending: return .pending
                     case .elsewhere(let peer): return .elsewhere(peer)
                     case .awaitsItem: return .awaitsItem

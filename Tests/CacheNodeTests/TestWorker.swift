@@ -30,7 +30,8 @@ final class TestWorker {
         reads: ReadPlace = .primary,
         firstUse: UInt32 = 1,
         clusterVersion: ClusterVersion = .first,
-        locks: (any ShardLocks)? = nil
+        locks: (any ShardLocks)? = nil,
+        openMisses: OpenMisses? = nil
     ) {
         self.clusterVersion = clusterVersion
         var replication = ReplicationConfiguration()
@@ -46,6 +47,7 @@ final class TestWorker {
         plane = DataPlane(
             worker: 0,
             shards: hasStore ? shards : nil,
+            openMisses: openMisses,
             configuration: configuration,
             topology: Self.topology(1, primaries, clusterVersion: clusterVersion),
             firstUse: firstUse
@@ -62,7 +64,9 @@ final class TestWorker {
         _ primaries: [PeerNumber],
         without gone: UInt32? = nil,
         needsPrimaryResponses: Bool = false,
-        clusterVersion: ClusterVersion = .first
+        clusterVersion: ClusterVersion = .first,
+        epoch: UInt32 = 1,
+        cacheAside: CacheAsideSettings = CacheAsideSettings()
     ) -> Topology {
         Topology(
             version: version,
@@ -77,11 +81,12 @@ final class TestWorker {
                 )
             },
             primaries: primaries,
-            epochs: Array(repeating: 1, count: Slice.count),
+            epochs: Array(repeating: epoch, count: Slice.count),
             ownerCount: 1,
             desired: Array(repeating: own, count: Slice.count),
             clusterVersion: clusterVersion,
-            needsPrimaryResponses: needsPrimaryResponses
+            needsPrimaryResponses: needsPrimaryResponses,
+            cacheAside: cacheAside
         )
     }
 
@@ -103,6 +108,21 @@ final class TestWorker {
         primaries[slice] = primary
         version += 1
         plane.adopt(Self.topology(version, primaries, without: gone, clusterVersion: clusterVersion), &turn)
+    }
+
+    /// The worker and its shards get the settings. With `primary`, that node serves every slice from now on.
+    func adopt(_ settings: CacheAsideSettings, epoch: UInt32 = 1, primary: PeerNumber? = nil) {
+        if let primary { primaries = primaries.map { _ in primary } }
+        version += 1
+        let topology = Self.topology(
+            version,
+            primaries,
+            clusterVersion: clusterVersion,
+            epoch: epoch,
+            cacheAside: settings
+        )
+        shards.withEach { $0.adopt(topology.cacheAside, turn.context) }
+        plane.adopt(topology, &turn)
     }
 
     func connect(_ peer: UInt32) {

@@ -95,5 +95,38 @@ package struct ReplicationRules: RuleSet {
     /// The ring orders its members by id, not by when this node met them.
     package var ordersRingByID = true
 
+    // MARK: Cache-aside
+
+    /// A refill is not stored if its key was invalidated after its miss.
+    package var dropsOutdatedRefills = true
+    /// An outdated `set` deletes its key.
+    package var outdatedSetsDelete = true
+    /// A flush invalidates every key.
+    package var flushesOutdateRefills = true
+    /// A refill is outdated if its miss is from another primary or epoch.
+    package var refillsNeedSameService = true
+    /// A refill is outdated if no primary has answered its miss.
+    package var refillsNeedBounds = true
+    /// A refill may come through another connection of its client's address.
+    package var matchesMissesByAddress = true
+    /// A refill lives for at most a second if it overlaps an outdated miss of its address.
+    package var shortensOverlappedRefills = true
+    /// A delete closes no miss.
+    package var deletesLeaveMissesOpen = true
+    /// While a coordinator may have lost misses, a write without one is outdated if its key was invalidated recently.
+    package var doubtsAfterLostMisses = true
+    /// A miss stays open until the client has the reply to its refill.
+    package var keepsMissesUntilAnswered = true
+    /// A read waits while another client refills its key.
+    package var readsAwaitRefills = true
+    /// The wait ends when another request arrives on its connection.
+    package var requestsEndWaits = true
+    /// A connection with an open miss of the key does not wait.
+    package var ownMissesSkipWaits = true
+    /// When the refilling client closes, a waiting reader takes over.
+    package var closesEndRefills = true
+    /// Reads of a key no longer wait once that has been in vain.
+    package var stopsFutileWaits = true
+
     package init() {}
 }

@@ -19,21 +19,39 @@ package struct DataPlane: ~Copyable {
     private var sessions: SessionDispatcher
     private var router: ClientRouter
 
-    /// - Parameter shards: nil on a node without a store, which forwards every request.
-    package init(worker: UInt16, shards: ShardTable?, configuration: DataPlaneConfiguration, topology: Topology) {
-        self.init(worker: worker, shards: shards, configuration: configuration, topology: topology, firstUse: 1)
+    /// - Parameters:
+    ///   - shards: nil on a node without a store, which forwards every request.
+    ///   - openMisses: those of all workers; nil gives a worker that is alone a small table of its own.
+    package init(
+        worker: UInt16,
+        shards: ShardTable?,
+        openMisses: OpenMisses? = nil,
+        configuration: DataPlaneConfiguration,
+        topology: Topology
+    ) {
+        self.init(
+            worker: worker,
+            shards: shards,
+            openMisses: openMisses,
+            configuration: configuration,
+            topology: topology,
+            firstUse: 1
+        )
     }
 
     /// - Parameter firstUse: see `RequestTable`.
     init(
         worker: UInt16,
         shards: ShardTable?,
+        openMisses: OpenMisses? = nil,
         configuration: DataPlaneConfiguration,
         topology: Topology,
         firstUse: UInt32
     ) {
         self.configuration = configuration
-        sessions = SessionDispatcher(worker: worker, configuration: configuration)
+        let misses = openMisses ?? OpenMisses(countMax: 4096, mayHaveLostMissesAt: nil, locks: nil)
+        let refills = RefillMatcher(worker: worker, misses: misses, topology: topology, rules: configuration.rules)
+        sessions = SessionDispatcher(worker: worker, configuration: configuration, refills: refills)
         router = Router(
             worker: worker,
             shards: shards,
@@ -92,6 +110,13 @@ package struct DataPlane: ~Copyable {
         session.isGone = true
         sessions.responder.budget.close(session)
         sessions.watchers.remove(session)
+        endWait(of: session)
+        sessions.responder.refills.endRefills(of: session.storage)
+    }
+
+    /// Keeps a session's read from waiting for a refill: the client has closed its side, or the process is about to end.
+    package mutating func endWait(of session: ClientSession) {
+        sessions.responder.refills.endWait(of: session.storage, hasClientLeft: true)
     }
 
     /// Whether the shell should read little at a time from clients, since it has to keep what is not consumed.
@@ -234,6 +259,9 @@ package struct DataPlane: ~Copyable {
     package mutating func adopt(_ topology: Topology, _ turn: inout Turn) {
         guard topology.version != router.topology.version else { return }
         executeGathered(&turn)
+        if let prefixes = sessions.responder.refills.adopt(topology, now: turn.now.instant) {
+            router.doubtWrites(under: prefixes)
+        }
         router.adopt(topology, &sessions.responder, &turn)
     }
 
@@ -293,11 +321,13 @@ package struct DataPlane: ~Copyable {
 
     /// When `advance` has something to do.
     package var nextDeadline: Instant {
-        sessions.responder.budget.isDue ? Instant(nanoseconds: 0) : router.nextDeadline
+        sessions.responder.budget.isDue || sessions.responder.refills.isDue
+            ? Instant(nanoseconds: 0) : router.nextDeadline
     }
 
     package mutating func advance(_ turn: inout Turn) {
         if sessions.responder.budget.isDue { sessions.grantMemory(&router, &turn) }
+        if sessions.responder.refills.isDue { sessions.endRefills(&router, &turn) }
         router.advance(&sessions.responder, &turn)
     }
 

@@ -22,7 +22,7 @@ extension RequestFrame.Verb {
         case .touch: .touch
         case .delete, .discard: .delete
         case .metaGet: .metaGet
-        case .inspect: preconditionFailure("an inspection is no operation")
+        case .inspect, .endRefill: preconditionFailure("\(self) is no operation")
         case .flush, .list: preconditionFailure("\(self) concerns slices, not a key")
         }
     }

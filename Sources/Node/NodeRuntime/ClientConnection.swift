@@ -175,6 +175,7 @@ final class ClientConnection: EventHandler {
         case .closed:
             // What was asked before is still answered.
             isAtEnd = true
+            worker.endWait(of: session)
             worker.touch(self)
         case .failed: worker.close(self)
         }

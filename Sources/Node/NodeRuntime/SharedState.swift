@@ -13,6 +13,7 @@ package final class SharedState: Sendable {
     package let configuration: RuntimeConfiguration
     /// Nil on a gateway.
     package let shards: ShardTable?
+    package let openMisses: OpenMisses
     package let gateways = GatewayRegister()
     let workers: [WorkerPort]
     let control: ControlPort
@@ -91,6 +92,13 @@ package final class SharedState: Sendable {
         idleTimeoutSeconds = Atomic(configuration.live.idleTimeoutSeconds)
         self.configuration = configuration
         self.shards = shards
+        // A gateway has no data directory that would show whether it has run before.
+        let hasPredecessor = shards == nil || configuration.memory.members != nil
+        openMisses = OpenMisses(
+            countMax: configuration.openMissesMax,
+            mayHaveLostMissesAt: hasPredecessor ? SystemClock.monotonic() : nil,
+            locks: RuntimeLocks(count: OpenMisses.stripeCount)
+        )
         self.workers = workers
         watchers = WatchHub(workers: workers)
         self.control = control

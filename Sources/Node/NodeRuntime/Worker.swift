@@ -101,6 +101,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             to: DataPlane(
                 worker: index,
                 shards: shared.shards,
+                openMisses: shared.openMisses,
                 configuration: configuration.dataPlane,
                 topology: topology
             )
@@ -367,6 +368,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             links.callAgain()
         case .pauseClients(let number, let closesStuck):
             (isPaused, unreportedPause) = (true, number)
+            for connection in connections { endWait(of: connection.session) }
             for connection in connections.reversed() where closesStuck && connection.isStuck { close(connection) }
         case .resumeClients:
             (isPaused, unreportedPause) = (false, nil)
@@ -477,6 +479,9 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             case .kept: break
             }
             dateInput(of: client, connection.session)
+            if let peer = try? Socket.peerEndpoint(of: client.descriptor) {
+                connection.session.address = UInt64(truncatingIfNeeded: peer.address.hashValue)
+            }
             connection.registration = try loop.add(
                 client.descriptor,
                 interest: [.readable, .writable, .peerClosed, .edges],
@@ -512,6 +517,8 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     }
 
     func noteNoInput(of session: ClientSession) { plane.pointee.noteNoInput(of: session, now: loop.now.instant) }
+
+    func endWait(of session: ClientSession) { plane.pointee.endWait(of: session) }
 
     func hasClientClosed(_ session: ClientSession) -> Bool {
         ClientConnection.of(session).map { Socket.hasPeerClosed($0.descriptor) } ?? true

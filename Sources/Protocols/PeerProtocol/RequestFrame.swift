@@ -29,6 +29,8 @@ public struct RequestFrame {
         case inspect = 16
         /// The next part of a key listing; the value is a `ListingRequest`. From cluster version 2 on.
         case list = 17
+        /// The client that was to refill a key has closed. It has no key and no response. From cluster version 3 on.
+        case endRefill = 18
     }
 
     /// The coordinator's number for it, echoed in the response.
@@ -53,6 +55,7 @@ public struct RequestFrame {
     /// since, the primary responds `superseded`. 0 in other requests, and before cluster version 3.
     public var abandonedAgeMilliseconds: UInt32 = 0
     public var verb: Verb
+    public var cacheAside = CacheAsideRole.none
     public var flags: UInt32
     public var exptime: Int64
     public var unique: UInt64
@@ -90,7 +93,7 @@ public struct RequestFrame {
     @inlinable
     public var isCarriedOutOnce: Bool {
         switch verb {
-        case .get, .metaGet, .inspect, .getAndTouch, .flush, .list: false
+        case .get, .metaGet, .inspect, .getAndTouch, .flush, .list, .endRefill: false
         case .set, .add, .replace, .append, .prepend, .compareAndSet, .increment, .decrement, .touch, .delete, .discard:
             true
         }
@@ -107,7 +110,7 @@ public struct RequestFrame {
         case .get, .inspect: true
         case .metaGet: parameters.options.isDisjoint(with: .changes)
         case .getAndTouch, .set, .add, .replace, .append, .prepend, .compareAndSet, .increment, .decrement, .touch,
-            .delete, .discard, .flush, .list:
+            .delete, .discard, .flush, .list, .endRefill:
             false
         }
     }
@@ -136,7 +139,7 @@ public struct RequestFrame {
         buffer.appendInteger(epoch)
         buffer.appendInteger(requestID)
         buffer.appendInteger(ageMilliseconds)
-        buffer.append(verb.rawValue)
+        buffer.append(Self.code(of: verb, cacheAside))
         buffer.appendInteger(flags)
         buffer.appendInteger(exptime)
         buffer.appendInteger(unique)
@@ -172,14 +175,19 @@ public struct RequestFrame {
         epoch = try fields.integer()
         requestID = try fields.integer()
         ageMilliseconds = try fields.integer()
-        guard let verb = Verb(rawValue: try fields.integer()) else { throw MalformedBytes() }
-        self.verb = verb
+        let code = try fields.integer(UInt8.self)
+        guard let verb = Verb(rawValue: code & (1 &<< Self.verbBits &- 1)),
+            let role = CacheAsideRole(rawValue: code &>> Self.verbBits), role.fits(verb)
+        else { throw MalformedBytes() }
+        (self.verb, cacheAside) = (verb, role)
         flags = try fields.integer()
         exptime = try fields.integer()
         unique = try fields.integer()
         delta = try fields.integer()
         let length = Int(try fields.integer(UInt8.self))
-        let isKey = verb == .flush ? length == 0 || length == StoredKey.prefixBytes : length > 0 || verb == .list
+        let isKey =
+            verb == .flush
+            ? length == 0 || length == StoredKey.prefixBytes : length > 0 || verb == .list || verb == .endRefill
         guard length <= Self.keyBytesMax, isKey else { throw MalformedBytes() }
         parameters = OperationParameters()
         parameters.options = OperationParameters.Options(rawValue: try fields.integer())
@@ -226,6 +234,7 @@ public struct RequestFrame {
     @inlinable public static var epochOffset: Int { Frame.fieldsOffset + 9 }
     @inlinable public static var requestIDOffset: Int { Frame.fieldsOffset + 13 }
     @inlinable public static var ageOffset: Int { Frame.fieldsOffset + 21 }
+    @inlinable public static var verbOffset: Int { Frame.fieldsOffset + 25 }
     @inlinable public static var allowanceOffset: Int { Frame.fieldsOffset + 46 }
     @inlinable static var optionsOffset: Int { Frame.fieldsOffset + 55 }
     /// What follows the options unless they are empty.
@@ -275,12 +284,16 @@ public enum ReplyStatus: UInt8, Sendable {
     case denied = 21
     /// The key may have changed within the request's `abandonedAgeMilliseconds`. Nothing took effect.
     case superseded = 22
+    /// The key is missing, and another client is refilling it; `number` is the bound of a miss. `refillEnded` follows.
+    case refilling = 23
+    /// With the id 0: the reads that wait for the key whose hash is `number` are worth another attempt.
+    case refillEnded = 24
 }
 
 /// What a primary answers, but for the value: the same between nodes, while replicas are waited for, and for the client.
 public struct ReplyHead: Sendable {
     public var status: ReplyStatus
-    /// The counter's number, the length of what was stored, or an epoch, by `status`.
+    /// The counter's number, the length of what was stored, an epoch, or the bound of a miss, by `status`.
     public var number: UInt64
     /// The CAS unique of the item, where there is one.
     public var unique: UInt64

@@ -88,7 +88,10 @@ package struct ReplicationPlane: ~Copyable {
         case .interrupt(let peer): shards.withEach { $0.interrupt(peer, &turn) }
         case .ring(let topology):
             ring = topology
-            shards.withEach { $0.follow(topology) }
+            shards.withEach {
+                $0.follow(topology)
+                $0.adopt(topology.cacheAside, turn.context)
+            }
         case .version(let version): shards.withEach { $0.adopt(version) }
         case .itemRules(let rules): shards.withEach { $0.store.itemRules = rules }
         case .table(let table, let slices, let logNumber):

@@ -10,6 +10,8 @@ import SliceTable
 package enum Execution {
     /// Decided; a view in the outcome is valid until the shard changes.
     case done(Outcome)
+    /// A miss of a cache-aside key, or `refilling`.
+    case missed(ReplyHead)
     /// Taken effect here; the answer follows as a completion when the replicas have it.
     case pending
     /// A read whose lookup is pending. Nothing took effect, and it has to be executed again.
@@ -63,8 +65,9 @@ extension ShardPlane {
                 use: { (frame.outcome(ofHit: $0, now: now), $1) }
             ) {
             case .hit(let (outcome, isPermitted)):
+                if frame.cacheAside.isAfterWait { refills?.noteHitAfterWait(frame.key) }
                 return isPermitted ? .done(outcome) : answer(outcome, frame, slice, hash: hash, origin: origin, &turn)
-            case .miss: return answer(.miss, frame, slice, hash: hash, origin: origin, &turn)
+            case .miss: return answerMiss(frame, slice, hash: hash, origin: origin, &turn)
             case .pending: return .awaitsItem
             case .elsewhere: break
             }
@@ -84,9 +87,15 @@ extension ShardPlane {
         }
         store.settle(slice: slice, now: now)
         let version = stamp(slice, now)
-        let operation = frame.operation(hash: hash, now: now)
+        var operation = frame.operation(hash: hash, now: now)
+        if refills != nil || frame.cacheAside.isWrite, !admit(&operation, of: frame, &turn) {
+            let outcome = frame.verb == .add ? Outcome.notStored : .stored(unique: 0, valueBytes: frame.value.count)
+            return answer(outcome, frame, slice, hash: hash, origin: origin, &turn)
+        }
         let (decided, applied) = store.apply(operation, version: version, now: now)
         let outcome = Self.told(decided, frame)
+        if case .miss = outcome, applied == .none { return answerMiss(frame, slice, hash: hash, origin: origin, &turn) }
+        if frame.cacheAside.isAfterWait { refills?.noteHitAfterWait(frame.key) }
         var change = applied
         if change != .none || frame.isCarriedOutOnce {
             let time = turn.context.monotonicMilliseconds
@@ -243,14 +252,41 @@ extension ShardPlane {
         _ turn: inout Turn
     ) -> Execution {
         guard showsWriteUnderWay(slice, hash: hash, key: frame.key, now: turn.now) else { return .done(outcome) }
+        return hold(outcome.head, value: outcome.value(for: frame), slice, origin: origin, &turn)
+    }
+
+    private mutating func answerMiss(
+        _ frame: RequestFrame,
+        _ slice: Int,
+        hash: UInt64,
+        origin: Origin,
+        _ turn: inout Turn
+    ) -> Execution {
+        guard let head = cacheAsideMiss(frame, hash: hash, origin: origin, turn.context) else {
+            return answer(.miss, frame, slice, hash: hash, origin: origin, &turn)
+        }
+        // `refilling` is not held back, or `refillEnded` could overtake it.
+        guard head.status == .miss, showsWriteUnderWay(slice, hash: hash, key: frame.key, now: turn.now) else {
+            return .missed(head)
+        }
+        return hold(head, value: nil, slice, origin: origin, &turn)
+    }
+
+    /// Holds a reply back until the replicas have the slice's writes.
+    private mutating func hold(
+        _ head: ReplyHead,
+        value: ItemValue?,
+        _ slice: Int,
+        origin: Origin,
+        _ turn: inout Turn
+    ) -> Execution {
         guard replies.hasRoom else { return .busy }
         inquire(slice, &turn)
-        let value = outcome.value(for: frame)
-        guard mayHoldReply(valueBytes: value.count) else {
+        guard mayHoldReply(valueBytes: value?.count ?? 0) else {
             counters.throttledRequests += 1
             return .elsewhere(.none)
         }
-        let reply = Reply(outcome.head, value: value)
+        let reply = Reply(head, value: value)
         let local = slice - slices.lowerBound
         replies.suspend(local, &states[local], replies.oldestVersion(local), reply, origin, turn.now.instant)
         return .pending
@@ -282,6 +318,10 @@ extension ShardPlane {
         turn.usedLease = true
         let time = turn.context.monotonicMilliseconds
         withRecentWrites { $0.noteAll(local, now: time) }
+        defer {
+            let flushVersion = store.row(slice).pointee.flushVersion
+            refills?.noteFlush(local, flushVersion: flushVersion, now: time)
+        }
         if exptime == 0, isFlushedEverywhere(slice) { return .done }
         store.settle(slice: slice, now: turn.now)
         let version = stamp(slice, turn.now)

@@ -225,6 +225,7 @@ extension ShardPlane {
             store.settle(slice: slice, now: turn.now)
             state.pointee.servingSince = turn.now.instant
             withRecentWrites { $0.beginService(local, now: time) }
+            forgetInvalidations(of: slice, turn.context)
             readers.serve(slice, now: turn.now.instant)
             refreshReaders(slice, &turn)
             counters.begun += 1

@@ -77,6 +77,8 @@ package struct ShardPlane: ~Copyable {
     private var lastFlushes: LastFlushes
     private(set) var recentWrites: RecentWrites
     var pulls = PullQueue()
+    /// Nil while cache-aside is off.
+    var refills: RefillGuard?
     package var counters = Counters()
     private var itemSource: (any ItemSource)?
     /// Whether there is one. Reading this counts no references.
@@ -354,6 +356,7 @@ package struct ShardPlane: ~Copyable {
         accesses.send(from: &store, states, peers, &counters, &turn)
         sendEvictions(&turn)
         expirePulls(now: now)
+        refills?.expire(now: turn.context.monotonicMilliseconds)
         // As much a second, however often it comes.
         let turns = Int(clamping: now.milliseconds(since: min(advancedAt, now)) / 10)
         advancedAt = now

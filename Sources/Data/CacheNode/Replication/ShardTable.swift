@@ -1,7 +1,7 @@
 package import CacheStore
 package import ClusterCore
 
-/// The seam to the shell's locks, one for each shard. Only the `PoolLock` is taken under them. A node on one thread has none.
+/// The seam to the shell's locks, one for each shard. Only the `PoolLock` and those of `OpenMisses` are taken under them. A node on one thread has none.
 package protocol ShardLocks: AnyObject, Sendable {
     func lock(_ shard: Int)
     func unlock(_ shard: Int)

@@ -45,7 +45,7 @@ enum AbandonedWrite: Equatable {
     static func concerns(_ verb: RequestFrame.Verb) -> Bool {
         switch verb {
         case .set, .replace, .append, .prepend, .increment, .decrement, .add, .compareAndSet, .touch: true
-        case .get, .getAndTouch, .metaGet, .inspect, .list, .delete, .discard, .flush: false
+        case .get, .getAndTouch, .metaGet, .inspect, .list, .delete, .discard, .flush, .endRefill: false
         }
     }
 

@@ -141,7 +141,7 @@ struct FailoverReads {
         _ turn: inout Turn
     ) {
         var frame = read
-        frame.id = id
+        (frame.id, frame.cacheAside) = (id, .none)
         turn.send(to: .peer(peer)) { buffer in
             let start = buffer.count
             frame.append(to: &buffer)

@@ -141,7 +141,7 @@ struct PeerRequestServer {
         if turn.unsentBytes >= backlogBytesMax, deferValue(frame, hash: hash, shard, peer, link, &turn) {
             return .refused
         }
-        if frame.verb == .get {
+        if frame.verb == .get, !frame.cacheAside.isAfterWait {
             // Most of what nodes ask each other.
             let read = KeyRead(frame, hash: hash, slice: slice)
             switch shard.pointee.lookUp(read, as: .settledPrimary, mayUsePermit: false, &turn, use: { item, _ in item })
@@ -157,8 +157,9 @@ struct PeerRequestServer {
                 }
                 return .served(ServedRequest(frame, foundBytes: item.value.count))
             case .miss:
-                turn.send(to: .link(link)) { ResponseFrame(id: frame.id, ReplyHead(.miss)).append(to: &$0) }
-                return .served(ServedRequest(frame, foundBytes: nil))
+                let origin = Origin(worker: worker, link: link, id: frame.id)
+                let head = shard.pointee.cacheAsideMiss(frame, hash: hash, origin: origin, turn.context)
+                return respond(to: frame, withMiss: head ?? ReplyHead(.miss), link, &turn)
             case .pending: return .awaitsItem
             case .elsewhere: break
             }
@@ -192,6 +193,7 @@ struct PeerRequestServer {
         )
         switch execution {
         case .done(let outcome): return respond(to: frame, with: outcome, link, &turn)
+        case .missed(let head): return respond(to: frame, withMiss: head, link, &turn)
         case .busy:
             turn.send(to: .link(link)) { ResponseFrame(id: frame.id, ReplyHead(.busy)).append(to: &$0) }
         case .pending:
@@ -214,6 +216,17 @@ struct PeerRequestServer {
         let (head, value) = (outcome.head, outcome.value(for: frame))
         turn.send(to: .link(link)) { Self.appendResponse(frame.id, head, value, to: &$0) }
         return .served(ServedRequest(frame, foundBytes: head.status == .hit ? value.count : nil))
+    }
+
+    @inline(__always)
+    private func respond(
+        to frame: RequestFrame,
+        withMiss head: ReplyHead,
+        _ link: UInt32,
+        _ turn: inout Turn
+    ) -> Service {
+        turn.send(to: .link(link)) { ResponseFrame(id: frame.id, head).append(to: &$0) }
+        return head.status == .refilling ? .refused : .served(ServedRequest(frame, foundBytes: nil))
     }
 
     /// Sends this node's steady time. With the id of a write, that also returns the write.

@@ -7,6 +7,8 @@ import PeerProtocol
 /// A read keeps nothing that it has found. It is executed again from the start when the `ItemSource` wakes it, so it cannot
 /// outlive a delete, a flush, a handoff or a lease. At its deadline it is executed a last time, and misses if it is still
 /// pending. memcached suspends flash reads in the same way (`io_pending_t`), and foyer lets later misses join the first.
+///
+/// Reads that wait for another client's refill are kept here too; see `RefillWaits`.
 struct PendingLookups {
     /// Who waits, and what is needed to execute the read again.
     enum Reader {
@@ -16,6 +18,10 @@ struct PendingLookups {
         case failover(attempt: UInt64)
         /// Another process's request, as a whole frame.
         case remote(RemoteCaller, frame: [UInt8])
+        /// A request in `OpenRequests` that the slice's primary of that epoch is to wake.
+        case refill(id: UInt64, epoch: UInt32)
+
+        fileprivate var awaitsItem: Bool { if case .refill = self { false } else { true } }
     }
 
     struct Waiter {
@@ -74,12 +80,10 @@ struct PendingLookups {
             statistics.lookupTimeouts += 1
             return false
         }
-        guard statistics.pendingLookupBytes < bytesMax else {
-            statistics.lookupOverflows += 1
-            return false
-        }
-        var found = waiters[hash]?.first?.found
-        if waiters[hash] == nil {
+        guard hasRoom() else { return false }
+        let first = waiters[hash]?.first { $0.reader.awaitsItem }
+        var found = first?.found
+        if first == nil {
             shards?.withShard(of: Slice.index(of: hash)) { shard in
                 shard.fetch(hash: hash, key: key, for: worker)
                 guard !repeatsLookups else { return }
@@ -89,17 +93,43 @@ struct PendingLookups {
                 found = Reply(outcome?.head ?? ReplyHead(.miss), value: outcome?.value)
             }
         }
-        let waiter = Waiter(reader: reader, deadline: deadline, found: found)
+        insert(Waiter(reader: reader, deadline: deadline, found: found), hash: hash)
+        return true
+    }
+
+    /// Lets a read wait for a refill; false if the budget is used up.
+    mutating func addRefillWait(id: UInt64, epoch: UInt32, hash: UInt64, until deadline: Instant) -> Bool {
+        guard hasRoom() else { return false }
+        insert(Waiter(reader: .refill(id: id, epoch: epoch), deadline: deadline, found: nil), hash: hash)
+        return true
+    }
+
+    private mutating func hasRoom() -> Bool {
+        if statistics.pendingLookupBytes < bytesMax { return true }
+        statistics.lookupOverflows += 1
+        return false
+    }
+
+    private mutating func insert(_ waiter: Waiter, hash: UInt64) {
         waiters[hash, default: []].append(waiter)
-        if case .remote = reader { remoteCount += 1 }
+        if case .remote = waiter.reader { remoteCount += 1 }
         statistics.pendingLookupBytes += waiter.bytes
         statistics.lookupWaits += 1
-        nextDeadline = min(nextDeadline, deadline)
-        return true
+        nextDeadline = min(nextDeadline, waiter.deadline)
     }
 
     /// Removes the reads of a key, which are to be executed again.
     mutating func take(hash: UInt64) -> [Waiter] { release(waiters.removeValue(forKey: hash) ?? []) }
+
+    /// The same for the keys whose readers no primary will wake, because their slice has a new one.
+    mutating func takeMoved(_ routes: borrowing RouteTable) -> [Waiter] {
+        var hashes: [UInt64] = []
+        for (hash, list) in waiters {
+            let present = routes.epoch(of: Slice.index(of: hash))
+            if case .refill(_, let epoch) = list.first?.reader, epoch != present { hashes.append(hash) }
+        }
+        return hashes.sorted().flatMap { take(hash: $0) }
+    }
 
     /// The same for the reads whose deadline has passed. Those that have joined them later wait on.
     mutating func takeOverdue(now: Instant) -> [Waiter] {

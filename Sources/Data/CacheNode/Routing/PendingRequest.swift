@@ -15,6 +15,8 @@ enum RequestState {
     case deferred
     /// A read that waits for its item in `PendingLookups`.
     case awaitingItem
+    /// A read that waits there for another client's refill.
+    case awaitingRefill
 }
 
 /// A client's request that left the call stack.
@@ -33,6 +35,7 @@ struct PendingRequest<Tag> {
     /// What is done in its place; `execute` unless it is abandoned.
     private(set) var substitute = AbandonedWrite.execute
     private let verb: RequestFrame.Verb
+    private(set) var cacheAside: CacheAsideRole
     /// A primary has responded `superseded`.
     private var isSuperseded = false
     /// The caller has had its answer, and `tag` is no longer valid.
@@ -62,6 +65,8 @@ struct PendingRequest<Tag> {
     let since: Instant
     private(set) var deadline: Instant
     private(set) var sentAt = Instant(nanoseconds: 0)
+    /// Of a refill, the bound of its miss. Of a read that waits for a refill, the bound that it has as a miss.
+    private(set) var bound: UInt64
     /// How often a node said that it is not the primary, since the request was parked last.
     private var attempts = 0
 
@@ -75,6 +80,7 @@ struct PendingRequest<Tag> {
         isPlainRead = frame.isPlainRead
         returnsValue = frame.returnsValue
         verb = frame.verb
+        (cacheAside, bound) = (frame.cacheAside, frame.bound)
         isAbandonable = AbandonedWrite.concerns(frame.verb)
         isRepeatable = returnsValue && frame.exptime >= 0
         transferBytes = frame.value.count
@@ -115,7 +121,7 @@ struct PendingRequest<Tag> {
             frame.abandonedAgeMilliseconds = UInt32(clamping: sentAt == nil ? age : ClockRates.atMost(age))
         case .executeWithoutCreating: frame.parameters.options.remove(.creates)
         case .deleteKey:
-            (frame.verb, frame.parameters) = (.discard, OperationParameters())
+            (frame.verb, frame.cacheAside, frame.parameters) = (.discard, .none, OperationParameters())
             frame.value = UnsafeRawBufferPointer(start: nil, count: 0)
         }
         return frame
@@ -150,7 +156,7 @@ struct PendingRequest<Tag> {
     /// Whether it has been sent nowhere since its last attempt ended.
     var isUnsent: Bool {
         switch state {
-        case .parked, .queued, .deferred, .awaitingItem: true
+        case .parked, .queued, .deferred, .awaitingItem, .awaitingRefill: true
         case .executing, .forwarded: false
         }
     }
@@ -237,6 +243,26 @@ struct PendingRequest<Tag> {
     mutating func executeHere() { state = .executing }
 
     mutating func awaitItem() { state = .awaitingItem }
+
+    mutating func awaitRefill(bound: UInt64) { (state, failoverSerial, self.bound) = (.awaitingRefill, 0, bound) }
+
+    /// Prepares a read that has waited for a refill for its next attempt.
+    mutating func endWait(isTimeout: Bool, _ now: Instant) {
+        assign(isTimeout ? .hasTimedOut : .hasWaited)
+        sentAt = now
+        park()
+    }
+
+    /// Makes a write `unmatched` if it could be a refill.
+    mutating func doubt() { if cacheAside == .none, decodedFrame.mayBeRefill { assign(.unmatched) } }
+
+    private mutating func assign(_ role: CacheAsideRole) {
+        cacheAside = role
+        bytes[RequestFrame.verbOffset] = RequestFrame.code(of: verb, role)
+    }
+
+    /// Where its latency counts from. A wait for a refill is the application's time, not the cluster's.
+    var measuredSince: Instant { cacheAside.isAfterWait ? sentAt : since }
 
     mutating func occupyWindow(of primary: PeerNumber) { window = primary }
 

@@ -11,7 +11,7 @@ import PeerProtocol
 // A request that leaves the call stack lives in `OpenRequests` until it is answered. Being wrong about who is the
 // primary of a slice costs a hop: the asked node says who does. While nobody serves a slice (a handoff, a crash that
 // is not yet certain) requests are parked. Plain reads also try the replicas then (`FailoverCoordinator`). A read whose
-// item is not ready waits in `PendingLookups`, and is executed again.
+// item is not ready, or is being refilled (`RefillWaits`), waits in `PendingLookups` and is executed again.
 
 /// A worker's routing. It works without a local store, too: then every request is forwarded.
 struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
@@ -32,6 +32,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     private var requests: OpenRequests<Delegate>
     private var forwarder: Forwarder<Delegate>
     private var lookups: PendingLookups
+    private let refills: RefillWaits<Delegate>
     private var failover: FailoverCoordinator<Delegate>
     private var sweeps: Sweeps
     private var progress = ProgressReporter()
@@ -59,6 +60,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         requests = OpenRequests(configuration, firstUse: firstUse)
         forwarder = Forwarder(worker: worker, rules: configuration.rules, topology: topology)
         lookups = PendingLookups(worker: worker, shards: shards, configuration: configuration)
+        refills = RefillWaits(shards: shards)
         failover = FailoverCoordinator(shards: shards, rules: configuration.rules)
         sweeps = Sweeps(worker: worker, shards: shards, timeoutMilliseconds: configuration.requestMilliseconds)
     }
@@ -102,6 +104,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         routes.adopt(topology)
         retry(&delegate, &turn)
         forwarder.recallMoved(&requests, routes, &counters, turn.now.instant)
+        executeAgain(lookups.takeMoved(routes), &delegate, &turn)
         sweeps.adopt(topology, turn.context)
     }
 
@@ -202,7 +205,8 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ turn: inout Turn
     ) {
         let (index, slice, now) = (Int(entry.pointee.shard), Int(entry.pointee.slice), turn.now)
-        let lookup = shards.lock(index).pointee.lookUp(
+        let shard = shards.lock(index)
+        let lookup = shard.pointee.lookUp(
             KeyRead(entry.pointee.frame, hash: entry.pointee.hash, slice: slice),
             as: .settledPrimary,
             mayUsePermit: mayReadReplica && routes.role(in: slice) == .replica,
@@ -212,8 +216,16 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         case .hit:
             shards.unlock(index)
         case .miss:
+            let origin = Origin(worker: worker, link: 0, id: 0)
+            let head = shard.pointee.cacheAsideMiss(
+                entry.pointee.frame,
+                hash: entry.pointee.hash,
+                origin: origin,
+                turn.context
+            )
             shards.unlock(index)
-            delegate.miss(entry, of: caller)
+            if let head, head.status == .refilling { return awaitRefill(entry, head, caller, &delegate, now.instant) }
+            delegate.miss(entry, head, of: caller)
         case .pending:
             shards.unlock(index)
             awaitItem(entry, caller, &delegate, turn.now)
@@ -254,6 +266,10 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
                 delegate.answer(ReplyView(outcome), entry, of: caller)
                 shards.unlock(index)
             }
+        case .missed(let head):
+            shards.unlock(index)
+            if head.status == .refilling { return awaitRefill(entry, head, caller, &delegate, turn.now.instant) }
+            delegate.answer(ReplyView(head), entry, of: caller)
         case .busy:
             shards.unlock(index)
             delegate.answer(ReplyView(ReplyHead(.busy)), entry, of: caller)
@@ -335,6 +351,10 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
                 } else {
                     dispatch(id, request, to: routes.own, lookupDeadline: waiter.deadline, &delegate, &turn)
                 }
+            case .refill(let id, _):
+                guard let request = requests[id], case .awaitingRefill = request.pointee.state else { continue }
+                request.pointee.endWait(isTimeout: waiter.deadline <= now, now)
+                dispatch(id, request, to: routes.primary(of: request.pointee.slice), &delegate, &turn)
             case .failover(let attempt): failover.wake(attempt, routes, now: now)
             case .remote(let caller, let frame):
                 frame.withUnsafeBytes {
@@ -343,6 +363,40 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             }
         }
         if failover.nextDeadline <= now { failover.advance(&requests, &lookups, routes, &counters, &delegate, &turn) }
+    }
+
+    // MARK: - Waits for refills
+
+    @inline(never)
+    private mutating func awaitRefill(
+        _ entry: Submitted,
+        _ head: ReplyHead,
+        _ caller: Delegate.Caller,
+        _ delegate: inout Delegate,
+        _ now: Instant
+    ) {
+        let id = requests.add(entry, caller, isForwarded: true, routes, &delegate, now)
+        requests[id]?.pointee.executeHere()
+        refills.begin(id, bound: head.bound, &requests, &lookups, routes, &delegate, now)
+    }
+
+    /// See `RefillWaits.interrupt`.
+    mutating func interrupt(_ id: UInt64, hasClientLeft: Bool, _ delegate: inout Delegate, _ turn: inout Turn) {
+        guard let request = refills.interrupt(id, hasClientLeft: hasClientLeft, &requests, &delegate, turn.now.instant)
+        else { return }
+        dispatch(id, request, to: routes.primary(of: request.pointee.slice), &delegate, &turn)
+    }
+
+    /// Makes the pending writes of such keys `unmatched`, if they could be refills.
+    mutating func doubtWrites(under prefixes: KeyPrefixes) {
+        for id in requests.identifiers {
+            if let request = requests[id], prefixes.index(of: request.pointee.key) != nil { request.pointee.doubt() }
+        }
+    }
+
+    /// See `RefillWaits.endRefill`.
+    func endRefill(of hash: UInt64, bound: UInt64, _ turn: inout Turn) {
+        refills.endRefill(of: hash, bound: bound, routes, &turn)
     }
 
     // MARK: - Deferred reads
@@ -436,6 +490,13 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             request.pointee.executeHere()
             requests.finish(id, ReplyView(outcome), .answered, &delegate, turn.now.instant)
             shards.unlock(index)
+        case .missed(let head):
+            shards.unlock(index)
+            request.pointee.executeHere()
+            if head.status == .refilling {
+                return refills.begin(id, bound: head.bound, &requests, &lookups, routes, &delegate, turn.now.instant)
+            }
+            requests.finish(id, ReplyView(head), .answered, &delegate, turn.now.instant)
         case .busy:
             shards.unlock(index)
             requests.finish(id, ReplyView(ReplyHead(.busy)), .answered, &delegate, turn.now.instant)
@@ -467,6 +528,9 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             server.complete(completion, &turn)
             return
         }
+        if completion.reply.head.status == .refillEnded {
+            return wake(hash: completion.reply.head.number, &delegate, &turn)
+        }
         if completion.reply.head.status == .unknown, requests[origin.id]?.pointee.isCarriedOutOnce == false {
             // A read, whose item lives on with another primary: a miss would be a lie.
             requests.lost(origin.id, &counters, turn.now.instant)
@@ -490,6 +554,19 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         }
         if FailoverReads.isAttempt(response.id) {
             return failover.receive(response, from: peer, &requests, routes, &counters, &delegate, turn.now.instant)
+        }
+        if response.head.status == .refillEnded { return wake(hash: response.head.number, &delegate, &turn) }
+        if response.head.status == .refilling {
+            guard case .forwarded(peer) = requests[response.id]?.pointee.state else { return }
+            return refills.begin(
+                response.id,
+                bound: response.head.bound,
+                &requests,
+                &lookups,
+                routes,
+                &delegate,
+                turn.now.instant
+            )
         }
         guard let next = forwarder.receive(response, from: peer, &requests, routes, &counters, &delegate, turn.context),
             let request = requests[response.id]
@@ -574,6 +651,8 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         counters.served += 1
         if frame.verb == .flush || frame.verb == .list {
             sweeps.serve(frame, link: caller.link, hasRoom: requests.hasRoom, routes, &delegate, &turn)
+        } else if frame.verb == .endRefill {
+            refills.serve(frame, &turn)
         } else {
             server.serve(frame, hash: hash, for: caller, routes, &lookups, &counters, &turn)
         }

@@ -24,7 +24,9 @@ protocol RouterDelegate: ~Copyable {
     /// A plain read found its item. A replica's must not leave the node before the turn ends: see `Turn.permittedUntil`.
     mutating func hit(_ item: ItemView, isReplica: Bool, _ request: Submitted, of caller: Caller, _ now: Now)
     /// A plain read found nothing.
-    mutating func miss(_ request: Submitted, of caller: Caller)
+    ///
+    /// - Parameter head: the miss with its bound, for a cache-aside key.
+    mutating func miss(_ request: Submitted, _ head: ReplyHead?, of caller: Caller)
     /// A write ended in `Outcome.stored`.
     mutating func stored(_ outcome: Outcome, _ request: Submitted, of caller: Caller)
     /// Any other result.
@@ -51,6 +53,8 @@ protocol RouterDelegate: ~Copyable {
     func admits(valueBytes: Int, for tag: Tag) -> Bool
     /// A read waits until the delegate's owner passes `id` to `Router.fetch` or `Router.cancel`.
     mutating func deferValue(of request: UnsafeMutablePointer<PendingRequest<Tag>>, id: UInt64, valueBytes: Int)
+    /// Whether a read may wait for another client's refill. The delegate's owner can end the wait by `Router.interrupt`.
+    mutating func beginWait(of request: UnsafeMutablePointer<PendingRequest<Tag>>, id: UInt64, _ now: Instant) -> Bool
     /// - Parameter failure: nil if every slice was flushed.
     mutating func finishFlush(_ tag: FlushTag, _ failure: SweepFailure?, hasRoom: Bool)
     mutating func finishListing(_ tag: ListingTag, _ part: Result<ListingPart, SweepFailure>, hasRoom: Bool)

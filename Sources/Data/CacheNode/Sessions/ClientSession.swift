@@ -22,6 +22,7 @@ package final class ClientSession {
         /// Whether the scheduler has listed it for the shell.
         var isListed = false
         var state: SessionState
+        var refills = RefillMatcher.Record()
 
         fileprivate init(_ state: SessionState) {
             self.state = state
@@ -86,6 +87,12 @@ package final class ClientSession {
     package var output: TransmitBuffer {
         _read { yield storage.pointee.replies.output }
         _modify { yield &storage.pointee.replies.output }
+    }
+
+    /// Equal for all connections of one host, so that a refill may come through another one than its miss.
+    package var address: UInt64 {
+        get { storage.pointee.refills.address }
+        set { storage.pointee.refills.address = newValue }
     }
 
     /// Whether the client speaks TLS: then it is told of others that do.

@@ -168,7 +168,7 @@ enum MetaReplies {
         case .exists: .exists
         case .notFound: .notFound
         case .hit, .miss, .touched, .number, .done, .nonNumeric, .tooLarge, .outOfMemory, .notPrimary, .unknown, .busy,
-            .deferred, .overtaken, .unverified, .denied, .superseded, .forgotten:
+            .deferred, .overtaken, .unverified, .denied, .superseded, .forgotten, .refilling, .refillEnded:
             preconditionFailure("\(status) has no code")
         }
     }

@@ -44,13 +44,15 @@ struct Responder: ~Copyable, RouterDelegate {
     var budget: ClientBudget
     var metrics: ClientMetrics
     var abandonment: AbandonmentWatch
+    var refills: RefillMatcher
     var recorder = WatchRecorder()
     private let hasShortReadTimeout: Bool
     private let hasShortWriteTimeout: Bool
     /// Nil where there are no sockets. It outlives the data plane.
     unowned(unsafe) var valueSender: (any ValueSender)?
 
-    init(worker: UInt16, _ configuration: DataPlaneConfiguration) {
+    init(worker: UInt16, _ configuration: DataPlaneConfiguration, refills: consuming RefillMatcher) {
+        self.refills = refills
         abandonment = AbandonmentWatch(configuration.rules)
         let (read, write) = (configuration.readMilliseconds, configuration.writeMilliseconds)
         hasShortReadTimeout = read < max(write, configuration.requestBehindMilliseconds)
@@ -140,12 +142,13 @@ struct Responder: ~Copyable, RouterDelegate {
     }
 
     @inline(__always)
-    func miss(_ entry: Submitted, of caller: Caller) {
+    mutating func miss(_ entry: Submitted, _ head: ReplyHead?, of caller: Caller) {
         guard entry.pointee.details.format.style.language == .text else {
-            answer(ReplyView(ReplyHead(.miss)), entry, of: caller)
+            answer(ReplyView(head ?? ReplyHead(.miss)), entry, of: caller)
             return
         }
         let storage = caller._withUnsafeGuaranteedRef { $0.storage }
+        if refills.isOn { refills.noteResult(head ?? ReplyHead(.miss), of: entry, storage) }
         counts(in: storage).pointee.getMisses &+= 1
         if recorder.isOn { record(.miss, entry, of: caller) }
         if entry.pointee.details.format.isLast {
@@ -154,12 +157,13 @@ struct Responder: ~Copyable, RouterDelegate {
     }
 
     @inline(__always)
-    func stored(_ outcome: Outcome, _ entry: Submitted, of caller: Caller) {
+    mutating func stored(_ outcome: Outcome, _ entry: Submitted, of caller: Caller) {
         guard entry.pointee.details.format.style.language == .text else {
             answer(ReplyView(outcome), entry, of: caller)
             return
         }
         let storage = caller._withUnsafeGuaranteedRef { $0.storage }
+        if entry.pointee.frame.cacheAside != .none { refills.noteResult(ReplyHead(.stored), of: entry, storage) }
         let counts = counts(in: storage)
         counts.pointee.sets &+= 1
         if recorder.isOn { record(outcome, entry, of: caller) }
@@ -172,9 +176,10 @@ struct Responder: ~Copyable, RouterDelegate {
         }
     }
 
-    func answer(_ reply: ReplyView, _ entry: Submitted, of caller: Caller) {
+    mutating func answer(_ reply: ReplyView, _ entry: Submitted, of caller: Caller) {
         let storage = caller._withUnsafeGuaranteedRef { $0.storage }
         let (key, format) = (entry.pointee.frame.key, entry.pointee.details.format)
+        if refills.isOn { refills.noteResult(reply.head, of: entry, storage) }
         counts(in: storage).pointee.count(reply, format)
         if recorder.isOn { record(reply, entry, of: caller) }
         if reply.isFailure { metrics.latencies.pointee.countError(format.command.isRead ? .localRead : .localWrite) }
@@ -202,6 +207,7 @@ struct Responder: ~Copyable, RouterDelegate {
         metrics.latencies.pointee.take(isRead: entry.pointee.isPlainRead, isLater: true)
         let format = entry.pointee.details.format
         let place = storage.pointee.reserve(for: format)
+        if entry.pointee.frame.cacheAside == .mayWait { refills.noteSuspended(at: place, storage) }
         let isOrdered = isForwarded && !entry.pointee.frame.isRead
         if isOrdered { storage.pointee.order.began(Int(entry.pointee.slice)) }
         let returnsValue = entry.pointee.frame.returnsValue
@@ -241,6 +247,7 @@ struct Responder: ~Copyable, RouterDelegate {
                 if !isShort { session.storage.pointee.state.gaveUpAt = now }
             }
             measure(request, reply, of: session, now)
+            if refills.isOn { refills.noteResult(reply.head, of: request, session, abandonment, now) }
             let isNext = session.storage.pointee.replies.isNext(request.pointee.tag.place)
             session.storage.pointee.abandonment.noteProgress(
                 waitingSince: request.pointee.since,
@@ -311,6 +318,15 @@ struct Responder: ~Copyable, RouterDelegate {
         budget.settle(session)
     }
 
+    mutating func beginWait(
+        of request: UnsafeMutablePointer<PendingRequest<OwedReply>>,
+        id: UInt64,
+        _ now: Instant
+    ) -> Bool {
+        let storage = request.pointee.tag.session._withUnsafeGuaranteedRef { $0.storage }
+        return refills.beginWait(for: request.pointee.key, id: id, at: request.pointee.tag.place, storage, now)
+    }
+
     /// Notes how long a request of the table took, and how it ended.
     @inline(__always)
     private func measure(
@@ -321,7 +337,7 @@ struct Responder: ~Copyable, RouterDelegate {
     ) {
         let isHere = if case .executing = request.pointee.state { true } else { false }
         let kind = Latencies.Kind.of(isRead: request.pointee.isRead, isForwarded: !isHere)
-        metrics.latencies.pointee.record(kind, nanoseconds: now.nanoseconds(since: request.pointee.since))
+        metrics.latencies.pointee.record(kind, nanoseconds: now.nanoseconds(since: request.pointee.measuredSince))
         if reply.isFailure { metrics.latencies.pointee.countError(kind) }
         if isHere { return }
         let isHit = reply.status == .hit

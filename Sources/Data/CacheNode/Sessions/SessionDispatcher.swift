@@ -33,8 +33,8 @@ struct SessionDispatcher: ~Copyable {
     private let allowsFlush: Bool
     private let allowsWatch: Bool
 
-    init(worker: UInt16, configuration: DataPlaneConfiguration) {
-        responder = Responder(worker: worker, configuration)
+    init(worker: UInt16, configuration: DataPlaneConfiguration, refills: consuming RefillMatcher) {
+        responder = Responder(worker: worker, configuration, refills: refills)
         writesAwaitReads = configuration.rules.writesAwaitReads
         (listings, allowsFlush) = (configuration.listings, configuration.allowsFlush)
         authenticator = Authenticator(
@@ -55,6 +55,7 @@ struct SessionDispatcher: ~Copyable {
     ) -> Int {
         executeGathered(&router, &turn)
         responder.budget.limit(session)
+        if responder.refills.isOn, !bytes.isEmpty { responder.refills.noteInput(of: session.storage) }
         var wanted = 0
         let consumed = take(bytes, session, wanted: &wanted, &router, &turn)
         let left = bytes.count &- consumed
@@ -99,7 +100,8 @@ struct SessionDispatcher: ~Copyable {
                 break
             }
             let filled = batch.fill(bytes, from: consumed, session)
-            let executed = filled.count == 0 ? 0 : executeBatch(filled.count, session, &router, &turn)
+            let executed =
+                filled.count == 0 ? 0 : executeBatch(filled.count, inputBytes: bytes.count, session, &router, &turn)
             keysLeft -= executed
             if executed < filled.count {
                 // The session's next call begins at that key.
@@ -128,7 +130,7 @@ struct SessionDispatcher: ~Copyable {
             case .refusedStore(let request, let count):
                 let rest = UnsafeRawBufferPointer(rebasing: bytes[consumed...])
                 batch.enterDiscard(request, rest, tenant: session.tenant)
-                guard executeBatch(1, session, &router, &turn) == 1 else {
+                guard executeBatch(1, inputBytes: bytes.count, session, &router, &turn) == 1 else {
                     storage.pointee.state.parser.rewind()
                     return consumed
                 }
@@ -199,6 +201,7 @@ struct SessionDispatcher: ~Copyable {
     /// the session says what it waits for.
     private mutating func executeBatch(
         _ count: Int,
+        inputBytes: Int,
         _ session: ClientSession,
         _ router: inout ClientRouter,
         _ turn: inout Turn
@@ -206,7 +209,7 @@ struct SessionDispatcher: ~Copyable {
         let keys = batch.keys
         router.prepare(keys, count: count)
         for index in 0..<count {
-            guard execute(keys + index, session, &router, &turn) else { return index }
+            guard execute(keys + index, inputBytes: inputBytes, session, &router, &turn) else { return index }
         }
         return count
     }
@@ -215,6 +218,7 @@ struct SessionDispatcher: ~Copyable {
     @inline(__always)
     private mutating func execute(
         _ entry: UnsafeMutablePointer<BatchKey>,
+        inputBytes: Int,
         _ session: ClientSession,
         _ router: inout ClientRouter,
         _ turn: inout Turn
@@ -238,6 +242,14 @@ struct SessionDispatcher: ~Copyable {
         if storage.pointee.state.isRestricted, refuse(entry, session) { return true }
         responder.metrics.latencies.pointee.take(isRead: entry.pointee.isPlainRead)
         if responder.metrics.sampler.pointee.isDue() { sample(entry, router, turn.now) }
+        if responder.refills.isOn {
+            responder.refills.prepare(
+                entry,
+                storage,
+                isLastInput: entry.pointee.details.end == inputBytes,
+                now: turn.now.instant
+            )
+        }
         if !entry.pointee.isPlainRead {
             storage.pointee.state.assignWriter(router.drawWriter())
             entry.pointee.frame.writer = storage.pointee.state.writer
@@ -287,10 +299,21 @@ struct SessionDispatcher: ~Copyable {
         }
     }
 
+    /// Ends the waits and the refills of clients that have moved on or closed.
+    mutating func endRefills(_ router: inout ClientRouter, _ turn: inout Turn) {
+        for task in responder.refills.takeTasks() {
+            switch task {
+            case .interrupt(let id, let hasClientLeft):
+                router.interrupt(id, hasClientLeft: hasClientLeft, &responder, &turn)
+            case .endRefill(let refill): router.endRefill(of: refill.hash, bound: refill.bound, &turn)
+            }
+        }
+    }
+
     /// Answers a request about a key for which the client lacks a right: a write is not stored, a read is a miss. False where it
     /// lacks none.
     @inline(never)
-    private func refuse(_ entry: UnsafeMutablePointer<BatchKey>, _ session: ClientSession) -> Bool {
+    private mutating func refuse(_ entry: UnsafeMutablePointer<BatchKey>, _ session: ClientSession) -> Bool {
         let rights = session.storage.pointee.state.rights
         let format = entry.pointee.details.format
         let frame = entry.pointee.frame
@@ -353,7 +376,7 @@ struct SessionDispatcher: ~Copyable {
             gathered.session(at: index)._withUnsafeGuaranteedRef { session in
                 if session.isGone { return }
                 responder.scheduler.equip(session)
-                let isExecuted = execute(keys + index, session, &router, &turn)
+                let isExecuted = execute(keys + index, inputBytes: keys[index].details.end, session, &router, &turn)
                 precondition(isExecuted, "a session at rest had to wait")
                 responder.budget.settle(session)
             }

@@ -1,0 +1,119 @@
+import ClusterCore
+
+/// Answers for a primary: has this key been invalidated since that moment?
+///
+/// The store cannot tell, because a refill replaces the tombstone and may be evicted. So this is a fixed table from a key's
+/// hash to its last invalidation. Each bucket is one cache line, and also keeps the latest moment that it has forgotten.
+///
+/// Moments are *stamps*: milliseconds of the monotonic clock followed by a count, so that no two are equal. If the clock
+/// stops in a pause, invalidations seem more recent, which is safe.
+struct Invalidations: ~Copyable {
+    enum Answer {
+        case no
+        case yes
+        /// The table does not reach back so far.
+        case unknown
+    }
+
+    private struct SliceRecord {
+        /// Another node may have served the slice until then.
+        var unknownUntil: UInt64 = 0
+        var flushedAt: UInt64 = 0
+        /// The store's, when it was last compared.
+        var flushVersion: UInt64 = 0
+    }
+
+    private static let countBits: UInt64 = 12
+    /// An entry is a stamp followed by this many bits of the key's hash.
+    private static let tagBits: UInt64 = 12
+    /// The first word is the latest stamp that was replaced, and the others are entries.
+    private static let bucketWords = 8
+
+    private let words: UnsafeMutablePointer<UInt64>
+    private let bucketMask: Int
+    private var slices: SliceColumn<SliceRecord>
+    private var lastStamp: UInt64 = 0
+    /// No entry is later. It spares most refills the bucket's cache miss.
+    private var latest: UInt64 = 0
+
+    /// - Parameter bytesMax: rounded down to a power of two.
+    init(slices: Int, bytesMax: Int) {
+        let bucketBytes = Self.bucketWords * MemoryLayout<UInt64>.size
+        let bucketCount = 1 << (Int.bitWidth - 1 - max(1, bytesMax / bucketBytes).leadingZeroBitCount)
+        words = UnsafeMutableRawPointer.allocate(byteCount: bucketCount * bucketBytes, alignment: bucketBytes)
+            .initializeMemory(as: UInt64.self, repeating: 0, count: bucketCount * Self.bucketWords)
+        bucketMask = bucketCount - 1
+        self.slices = SliceColumn(repeating: SliceRecord(), count: slices)
+    }
+
+    deinit { words.deallocate() }
+
+    // MARK: - Stamps
+
+    /// A stamp that is later than all before it.
+    mutating func stamp(now: UInt64) -> UInt64 {
+        lastStamp = max(lastStamp &+ 1, Self.firstStamp(at: now))
+        return lastStamp
+    }
+
+    static func firstStamp(at milliseconds: UInt64) -> UInt64 { milliseconds &<< countBits }
+
+    // MARK: - Changes
+
+    mutating func note(_ hash: UInt64, now: UInt64) {
+        latest = stamp(now: now)
+        let (bucket, tag) = (bucket(of: hash), Self.tag(of: hash))
+        var oldest = 1
+        for index in 1..<Self.bucketWords {
+            if Self.tag(in: bucket[index]) == tag {
+                bucket[index] = latest &<< Self.tagBits | tag
+                return
+            }
+            if bucket[index] < bucket[oldest] { oldest = index }
+        }
+        bucket[0] = bucket[oldest] &>> Self.tagBits
+        bucket[oldest] = latest &<< Self.tagBits | tag
+    }
+
+    /// All keys of the slice are invalidated.
+    mutating func noteFlush(_ local: Int, flushVersion: UInt64, now: UInt64) {
+        (slices[local].flushedAt, slices[local].flushVersion) = (stamp(now: now), flushVersion)
+    }
+
+    /// Notices a delayed flush, which takes effect without a request.
+    mutating func compareFlush(_ local: Int, flushVersion: UInt64, now: UInt64) {
+        if slices[local].flushVersion != flushVersion { noteFlush(local, flushVersion: flushVersion, now: now) }
+    }
+
+    /// Any key of the slice may have been invalidated until now.
+    mutating func forget(_ local: Int, flushVersion: UInt64, now: UInt64) {
+        (slices[local].unknownUntil, slices[local].flushVersion) = (stamp(now: now), flushVersion)
+    }
+
+    // MARK: - The question
+
+    /// Whether all of the slice's invalidations since then were made here.
+    func isKnown(since stamp: UInt64, _ local: Int) -> Bool { stamp >= slices[local].unknownUntil }
+
+    /// The same for a number that may not be a stamp of this table at all.
+    func isFromService(_ stamp: UInt64, _ local: Int) -> Bool { stamp <= lastStamp && isKnown(since: stamp, local) }
+
+    func isInvalidated(_ hash: UInt64, _ local: Int, after stamp: UInt64) -> Answer {
+        if slices[local].flushedAt > stamp { return .yes }
+        guard latest > stamp else { return .no }
+        let (bucket, tag) = (bucket(of: hash), Self.tag(of: hash))
+        for index in 1..<Self.bucketWords where Self.tag(in: bucket[index]) == tag {
+            return bucket[index] &>> Self.tagBits > stamp ? .yes : .no
+        }
+        return bucket[0] > stamp ? .unknown : .no
+    }
+
+    private func bucket(of hash: UInt64) -> UnsafeMutablePointer<UInt64> {
+        words + (Int(truncatingIfNeeded: hash) & bucketMask) &* Self.bucketWords
+    }
+
+    /// From bits that choose neither the slice nor the bucket.
+    private static func tag(of hash: UInt64) -> UInt64 { tag(in: hash &>> 32) }
+
+    private static func tag(in entry: UInt64) -> UInt64 { entry & (1 &<< tagBits &- 1) }
+}

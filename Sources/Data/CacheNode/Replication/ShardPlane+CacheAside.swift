@@ -1,0 +1,89 @@
+import CacheStore
+package import ClusterCore
+import PeerProtocol
+import SliceTable
+
+// What a shard tells its `RefillGuard`, which exists only while cache-aside is on.
+
+extension ShardPlane {
+    package mutating func adopt(_ settings: CacheAsideSettings, _ context: Context) {
+        guard settings.isOn else {
+            refills = nil
+            return
+        }
+        if refills == nil {
+            let memoryBytes = store.configuration.memoryBytes
+            refills = RefillGuard(slices: slices.count, memoryBytes: memoryBytes, rules: configuration.rules)
+        }
+        guard refills?.adopt(settings) == true else { return }
+        for slice in slices { forgetInvalidations(of: slice, context) }
+    }
+
+    /// This node has not seen the slice's earlier invalidations. A new cluster has had none before a slice's first write.
+    mutating func forgetInvalidations(of slice: Int, _ context: Context) {
+        guard refills != nil else { return }
+        let (local, row) = (slice - slices.lowerBound, store.row(slice).pointee)
+        guard row.newest > 0 || states[local].view.row.emptyEpoch > 1 else { return }
+        refills?.forget(local, flushVersion: row.flushVersion, now: context.monotonicMilliseconds)
+    }
+
+    /// The reply to a read that has found nothing here as the primary; nil unless the key is a cache-aside key.
+    @inline(__always)
+    mutating func cacheAsideMiss(_ frame: RequestFrame, hash: UInt64, origin: Origin, _ context: Context) -> ReplyHead?
+    {
+        refills == nil ? nil : openMiss(frame, hash: hash, origin: origin, context)
+    }
+
+    @inline(never)
+    private mutating func openMiss(
+        _ frame: RequestFrame,
+        hash: UInt64,
+        origin: Origin,
+        _ context: Context
+    ) -> ReplyHead? {
+        let key = refillKey(frame, hash: hash, context.now)
+        return refills?.miss(key, role: frame.cacheAside, origin: origin, now: context.monotonicMilliseconds)
+    }
+
+    /// See `RefillGuard.admit`.
+    @inline(never)
+    mutating func admit(_ operation: inout Operation, of frame: RequestFrame, _ turn: inout Turn) -> Bool {
+        let key = refillKey(frame, hash: operation.hash, turn.now)
+        // The coordinator may have the settings before this node, which then cannot verify a refill.
+        return refills?.admit(&operation, frame, key, &turn) ?? RefillGuard.stop(&operation, configuration.rules)
+    }
+
+    /// The client has closed that was to refill a key.
+    mutating func endRefill(_ frame: RequestFrame, _ turn: inout Turn) {
+        let offset = boundOffset(Slice.index(of: frame.refillHash))
+        refills?.noteClosed(frame.refillHash, bound: frame.bound, offset: offset, &turn)
+    }
+
+    private mutating func refillKey(_ frame: RequestFrame, hash: UInt64, _ now: Now) -> RefillGuard.Key {
+        let slice = Slice.index(of: hash)
+        store.settle(slice: slice, now: now)
+        return RefillGuard.Key(
+            hash: hash,
+            bytes: frame.key,
+            local: slice &- slices.lowerBound,
+            offset: boundOffset(slice),
+            flushVersion: store.row(slice).pointee.flushVersion
+        )
+    }
+
+    private func boundOffset(_ slice: Int) -> UInt64 {
+        let epoch = UInt64(services.epoch(slice &- slices.lowerBound))
+        return KeyHash.mix(nodeGeneration.node.low ^ KeyHash.mix(nodeGeneration.generation ^ KeyHash.mix(epoch)))
+    }
+}
+
+extension ShardTable {
+    /// By configured prefix; empty while cache-aside is off.
+    package func cacheAsideCounts() -> [String: CacheAsideCounts] {
+        var sums: [String: CacheAsideCounts] = [:]
+        withEach { shard in
+            for (prefix, counts) in shard.refills?.statistics ?? [:] { sums[prefix, default: .init()].add(counts) }
+        }
+        return sums
+    }
+}

@@ -1,0 +1,77 @@
+import ClusterCore
+import PeerProtocol
+
+/// Lets reads wait at their coordinator while another client refills their key.
+///
+/// The primary answers such a read at once, with `refilling` and a bound, and sends `refillEnded` later. So the coordinator
+/// can end a wait by itself, and a waiting read is not mistaken for a silent primary.
+struct RefillWaits<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
+    typealias Requests = OpenRequests<Delegate>
+
+    private let shards: LocalShards?
+
+    init(shards: LocalShards?) { self.shards = shards }
+
+    /// Takes a primary's `refilling`. The read waits in `lookups`, or else it is a miss.
+    @inline(never)
+    func begin(
+        _ id: UInt64,
+        bound: UInt64,
+        _ requests: inout Requests,
+        _ lookups: inout PendingLookups,
+        _ routes: borrowing RouteTable,
+        _ delegate: inout Delegate,
+        _ now: Instant
+    ) {
+        guard let request = requests[id] else { return }
+        // The last attempt needs time before the read itself times out.
+        let timeout = request.pointee.deadline.milliseconds(since: request.pointee.since)
+        let wait = min(routes.topology.cacheAside.waitMilliseconds, timeout / 4 * 3)
+        let deadline = request.pointee.since.advanced(byMilliseconds: wait)
+        let epoch = routes.epoch(of: request.pointee.slice)
+        if now < deadline, delegate.beginWait(of: request, id: id, now),
+            lookups.addRefillWait(id: id, epoch: epoch, hash: KeyHash.hash(request.pointee.key), until: deadline)
+        {
+            request.pointee.awaitRefill(bound: bound)
+        } else {
+            requests.finish(id, ReplyView(ReplyHead(missWithBound: bound)), .answered, &delegate, now)
+        }
+    }
+
+    /// Ends a wait early with a miss.
+    ///
+    /// - Parameter hasClientLeft: if its own timeout may be the reason, the primary is to count the wait as timed out.
+    /// - Returns: the read, if it is to be attempted once more for that.
+    func interrupt(
+        _ id: UInt64,
+        hasClientLeft: Bool,
+        _ requests: inout Requests,
+        _ delegate: inout Delegate,
+        _ now: Instant
+    ) -> Requests.Pending? {
+        guard let request = requests[id], case .awaitingRefill = request.pointee.state else { return nil }
+        let isTimeout =
+            hasClientLeft && now.milliseconds(since: request.pointee.since) >= AbandonedWrite.overdueMilliseconds
+        request.pointee.endWait(isTimeout: isTimeout, now)
+        if isTimeout { return request }
+        requests.finish(id, ReplyView(ReplyHead(missWithBound: request.pointee.bound)), .answered, &delegate, now)
+        return nil
+    }
+
+    /// Tells a key's primary that the client which was to refill it has closed. If that is lost, the readers time out.
+    func endRefill(of hash: UInt64, bound: UInt64, _ routes: borrowing RouteTable, _ turn: inout Turn) {
+        let (frame, primary) = (
+            RequestFrame(endingRefillOf: hash, bound: bound), routes.primary(of: Slice.index(of: hash))
+        )
+        if primary == routes.own {
+            serve(frame, &turn)
+        } else if routes.isConnected(to: primary) {
+            turn.send(to: .peer(primary)) { frame.append(to: &$0) }
+        }
+    }
+
+    /// Executes an `endRefill`, which has no response.
+    func serve(_ frame: RequestFrame, _ turn: inout Turn) {
+        shards?.withShard(of: Slice.index(of: frame.refillHash)) { $0.endRefill(frame, &turn) }
+    }
+}

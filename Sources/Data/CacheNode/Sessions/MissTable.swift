@@ -1,0 +1,222 @@
+import ClusterCore
+
+/// The open misses of one stripe of `OpenMisses`: a hash table of fixed size that drops its oldest entry when it is full.
+///
+/// The misses of one key from one client address form a *group*. A closed miss stays until its whole group has closed,
+/// because a thread of a pool may have closed it in another's place. Times are milliseconds of the monotonic clock.
+struct MissTable: ~Copyable {
+    /// The miss that a refill is taken to follow.
+    struct Match: Equatable {
+        var bound: UInt64
+        /// Of the whole group.
+        var oldestBound: UInt64
+        /// Whether it is from the refill's own connection.
+        var isOwn: Bool
+    }
+
+    /// An entry's index plus one; 0 is none.
+    private typealias Link = UInt32
+
+    /// Misses of one connection that came shortly after each other, so that a key which is never set takes few entries.
+    private struct Entry {
+        var group: UInt64
+        var newestBound: UInt64
+        var oldestBound: UInt64
+        var newestAt: UInt64
+        var connection: UInt32
+        var openCount: UInt16
+        /// From the oldest miss to the newest.
+        var spanMilliseconds: UInt16
+        /// In its bucket, newest first. `next` also links the free entries.
+        var next: Link = 0
+        var previous: Link = 0
+        /// In the whole table.
+        var older: Link = 0
+        var newer: Link = 0
+    }
+
+    let capacity: Int
+    /// Only the first `usedCount` have been touched.
+    private let entries: UnsafeMutablePointer<Entry>
+    private var usedCount: Link = 0
+    private var free: Link = 0
+    /// Initialized with the first entry.
+    private let buckets: UnsafeMutablePointer<Link>
+    private let bucketMask: Int
+    private var oldest: Link = 0
+    private var newest: Link = 0
+    /// The latest time given. Another worker may have read the clock earlier and come later.
+    private var now: UInt64 = 0
+    private var windowMilliseconds = CacheAsideSettings().windowMilliseconds
+    /// Misses from before this may be missing.
+    private var lostAt: UInt64?
+    private var droppedAt: UInt64?
+    private(set) var count = 0
+    private(set) var droppedCount: UInt64 = 0
+    private(set) var expiredCount: UInt64 = 0
+
+    init(capacity: Int) {
+        self.capacity = capacity
+        entries = .allocate(capacity: capacity)
+        bucketMask = 1 << (Int.bitWidth - (capacity - 1).leadingZeroBitCount) - 1
+        buckets = .allocate(capacity: bucketMask + 1)
+    }
+
+    deinit {
+        buckets.deallocate()
+        entries.deallocate()
+    }
+
+    /// Whether a miss from within the window may be missing.
+    var isInDoubt: Bool { lostAt.map(isInWindow) ?? false }
+
+    var isOverflowing: Bool { droppedAt.map(isInWindow) ?? false }
+
+    /// Sets the time for the calls that follow, and removes what has expired.
+    ///
+    /// - Parameter windowMilliseconds: nil keeps the last one.
+    @inline(__always)
+    mutating func advance(to now: UInt64, windowMilliseconds: UInt64?) {
+        self.now = max(self.now, now)
+        if let windowMilliseconds { self.windowMilliseconds = windowMilliseconds }
+        while oldest != 0, !isInWindow(self[oldest].newestAt) {
+            expiredCount += UInt64(self[oldest].openCount)
+            remove(oldest)
+        }
+    }
+
+    /// Misses that were answered before now may be missing.
+    mutating func noteLoss() { lostAt = now }
+
+    mutating func open(_ group: UInt64, connection: UInt32, bound: UInt64) {
+        if usedCount == 0 { buckets.initialize(repeating: 0, count: bucketMask + 1) }
+        var entry = Entry(
+            group: group,
+            newestBound: bound,
+            oldestBound: bound,
+            newestAt: now,
+            connection: connection,
+            openCount: 1,
+            spanMilliseconds: 0
+        )
+        let spanMax = min(windowMilliseconds / 8, UInt64(UInt16.max))
+        var link = bucket(of: group).pointee
+        while link != 0, now - self[link].newestAt <= spanMax {
+            let earlier = self[link]
+            if earlier.group == group, earlier.connection == connection {
+                let span = now - earlier.newestAt + UInt64(earlier.spanMilliseconds)
+                guard earlier.openCount > 0, span <= spanMax else { break }
+                entry.oldestBound = Self.older(earlier.oldestBound, bound)
+                (entry.openCount, entry.spanMilliseconds) = (min(earlier.openCount, .max - 1) + 1, UInt16(span))
+                remove(link)
+                break
+            }
+            link = earlier.next
+        }
+        if count == capacity {
+            droppedCount += UInt64(self[oldest].openCount)
+            (lostAt, droppedAt) = (now, now)
+            remove(oldest)
+        }
+        insert(entry)
+    }
+
+    /// The newest open miss of the connection, or else of its group. An older one may never be refilled, after an exception
+    /// or for a row that does not exist.
+    func match(_ group: UInt64, connection: UInt32) -> Match? {
+        var (own, other): (UInt64?, UInt64?) = (nil, nil)
+        var oldestBound: UInt64?
+        forEach(in: group) { _, entry in
+            oldestBound = Self.older(oldestBound ?? entry.oldestBound, entry.oldestBound)
+            guard entry.openCount > 0 else { return }
+            if entry.connection == connection {
+                own = own ?? entry.newestBound
+            } else {
+                other = other ?? entry.newestBound
+            }
+        }
+        guard let bound = own ?? other, let oldestBound else { return nil }
+        return Match(bound: bound, oldestBound: oldestBound, isOwn: own != nil)
+    }
+
+    /// Closes the miss with that bound. If another refill has closed it meanwhile, the connection's newest one closes.
+    mutating func close(_ group: UInt64, connection: UInt32, bound: UInt64) {
+        var (best, bestRank, openCount): (Link, Int, Int) = (0, 0, 0)
+        forEach(in: group) { link, entry in
+            guard entry.openCount > 0 else { return }
+            openCount += Int(entry.openCount)
+            let rank = (entry.newestBound == bound ? 2 : 0) + (entry.connection == connection ? 1 : 0)
+            if rank > bestRank { (best, bestRank) = (link, rank) }
+        }
+        guard best != 0 else { return }
+        guard openCount > 1 else { return removeAll(in: group) }
+        self[best].openCount -= 1
+        // The bounds between these two are not kept, and an older one is safe.
+        if self[best].newestBound == bound { self[best].newestBound = self[best].oldestBound }
+    }
+
+    /// Bounds of one primary and epoch are ordered and close to each other. Of two others one is outdated, as 0 is.
+    private static func older(_ first: UInt64, _ second: UInt64) -> UInt64 {
+        let distance = Int64(bitPattern: first &- second)
+        guard first != 0, second != 0, distance.magnitude < 1 << 40 else { return 0 }
+        return distance < 0 ? first : second
+    }
+
+    private func isInWindow(_ time: UInt64) -> Bool { now &- time < windowMilliseconds }
+
+    // MARK: - Lists
+
+    private subscript(link: Link) -> Entry {
+        @inline(__always) unsafeAddress { UnsafePointer(entries + (Int(link) &- 1)) }
+        @inline(__always) nonmutating unsafeMutableAddress { entries + (Int(link) &- 1) }
+    }
+
+    private func bucket(of group: UInt64) -> UnsafeMutablePointer<Link> {
+        buckets + (Int(truncatingIfNeeded: group) & bucketMask)
+    }
+
+    /// Newest first.
+    @inline(__always)
+    private func forEach(in group: UInt64, _ visit: (Link, Entry) -> Void) {
+        var link = count == 0 ? 0 : bucket(of: group).pointee
+        while link != 0 {
+            if self[link].group == group { visit(link, self[link]) }
+            link = self[link].next
+        }
+    }
+
+    private mutating func insert(_ entry: Entry) {
+        if free == 0 { usedCount += 1 }
+        let link = free == 0 ? usedCount : exchange(&free, with: self[free].next)
+        let bucket = bucket(of: entry.group)
+        (entries + (Int(link) - 1)).initialize(to: entry)
+        (self[link].next, self[link].older) = (bucket.pointee, newest)
+        if bucket.pointee != 0 { self[bucket.pointee].previous = link }
+        if newest != 0 { self[newest].newer = link } else { oldest = link }
+        (bucket.pointee, newest) = (link, link)
+        count += 1
+    }
+
+    private mutating func remove(_ link: Link) {
+        let entry = self[link]
+        if entry.previous != 0 {
+            self[entry.previous].next = entry.next
+        } else {
+            bucket(of: entry.group).pointee = entry.next
+        }
+        if entry.next != 0 { self[entry.next].previous = entry.previous }
+        if entry.older != 0 { self[entry.older].newer = entry.newer } else { oldest = entry.newer }
+        if entry.newer != 0 { self[entry.newer].older = entry.older } else { newest = entry.older }
+        self[link].next = exchange(&free, with: link)
+        count -= 1
+    }
+
+    private mutating func removeAll(in group: UInt64) {
+        var link = bucket(of: group).pointee
+        while link != 0 {
+            let next = self[link].next
+            if self[link].group == group { remove(link) }
+            link = next
+        }
+    }
+}

@@ -1,0 +1,287 @@
+import Accounts
+import ClusterCore
+import MemcacheProtocol
+import PeerProtocol
+
+/// A worker's part in cache-aside: it records its clients' misses, recognizes their refills, and says which reads may wait.
+/// `RefillGuard` has the overview.
+struct RefillMatcher: ~Copyable {
+    typealias Storage = UnsafeMutablePointer<ClientSession.Storage>
+
+    /// A miss whose refill other readers wait for.
+    struct AwaitedRefill {
+        let hash: UInt64
+        let bound: UInt64
+    }
+
+    /// A session's part.
+    struct Record {
+        /// See `ClientSession.address`.
+        var address: UInt64 = 0
+        /// Identifies the connection in `OpenMisses`; 0 before its first use.
+        fileprivate var connection: UInt32 = 0
+        /// The place of the reply to a read that may wait. Nil once anything else has come from the client.
+        fileprivate var lastRead: UInt64?
+        /// The router's id of that read, once it has waited.
+        fileprivate var waitingID: UInt64?
+        /// Oldest first. In a pool, some may have been refilled through another connection.
+        fileprivate var awaited: [AwaitedRefill] = []
+        /// The hash of a key whose refill by `add` has just been refused.
+        fileprivate var refusedHash: UInt64?
+    }
+
+    /// What the router has to do.
+    enum Task {
+        case interrupt(id: UInt64, hasClientLeft: Bool)
+        case endRefill(AwaitedRefill)
+    }
+
+    /// Refills nest when cached fragments contain others. The readers of the ones beyond this time out if the client closes.
+    private static let awaitedMax = 8
+
+    private let misses: OpenMisses
+    private let rules: ReplicationRules
+    private(set) var isOn = false
+    private var allowsWaits = false
+    private var windowMilliseconds: UInt64 = 0
+    private var prefixes = KeyPrefixes([])
+    private var hasHadRoutes = false
+    private var lastConnection: UInt64
+    /// When `prepare` was last called, for the results that come in the same call.
+    private var preparedAt = Instant(nanoseconds: 0)
+    private var tasks: [Task] = []
+
+    init(worker: UInt16, misses: OpenMisses, topology: Topology, rules: ReplicationRules) {
+        self.misses = misses
+        self.rules = rules
+        lastConnection = UInt64(worker) << 48
+        follow(topology)
+    }
+
+    /// A gateway takes requests before it has the routes and the settings.
+    ///
+    /// - Returns: the prefixes, if the writes that have waited for this topology may follow misses of an earlier process.
+    mutating func adopt(_ topology: Topology, now: Instant) -> KeyPrefixes? {
+        let isStarting = !hasHadRoutes && misses.hasPredecessor
+        if isStarting { misses.noteStart(now: now) }
+        follow(topology)
+        return isStarting && isOn && rules.doubtsAfterLostMisses ? prefixes : nil
+    }
+
+    private mutating func follow(_ topology: Topology) {
+        let settings = topology.cacheAside
+        hasHadRoutes = hasHadRoutes || topology.primaries.contains { $0 != .none }
+        (isOn, windowMilliseconds) = (settings.isOn, settings.windowMilliseconds)
+        allowsWaits = settings.waitMilliseconds > 0 && rules.readsAwaitRefills
+        prefixes = KeyPrefixes(settings.prefixes)
+    }
+
+    var isDue: Bool { !tasks.isEmpty }
+
+    mutating func takeTasks() -> [Task] { exchange(&tasks, with: []) }
+
+    // MARK: - Requests
+
+    /// Gives a request its role. The prefix of a read's key matters only if it misses.
+    ///
+    /// - Parameter isLastInput: nothing follows it in the client's input.
+    @inline(__always)
+    mutating func prepare(_ entry: UnsafeMutablePointer<BatchKey>, _ storage: Storage, isLastInput: Bool, now: Instant)
+    {
+        preparedAt = now
+        let verb = entry.pointee.frame.verb
+        if verb == .get || Self.opensMiss(verb, entry.pointee.frame.parameters.options) {
+            // Django reads the key back after its `add`, and will not refill it again.
+            let isReadBack = storage.pointee.refills.refusedHash.take() == entry.pointee.hash
+            // If a multi-get waited, two clients could wait for each other.
+            let isSingle = entry.pointee.details.isFirst && entry.pointee.details.format.isLast
+            if allowsWaits, isSingle, isLastInput || !rules.requestsEndWaits, !isReadBack,
+                !entry.pointee.details.format.quiet, !entry.pointee.frame.parameters.options.contains(.omitsValue),
+                !storage.pointee.state.isAdministrator
+            {
+                entry.pointee.frame.cacheAside = .mayWait
+            }
+        } else if entry.pointee.frame.mayBeRefill || (verb == .delete && !rules.deletesLeaveMissesOpen) {
+            prepareWrite(entry, storage)
+        }
+    }
+
+    /// A delete closes no miss, because a pool may have lent the reader's connection to the updater.
+    @inline(never)
+    private mutating func prepareWrite(_ entry: UnsafeMutablePointer<BatchKey>, _ storage: Storage) {
+        guard covers(entry.pointee.frame.key, storage) else { return }
+        let (hash, isStore) = (entry.pointee.hash, entry.pointee.frame.mayBeRefill)
+        let (group, connection) = identify(hash, storage)
+        // A client that gets no reply will not repeat the write.
+        let closesNow = !entry.pointee.details.format.isPlaced || !rules.keepsMissesUntilAnswered || !isStore
+        let doubts = rules.doubtsAfterLostMisses
+        let (role, match) = misses.withTable(of: group, windowMilliseconds: windowMilliseconds, now: preparedAt) {
+            table in
+            let match = table.match(group, connection: connection)
+            // In doubt, another connection's miss proves nothing: this one's own may be lost, and older.
+            let role: CacheAsideRole =
+                if table.isInDoubt, doubts {
+                    match?.isOwn == true ? .refillInDoubt : .unmatched
+                } else {
+                    match == nil ? .none : .refill
+                }
+            if let match, closesNow, role != .unmatched {
+                table.close(group, connection: connection, bound: match.bound)
+            }
+            return (role, match)
+        }
+        guard isStore, role != .none else { return }
+        entry.pointee.frame.cacheAside = role
+        (entry.pointee.frame.bound, entry.pointee.frame.oldestBound) = (match?.bound ?? 0, match?.oldestBound ?? 0)
+        if let index = storage.pointee.refills.awaited.lastIndex(where: { $0.hash == hash }) {
+            storage.pointee.refills.awaited.remove(at: index)
+        }
+    }
+
+    // MARK: - Results
+
+    /// A request has ended in the call that has prepared it.
+    @inline(never)
+    mutating func noteResult(_ head: ReplyHead, of entry: UnsafeMutablePointer<BatchKey>, _ storage: Storage) {
+        let frame = entry.pointee.frame
+        if frame.cacheAside.isWrite {
+            guard entry.pointee.details.format.isPlaced else { return }
+            close(entry.pointee.hash, role: frame.cacheAside, bound: frame.bound, head.status, storage, preparedAt)
+        } else if head.status != .hit, opensMiss(entry.pointee.details.format, frame.key, storage) {
+            open(entry.pointee.hash, head, storage, preparedAt)
+        }
+    }
+
+    /// A pending request has ended.
+    @inline(__always)
+    mutating func noteResult(
+        _ head: ReplyHead,
+        of request: UnsafeMutablePointer<PendingRequest<Responder.OwedReply>>,
+        _ session: ClientSession,
+        _ abandonment: AbandonmentWatch,
+        _ now: Instant
+    ) {
+        if head.status == .hit, now.milliseconds(since: request.pointee.since) < AbandonedWrite.overdueMilliseconds {
+            return
+        }
+        let (role, storage) = (request.pointee.cacheAside, session.storage)
+        func hasClientGivenUp() -> Bool {
+            abandonment.isAbandoned(since: request.pointee.since, isQuiet: false, session, now: now)
+        }
+        if role.isWrite {
+            // A library may repeat the write on a new connection.
+            guard request.pointee.tag.place != nil, !hasClientGivenUp() else { return }
+            close(
+                KeyHash.hash(request.pointee.key),
+                role: role,
+                bound: request.pointee.bound,
+                head.status,
+                storage,
+                now
+            )
+        } else if opensMiss(request.pointee.tag.format, request.pointee.key, storage), head.status != .denied,
+            // Applications take a read that has timed out for a miss.
+            head.status != .hit || hasClientGivenUp()
+        {
+            open(KeyHash.hash(request.pointee.key), head, storage, now)
+            if session.isGone { endRefills(of: storage) }
+        }
+    }
+
+    /// `mg` with `N` or `R` has its own way to choose who refills.
+    @inline(__always)
+    private static func opensMiss(_ verb: RequestFrame.Verb?, _ options: OperationParameters.Options) -> Bool {
+        verb == .get || verb == .getAndTouch || (verb == .metaGet && options.isDisjoint(with: [.creates, .recaches]))
+    }
+
+    private func opensMiss(_ format: ReplyFormat, _ key: UnsafeRawBufferPointer, _ storage: Storage) -> Bool {
+        Self.opensMiss(format.command.verb, format.options) && covers(key, storage)
+            && storage.pointee.state.rights.contains(.read)
+    }
+
+    private mutating func open(_ hash: UInt64, _ head: ReplyHead, _ storage: Storage, _ now: Instant) {
+        let (group, connection) = identify(hash, storage)
+        misses.withTable(of: group, windowMilliseconds: windowMilliseconds, now: now) {
+            $0.open(group, connection: connection, bound: head.bound)
+        }
+        guard head.isRefillAwaited else { return }
+        if storage.pointee.refills.awaited.count == Self.awaitedMax { storage.pointee.refills.awaited.removeFirst() }
+        storage.pointee.refills.awaited.append(AwaitedRefill(hash: hash, bound: head.bound))
+    }
+
+    private mutating func close(
+        _ hash: UInt64,
+        role: CacheAsideRole,
+        bound: UInt64,
+        _ status: ReplyStatus,
+        _ storage: Storage,
+        _ now: Instant
+    ) {
+        if status == .notStored { storage.pointee.refills.refusedHash = hash }
+        guard status == .stored || status == .notStored, role != .unmatched, rules.keepsMissesUntilAnswered else {
+            return
+        }
+        let (group, connection) = identify(hash, storage)
+        misses.withTable(of: group, windowMilliseconds: windowMilliseconds, now: now) {
+            $0.close(group, connection: connection, bound: bound)
+        }
+    }
+
+    private func covers(_ key: UnsafeRawBufferPointer, _ storage: Storage) -> Bool {
+        !storage.pointee.state.isAdministrator && prefixes.index(of: key) != nil
+    }
+
+    private mutating func identify(_ hash: UInt64, _ storage: Storage) -> (group: UInt64, connection: UInt32) {
+        while storage.pointee.refills.connection == 0 {
+            lastConnection += 1
+            storage.pointee.refills.connection = UInt32(truncatingIfNeeded: KeyHash.mix(lastConnection))
+        }
+        let connection = storage.pointee.refills.connection
+        let client = rules.matchesMissesByAddress ? storage.pointee.refills.address : UInt64(connection)
+        return (KeyHash.mix(hash ^ KeyHash.mix(client)), connection)
+    }
+
+    // MARK: - Waits
+
+    /// A read that may wait has left the call stack.
+    @inline(__always)
+    func noteSuspended(at place: UInt64?, _ storage: Storage) { storage.pointee.refills.lastRead = place }
+
+    /// Whether a read may wait for another client's refill. With an open miss of the key, a connection could wait for itself.
+    mutating func beginWait(
+        for key: UnsafeRawBufferPointer,
+        id: UInt64,
+        at place: UInt64?,
+        _ storage: Storage,
+        _ now: Instant
+    ) -> Bool {
+        guard place != nil, storage.pointee.refills.lastRead == place else { return false }
+        let (group, connection) = identify(KeyHash.hash(key), storage)
+        let match = misses.withTable(of: group, windowMilliseconds: windowMilliseconds, now: now) {
+            $0.match(group, connection: connection)
+        }
+        guard match?.isOwn != true || !rules.ownMissesSkipWaits else { return false }
+        storage.pointee.refills.waitingID = id
+        return true
+    }
+
+    /// More input has come. Replies keep their order, and it may be the refill that the connection waits for.
+    @inline(__always)
+    mutating func noteInput(of storage: Storage) {
+        if storage.pointee.refills.lastRead != nil, rules.requestsEndWaits {
+            endWait(of: storage, hasClientLeft: false)
+        }
+    }
+
+    mutating func endWait(of storage: Storage, hasClientLeft: Bool) {
+        storage.pointee.refills.lastRead = nil
+        guard let id = storage.pointee.refills.waitingID.take() else { return }
+        tasks.append(.interrupt(id: id, hasClientLeft: hasClientLeft))
+    }
+
+    /// The client has closed. Its misses stay open, since a refill may come through another connection.
+    mutating func endRefills(of storage: Storage) {
+        let awaited = exchange(&storage.pointee.refills.awaited, with: [])
+        if rules.closesEndRefills { tasks += awaited.map(Task.endRefill) }
+    }
+}
