@@ -40,6 +40,8 @@ import Testing
         ("sleep 3", "there is no step 'sleep'"),
         ("nodes=0; run 3", "'nodes=0': nodes takes 1 to 64"),
         ("colour=3; run 3", "there is no option 'colour'"),
+        ("aside=own; run 3", "'aside=own': aside is dedicated, pooled, shared or mixed"),
+        ("nodes=3; race lateSet", "'race lateSet' needs the option aside"),
         ("partition n1 n2", "'partition n1 n2' lacks a second group of nodes"),
     ])
     func `what is no schedule is refused, and the refusal says why`(_ text: String, _ reason: String) {
@@ -66,6 +68,14 @@ import Testing
             "delayFeeds",
         ]
         #expect(wanted.subtracting(verbs) == [])
+    }
+
+    @Test func `about half of the random schedules have cache-aside, and keep its options as text`() throws {
+        let drawn = (1...200).map { Scenario.random(seed: $0) }
+        #expect((80...120).contains(drawn.count { $0.load.aside != nil }))
+        for scenario in drawn {
+            #expect(try Schedule(Schedule(scenario, seed: 1).text).scenario.load.aside == scenario.load.aside)
+        }
     }
 
     @Test func `the seeds can be changed by a step`() throws {

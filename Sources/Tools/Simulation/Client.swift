@@ -16,6 +16,10 @@ final class Client {
     var process: Process?
     var thread = 0
     var session: ClientSession?
+    /// See `ClientSession.address`.
+    var address: UInt64 = 0
+    /// If set, this is only its socket, and it sends the requests and takes the replies.
+    weak var application: ApplicationConnection?
     var input: [UInt8] = []
     var output: [UInt8] = []
     var inFlight: [Command] = []
@@ -36,7 +40,7 @@ final class Client {
         random = Xoshiro256(seed: seed)
     }
 
-    var isIdle: Bool { inFlight.isEmpty }
+    var isIdle: Bool { inFlight.isEmpty && application?.isIdle != false }
 
     private func closeSession() {
         if let session { process?.workers[thread - 1].plane.close(session) }
@@ -50,6 +54,7 @@ final class Client {
         input = []
         output = []
         life += 1
+        application?.noteClosed()
     }
 
     /// The connection is gone: what was asked may have happened.
@@ -66,6 +71,7 @@ final class Client {
         input = []
         output = []
         life += 1
+        application?.noteClosed()
     }
 }
 
@@ -115,6 +121,14 @@ struct Command {
             .replace(let key, let write):
             (key, write)
         default: nil
+        }
+    }
+
+    var answerForm: Answer.Form {
+        switch kind {
+        case .get, .gets, .readList: .values
+        case .metaGet, .race: .meta
+        default: .line
         }
     }
 
@@ -186,11 +200,16 @@ extension World {
             open = gatewayMachines.filter { nodes[$0.index].takesClients }.compactMap(\.process).filter(\.isOpen)
         }
         guard let process = open.randomElement(using: &client.random) else { return }
+        self.open(client, at: process)
+    }
+
+    func open(_ client: Client, at process: Process) {
         client.process = process
         client.thread = Int.random(in: 1...process.workers.count, using: &client.random)
         client.session = ClientSession(token: client.index, itemBytesMax: 1 << 20)
         process.clients.append(client)
         if let session = client.session {
+            session.address = client.address
             work(process, process.threads[client.thread]) { plane, turn in
                 plane.open(session)
                 plane.noteConnected(session, at: turn.context.now.instant, now: turn.context.now.instant)
@@ -335,9 +354,16 @@ extension World {
             }
         }
         client.input.removeFirst(consumed)
+        if client.isClosed, client.input.isEmpty { endWait(of: client, process) }
         finishTurn(process, thread)
         collect(client)
         if process.isAlive { schedule(process, thread) }
+    }
+
+    /// A read that waits for a refill misses now. The caller finishes the turn.
+    func endWait(of client: Client, _ process: Process) {
+        guard options.load.aside != nil, let session = client.session else { return }
+        process.workers[client.thread - 1].plane.endWait(of: session)
     }
 
     /// Takes what the session has written.
@@ -358,12 +384,13 @@ extension World {
         if session.wantsResume, session.hasRoom, !client.input.isEmpty {
             queue.schedule(.clientInput(client, life: client.life), at: time + 500_000)
         }
-        while !client.inFlight.isEmpty, let (answer, count) = Answer.parse(client.output, client.inFlight[0].kind) {
+        if let application = client.application { application.receive(&client.output) }
+        while let form = client.inFlight.first?.answerForm, let (answer, count) = Answer.parse(client.output, form) {
             client.output.removeFirst(count)
             let command = client.inFlight.removeFirst()
             judge(command, answer, client)
         }
-        if client.inFlight.isEmpty, !client.output.isEmpty {
+        if client.isIdle, !client.output.isEmpty {
             fail("client \(client.index) got more than it asked for: \(String(decoding: client.output, as: UTF8.self))")
             client.output = []
         }
@@ -529,6 +556,11 @@ enum Answer {
         var unique: UInt64
     }
 
+    /// Which of the cases a request expects.
+    enum Form {
+        case line, values, meta
+    }
+
     case line(String)
     case values([Value])
     /// The words of a meta answer's line, and the value behind it.
@@ -539,18 +571,8 @@ enum Answer {
         if case .line(let text) = self { text } else { "" }
     }
 
-    /// Looks for a whole answer to a request of that kind at the front of `bytes`.
-    static func parse(_ bytes: [UInt8], _ kind: Command.Kind) -> (Answer, Int)? {
-        let isRetrieval =
-            switch kind {
-            case .get, .gets, .readList: true
-            default: false
-            }
-        let isMeta =
-            switch kind {
-            case .metaGet, .race: true
-            default: false
-            }
+    /// Looks for a whole answer of that form at the front of `bytes`.
+    static func parse(_ bytes: [UInt8], _ form: Form) -> (Answer, Int)? {
         var offset = 0
         func takeLine() -> String? {
             guard let end = bytes[offset...].firstIndex(of: 10), end > offset else { return nil }
@@ -558,12 +580,12 @@ enum Answer {
             offset = end + 1
             return text
         }
-        guard isRetrieval else {
+        guard form == .values else {
             guard let text = takeLine() else { return nil }
             if text.hasPrefix("SERVER_ERROR") || text.hasPrefix("CLIENT_ERROR") || text == "ERROR" {
                 return (.error(text), offset)
             }
-            guard isMeta else { return (.line(text), offset) }
+            guard form == .meta else { return (.line(text), offset) }
             let words = text.split(separator: " ")
             guard words.first == "VA", words.count >= 2, let count = Int(words[1]) else {
                 return (.meta(words, nil), offset)

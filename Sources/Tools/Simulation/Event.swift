@@ -26,6 +26,8 @@ enum Event {
         case startGateway(SimulatedNode, GatewayHandoff?)
         case clientInput(Client, life: Int)
         case clientTurn(Client)
+        /// The next step of one of the `Applications`.
+        case application(() -> Void)
         case check
     }
 }

@@ -45,6 +45,8 @@ package struct Load: Hashable, Sendable {
     package var hasTenants = false
     /// What a machine has sent and the network lost is not sent again once its power is gone.
     package var diesWithPower = false
+    /// Nil: cache-aside is off, and no application uses it.
+    package var aside: AsideLoad?
 
     package init() {}
 

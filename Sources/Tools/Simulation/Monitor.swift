@@ -33,6 +33,9 @@ struct Monitor {
     var keeping: Set<Int> = []
     /// When all was well last.
     var calmSince: UInt64 = 0
+    /// A step has begun a fault or a planned change since then.
+    var isDisturbed = false
+    var hasHadClockFault = false
     /// What was written up to here may be missing.
     var excusedUntil: UInt64 = 0
     /// More nodes are hurt than there are replicas beside the primary.
@@ -45,6 +48,8 @@ struct Monitor {
     var replacedDirectories: Set<Int> = []
     /// Committed entries may be gone: the log was forked by a restore, or founded anew.
     var isLogLost = false
+    /// When that last ended.
+    var logLostUntil: UInt64 = 0
     /// While a second cluster is allowed, the id of the first.
     var olderClusterID: UInt64?
     /// Nodes that were forgotten in their present generation, whose processes end when they hear of it.
@@ -425,6 +430,7 @@ extension World {
         monitor.crashed = []
         monitor.stopped = []
         monitor.calmSince = time
+        monitor.isDisturbed = nodes.contains { $0.syncMilliseconds > 0 }
         if monitor.isLossAllowed { monitor.excusedUntil = time }
         monitor.isLossAllowed = false
         monitor.replicas = (members.map(\.replicas) + runningMembers.map { $0.control.replicas }).min() ?? 0

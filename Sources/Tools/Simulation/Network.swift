@@ -29,6 +29,13 @@ struct Network {
 
     var isSplit: Bool { !blocked.isEmpty }
 
+    /// Whether it has no fault, and only the usual losses and delays.
+    var isUsual: Bool {
+        let usual = Network()
+        return !isSplit && linkLossThousandths == 0 && lossThousandths <= usual.lossThousandths
+            && delayMicroseconds == usual.delayMicroseconds && slowOneIn == usual.slowOneIn
+    }
+
     mutating func block(_ from: Int, _ to: Int) {
         if from != to { blocked.insert(Path(from: from, to: to)) }
     }

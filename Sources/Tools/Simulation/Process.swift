@@ -16,6 +16,8 @@ enum ThreadMessage {
     case connection(peer: PeerNumber, worker: UInt8, isUp: Bool)
     case interruption(from: PeerNumber)
     case drainClients
+    /// Clients are paused for a hot restart.
+    case endWaits
     case command(ReplicationCommand)
 }
 

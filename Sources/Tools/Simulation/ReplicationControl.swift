@@ -37,6 +37,11 @@ package enum Invariant: String, Sendable {
     case noNeedlessFencing = "FENCED"
     /// Reads do not wait for a failover.
     case promptReads = "SLOW READ"
+    /// A row that was queried before a delete or flush is not read after it, or with a pool only for a second.
+    case freshRows = "STALE ROW"
+    case noStampede = "STAMPEDE"
+    /// A read waits only for a refill that can come.
+    case noNeedlessWait = "NEEDLESS WAIT"
 
     /// Whether that failure is of this invariant.
     package func isBroken(by failure: String) -> Bool { failure.contains(rawValue) }
@@ -83,7 +88,7 @@ package struct ReplicationControl: Sendable {
         self.scheduleText = scheduleText
     }
 
-    package static let all = replication + lateWrites + cluster
+    package static let all = replication + lateWrites + cacheAside + cluster
 
     private static let replication: [ReplicationControl] = [
         ReplicationControl(

@@ -142,6 +142,12 @@ package struct Scenario: Sendable {
         /// All running members have this value within so many milliseconds.
         case awaitVersion(ClusterVersion, UInt64)
         case awaitReplicas(Int, UInt64)
+
+        /// All machines reload `cache-aside.prefixes`, with or without the applications' prefix.
+        case setCacheAside(Bool)
+        case race(AsideRace)
+        /// Runs so many reads of `ReferenceLoad`.
+        case referenceLoad(UInt64)
     }
 
     package var name: String
@@ -199,6 +205,8 @@ package struct Outcome: Sendable {
     package var answers: UInt64
     package var errors: UInt64
     package var misses: UInt64
+    /// What the cache-aside applications did, if there were any. Stale reads include those that no promise excludes.
+    package var rows: (reads: Int, staleReads: Int, queries: Int)?
     package var lines: [String]
     /// Frames that nodes received, as many of each kind as were asked for.
     package var samples: [[UInt8]]
@@ -239,10 +247,12 @@ extension Scenario {
         world.settle(within: 30_000)
         world.startGateways()
         world.startWorkload()
+        world.applications?.start()
         world.run(milliseconds: 2000)
         var strictErrors: UInt64?
         for step in steps {
             guard world.failures.count < 5 else { break }
+            if !step.keepsCalm { world.monitor.isDisturbed = true }
             perform(step, world, &strictErrors)
         }
         // Whatever was broken is mended; then all must be well, and every request answered.
@@ -258,6 +268,7 @@ extension Scenario {
             world.settle(within: 90_000)
             world.run(milliseconds: 1000)
             world.stopWorkload()
+            world.applications?.finish()
             _ = world.run(atMostMilliseconds: 13_000) { world.clients.allSatisfy(\.isIdle) }
             let waiting = world.clients.count { !$0.inFlight.isEmpty }
             if waiting > 0 { world.fail("\(waiting) clients wait for ever") }
@@ -275,6 +286,7 @@ extension Scenario {
             answers: world.monitor.answers,
             errors: world.monitor.errors,
             misses: world.monitor.misses,
+            rows: world.applications.map { ($0.rows.reads, $0.rows.staleReads, $0.rows.queries) },
             lines: world.lines,
             samples: world.samples
         )
@@ -388,6 +400,9 @@ extension Scenario {
         case .expectContinued(let index): world.expectContinued(index)
         case .awaitVersion(let version, let limit): world.awaitVersion(version, within: limit)
         case .awaitReplicas(let replicas, let limit): world.awaitReplicas(replicas, within: limit)
+        case .setCacheAside(let isOn): world.setCacheAside(isOn)
+        case .race(let race): world.run(race)
+        case .referenceLoad(let reads): world.applications.map(ReferenceLoad.init)?.run(reads: reads)
         }
     }
 
@@ -396,7 +411,7 @@ extension Scenario {
     private static let takeoverMillisecondsMax: UInt64 = 2000
 
     /// The scenarios that are run by name.
-    package static let all = basics + recoveries + restarts + ofGateways + lookups
+    package static let all = basics + recoveries + restarts + ofGateways + lookups + cacheAside
 
     /// With clients that contend for few keys, and close their connection after 100 ms without a reply.
     private static func impatient(_ scenario: Scenario) -> Scenario {
@@ -707,6 +722,9 @@ extension Scenario {
         }
         if !isPlain, KeyHash.mix(seed ^ 0x736c_6f77).isMultiple(of: 4) { scenario.load.sourceMillisecondsMax = 20 }
         if !isPlain { scenario.drawClientHabits(seed: seed) }
+        // `History` cannot tell whether a flush cancels a delayed one that was sent at about the same time.
+        let mayFlush = !scenario.steps.contains { if case .flushLater = $0 { true } else { false } }
+        if !isPlain { scenario.load.aside = AsideLoad.random(seed: seed, mayFlush: mayFlush) }
         return scenario
     }
 

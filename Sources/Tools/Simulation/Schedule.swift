@@ -1,3 +1,4 @@
+import CacheNode
 import ClusterCore
 
 /// A scenario with the seed of its load, as one line of text that can be kept, read and told again.
@@ -29,6 +30,9 @@ package struct Schedule: Sendable {
             try words.end()
         }
         try checkNodes()
+        if scenario.load.aside == nil, let step = scenario.steps.first(where: \.needsApplications) {
+            throw ScheduleError("'\(step.text)' needs the option aside")
+        }
     }
 
     /// The line that gives this scenario again.
@@ -68,6 +72,7 @@ package struct Schedule: Sendable {
         if let count = load.outcomesMax { options.append("outcomes=\(count)") }
         if load.hasTenants { options.append("tenants=true") }
         if load.diesWithPower { options.append("diesWithPower=true") }
+        options += load.aside?.options ?? []
         if scenario.judgesMerges { options.append("merged=true") }
         if scenario.racers != 0 { options.append("racers=\(scenario.racers)") }
         options.append("seed=\(seed)")
@@ -90,11 +95,18 @@ package struct Schedule: Sendable {
             }
             return number
         }
+        func milliseconds(_ range: ClosedRange<UInt64>) throws(ScheduleError) -> UInt64 {
+            UInt64(try count(Int(range.lowerBound)...Int(range.upperBound)))
+        }
         func flag() throws(ScheduleError) -> Bool {
             guard let isOn = Bool(String(parts[1])) else {
                 throw ScheduleError("'\(word)': \(parts[0]) is true or false")
             }
             return isOn
+        }
+        var aside: AsideLoad {
+            get { scenario.load.aside ?? AsideLoad() }
+            set { scenario.load.aside = newValue }
         }
         switch parts[0] {
         case "nodes": scenario.nodes = try count(1...64)
@@ -123,13 +135,21 @@ package struct Schedule: Sendable {
         case "lag": scenario.load.lagMillisecondsMax = UInt64(try count(0...10_000))
         case "source": scenario.load.sourceMillisecondsMax = UInt64(try count(0...2000))
         case "pauses": scenario.load.pauseMillisecondsMax = UInt64(try count(1...10_000))
-        case "timeout":
-            let range = Load.timeoutMillisecondsRange
-            scenario.load.timeoutMilliseconds = UInt64(try count(Int(range.lowerBound)...Int(range.upperBound)))
+        case "timeout": scenario.load.timeoutMilliseconds = try milliseconds(Load.timeoutMillisecondsRange)
         case "writeTimeout": scenario.load.writeTimeoutMilliseconds = UInt64(try count(20...5000))
         case "outcomes": scenario.load.outcomesMax = try count(1...1_000_000)
         case "tenants": scenario.load.hasTenants = try flag()
         case "diesWithPower": scenario.load.diesWithPower = try flag()
+        case "aside":
+            guard let style = AsideLoad.Style(rawValue: String(parts[1])) else {
+                throw ScheduleError("'\(word)': aside is dedicated, pooled, shared or mixed")
+            }
+            aside.style = style
+        case "asideThreads": aside.threads = try count(0...100)
+        case "asideWait": aside.waitMilliseconds = try milliseconds(CacheAsideSettings.waitMillisecondsRange)
+        case "asideWindow": aside.windowMilliseconds = try milliseconds(CacheAsideSettings.windowMillisecondsRange)
+        case "asideFlushes": aside.flushes = try flag()
+        case "openMisses": aside.openMissesMax = try count(1...OpenMisses.countMaxDefault)
         case "racers": scenario.racers = try count(0...1000)
         case "merged": scenario.judgesMerges = try flag()
         case "partition":

@@ -88,6 +88,9 @@ extension Scenario.Step {
         case .setFenceDelay(let milliseconds, let nodes): "setFenceDelay \(milliseconds) \(names(nodes))"
         case .awaitVersion(let version, let limit): "awaitVersion \(version) \(limit)"
         case .awaitReplicas(let replicas, let limit): "awaitReplicas \(replicas) \(limit)"
+        case .setCacheAside(let isOn): isOn ? "cacheAsideOn" : "cacheAsideOff"
+        case .race(let race): "race \(race)"
+        case .referenceLoad(let reads): "referenceLoad \(reads)"
         }
     }
 
@@ -181,6 +184,16 @@ extension Scenario.Step {
             self = .setFenceDelay(UInt64(milliseconds), try words.nodes())
         case "awaitVersion": self = .awaitVersion(try words.version(), try words.number("a time"))
         case "awaitReplicas": self = .awaitReplicas(try words.replicas(), try words.number("a time"))
+        case "cacheAsideOn": self = .setCacheAside(true)
+        case "cacheAsideOff": self = .setCacheAside(false)
+        case "race":
+            let name = try words.next("a race")
+            guard let race = AsideRace(rawValue: String(name)) else {
+                let names = AsideRace.allCases.map(\.rawValue).joined(separator: ", ")
+                throw ScheduleError("there is no race '\(name)'; there are \(names)")
+            }
+            self = .race(race)
+        case "referenceLoad": self = .referenceLoad(UInt64(try words.number("a number of reads", in: 1...10_000_000)))
         default: throw ScheduleError("there is no step '\(verb)'")
         }
     }
@@ -208,8 +221,26 @@ extension Scenario.Step {
             .endStrict, .beginTimes, .endTimes, .startAll, .removeClones, .allowSecondCluster, .awaitService,
             .keepLeases, .awaitVersion, .awaitReplicas, .bearLoad, .watchResync, .compareReplicas,
             .compareFrequencies, .saveOnStop, .endReadTimes, .stopWrites, .restartGateways, .pauseGateways, .visit,
-            .checkVisits, .stopGateways, .hotRestartGateways, .delayFeeds, .addCluster:
+            .checkVisits, .stopGateways, .hotRestartGateways, .delayFeeds, .addCluster, .setCacheAside, .race,
+            .referenceLoad:
             []
+        }
+    }
+
+    var needsApplications: Bool {
+        switch self {
+        case .setCacheAside, .race, .referenceLoad: true
+        default: false
+        }
+    }
+
+    /// Whether the step is no fault and no planned change. A start is one only if its node was down.
+    var keepsCalm: Bool {
+        switch self {
+        case .run, .settle, .start, .startAll, .heal, .beginStrict, .endStrict, .beginTimes, .endTimes, .flushOther,
+            .setCacheAside, .race, .referenceLoad:
+            true
+        default: false
         }
     }
 

@@ -5,11 +5,13 @@ extension World {
     package func setClock(_ index: Int, errorMilliseconds: Int64) {
         log("the wall clock of \(nodes[index].name) is off by \(errorMilliseconds) ms")
         nodes[index].clock.setError(milliseconds: errorMilliseconds, at: time)
+        monitor.hasHadClockFault = true
     }
 
     package func slewClock(_ index: Int, thousandths: Int64) {
         log("the clocks of \(nodes[index].name) are slewed by \(thousandths) thousandths")
         nodes[index].clock.slew(thousandths: thousandths, at: time)
+        monitor.hasHadClockFault = true
     }
 
     /// Pauses a virtual machine: its monotonic clock stops until `resume`.
@@ -17,5 +19,6 @@ extension World {
         guard isAlive(index) else { return }
         pause(index)
         nodes[index].clock.setFrozen(true, at: time)
+        monitor.hasHadClockFault = true
     }
 }

@@ -86,7 +86,13 @@ extension World {
         if let bytes = options.load.bufferBytes { configuration.buffers = BufferLimits(workerBytes: bytes) }
         if let timeout = options.load.writeTimeoutMilliseconds { configuration.writeMilliseconds = timeout }
         (configuration.rules, configuration.gatewayReads) = (options.rules.replication, .nearest)
-        let plane = DataPlane(worker: 0, shards: nil, configuration: configuration, topology: follower.topology)
+        let plane = DataPlane(
+            worker: 0,
+            shards: nil,
+            openMisses: makeOpenMisses(mayHaveLostMissesAt: now),
+            configuration: configuration,
+            topology: follower.topology
+        )
         process.workers = [WorkerBox(plane: plane)]
         process.workers[0].plane.closureProbe = closedConnections
         process.threads = [

@@ -103,12 +103,15 @@ extension World {
         )
         if handoff == nil { process.savedStore = kept }
         process.hadEvicted = hasEvicted
+        let hasRunBefore = node.directory.memory.members != nil
+        let openMisses = makeOpenMisses(mayHaveLostMissesAt: hasRunBefore ? node.instant(at: time) : nil)
         for worker in 0..<options.workers {
             process.workers.append(
                 WorkerBox(
                     plane: DataPlane(
                         worker: UInt16(worker),
                         shards: shards,
+                        openMisses: openMisses,
                         configuration: dataPlane,
                         topology: process.control.topology
                     )
@@ -125,6 +128,7 @@ extension World {
         processes.append(process)
         node.process = process
         log("\(node.name) starts in generation \(generation)")
+        monitor.isDisturbed = true
         adopt(handoff?.clients ?? [], process)
         for thread in process.threads { finishTurn(process, thread) }
         release()

@@ -66,7 +66,12 @@ extension World {
 
     func setClientsPaused(_ arePaused: Bool, _ process: Process) {
         process.areClientsPaused = arePaused
-        if arePaused { return reportPause(process) }
+        if arePaused {
+            for index in process.workers.indices where options.load.aside != nil {
+                post(.endWaits, to: index + 1, of: process)
+            }
+            return reportPause(process)
+        }
         for client in process.clients where !client.input.isEmpty {
             schedule(.clientInput(client, life: client.life), after: 1000)
         }
@@ -132,6 +137,7 @@ extension World {
             let token = client.isClosed ? ClosedConnections.token : client.index
             let session = worker.plane.restoreSession(state, token: token)
             worker.plane.noteStall(of: session, now: process.node.instant(at: time))
+            session.address = client.address
             client.session = session
             process.clients.append(client)
             schedule(.clientInput(client, life: life), after: 1000)

@@ -53,7 +53,10 @@ extension World {
         if let older = monitor.olderClusterID, runningMembers.contains(where: { $0.control.clusterID != older }) {
             fail("YOUNGER CLUSTER: the older cluster did not continue after the merge")
         }
-        if monitor.isLogLost { monitor.served = Array(repeating: 0, count: Slice.count) }
+        if monitor.isLogLost {
+            monitor.served = Array(repeating: 0, count: Slice.count)
+            monitor.logLostUntil = time
+        }
         monitor.olderClusterID = nil
         monitor.isLogLost = false
         monitor.replacedDirectories = []

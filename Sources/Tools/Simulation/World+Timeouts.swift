@@ -19,18 +19,24 @@ extension World {
         worker.plane.noteNoInput(of: session, now: now)
     }
 
-    /// Closes the connection if the client has waited for too long. What it has sent stays in the node's socket.
+    /// Closes the connection if the client has waited for too long.
     func timeOut(_ client: Client) {
         guard let timeout = options.load.timeoutMilliseconds, !client.inFlight.isEmpty,
             time - max(client.sentAt, client.heardAt) >= timeout * 1_000_000, let process = client.process,
-            let session = client.session
+            client.session != nil
         else { return }
         log("client \(client.index) times out at \(process.node.name)")
         monitor.errors += 1
         for command in client.inFlight { history.abandon(command, at: time) }
+        hangUp(client)
+    }
+
+    /// The client closes its connection. What it has sent stays in the node's socket.
+    func hangUp(_ client: Client) {
+        guard let process = client.process, let session = client.session else { return }
         let remnant = Client(index: client.index, seed: 0)
         (remnant.process, remnant.thread, remnant.session) = (process, client.thread, session)
-        (remnant.input, remnant.isClosed) = (client.input, true)
+        (remnant.input, remnant.isClosed, remnant.address) = (client.input, true, client.address)
         session.token = ClosedConnections.token
         client.session = nil
         client.lose(history, at: time)

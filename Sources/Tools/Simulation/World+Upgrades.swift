@@ -55,7 +55,7 @@ extension World {
         reload(index)
     }
 
-    private func reload(_ index: Int) {
+    func reload(_ index: Int) {
         guard let process = nodes[index].process else { return }
         process.control.adopt(changeableSettings(of: nodes[index]))
         if !process.isPaused { finishTurn(process, process.threads[0]) }
@@ -69,6 +69,9 @@ extension World {
         settings.savesOnStop = node.savesOnStop
         settings.partition = node.partition
         settings.fenceDelayMilliseconds = node.fenceDelayMilliseconds
+        if let applications, applications.isOn, node.program >= .third {
+            settings.cacheAside = applications.load.settings
+        }
         return settings
     }
 

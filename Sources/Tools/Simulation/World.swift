@@ -86,6 +86,9 @@ package final class World {
     let history = History()
     let closedConnections = ClosedConnections()
     var clients: [Client] = []
+    /// Nil without `Load.aside`.
+    var applications: Applications?
+    var applicationClientCount = 0
     /// How many frames of each kind were received.
     var frames: [UInt64] = Array(repeating: 0, count: 256)
     /// Whole frames as they were received.
@@ -108,6 +111,7 @@ package final class World {
         for index in 0..<options.racers {
             clients.append(Client(index: options.clients + index, isRacer: true, seed: random.next()))
         }
+        applications = options.load.aside.map { Applications(self, $0) }
         history.onFailure = { [unowned self] text in fail(text) }
         history.mayNodesDiffer = { [unowned self] in hasEvicted || monitor.isLossAllowed }
         schedule(.check, after: 20_000_000)
@@ -242,6 +246,7 @@ package final class World {
             note(5, UInt64(client.index), UInt64(life))
             feed(client)
         case .clientTurn(let client): turn(client)
+        case .application(let body): body()
         case .check:
             schedule(.check, after: 20_000_000)
             checkInvariants()
@@ -360,6 +365,8 @@ package final class World {
             tell(process) { $0.interruption(from: peer, &$1) }
         case .drainClients:
             closeIdleClients(process, thread)
+        case .endWaits:
+            for client in process.clients where client.thread == thread.index { endWait(of: client, process) }
         case .command(let command):
             thread.turn.context = context(process, at: time)
             if case .checkpoint = command, process.hasEvicted { process.hadEvicted = true }

@@ -1,0 +1,109 @@
+import CacheNode
+
+/// An application's connection to one node or gateway. It reconnects at the next request after a close, and a hot restart
+/// keeps it open.
+final class ApplicationConnection {
+    private struct Request {
+        var form: Answer.Form
+        var sentAt: UInt64
+        var then: (Answer?) -> Void
+    }
+
+    /// From a reply or a close until the thread that waited for it runs.
+    private static let wakeNanoseconds: UInt64 = 20_000
+
+    private unowned let world: World
+    private let machine: SimulatedNode
+    private let client: Client
+    private let timeoutNanoseconds: UInt64
+    private var isOpen = false
+    /// Sent and not answered, oldest first.
+    private var requests: [Request] = []
+    private var isTimerSet = false
+
+    init(
+        _ world: World,
+        to machine: SimulatedNode,
+        address: UInt64,
+        timeoutMilliseconds: UInt64 = World.clientPatienceMilliseconds
+    ) {
+        (self.world, self.machine, timeoutNanoseconds) = (world, machine, timeoutMilliseconds * 1_000_000)
+        client = world.newApplicationClient(address: address)
+        client.application = self
+    }
+
+    var isIdle: Bool { requests.isEmpty }
+
+    /// Changes with every close.
+    var life: Int { client.life }
+
+    /// Calls `then` in a later event, with nil if the connection was refused or has closed.
+    func send(_ text: String, expecting form: Answer.Form, then: @escaping (Answer?) -> Void) {
+        guard write(text) else { return world.after(Self.wakeNanoseconds) { then(nil) } }
+        requests.append(Request(form: form, sentAt: world.time, then: then))
+        setTimer()
+    }
+
+    /// Sends a request that has no reply. Returns false if the node takes none.
+    @discardableResult
+    func write(_ text: String) -> Bool {
+        if !isOpen {
+            guard let process = machine.process, process.isOpen, !process.drainFinished else { return false }
+            world.open(client, at: process)
+            isOpen = true
+        }
+        // There is no process between the two programs of a hot restart.
+        if let process = client.process {
+            if process.drainFinished {
+                if isIdle { close() }
+                return false
+            }
+            world.noteEmptySocket(of: client, process)
+        }
+        client.input += text.utf8
+        world.schedule(.clientInput(client, life: client.life), after: 1000)
+        return true
+    }
+
+    /// The node still reads what was sent.
+    func close() {
+        guard isOpen else { return }
+        if client.process == nil { client.disconnect() } else { world.hangUp(client) }
+    }
+
+    /// Takes the whole replies from the front of `output`.
+    func receive(_ output: inout [UInt8]) {
+        while let request = requests.first, let (answer, count) = Answer.parse(output, request.form) {
+            output.removeFirst(count)
+            requests.removeFirst()
+            if case .error = answer { world.monitor.errors += 1 }
+            world.after(Self.wakeNanoseconds) { request.then(answer) }
+        }
+    }
+
+    /// Either end has closed the connection.
+    func noteClosed() {
+        isOpen = false
+        for request in requests { world.after(Self.wakeNanoseconds) { request.then(nil) } }
+        requests = []
+    }
+
+    private func setTimer() {
+        guard !isTimerSet, let oldest = requests.first else { return }
+        isTimerSet = true
+        world.after(oldest.sentAt + timeoutNanoseconds - world.time) { [self] in
+            isTimerSet = false
+            guard let oldest = requests.first, oldest.sentAt + timeoutNanoseconds <= world.time else {
+                return setTimer()
+            }
+            let patience = World.clientPatienceMilliseconds * 1_000_000
+            if timeoutNanoseconds >= patience, let process = client.process, !process.isPaused,
+                world.time - process.resumedAt > patience
+            {
+                world.fail("an application got no answer from \(machine.name) in 12 s")
+            }
+            world.log("client \(client.index) times out at \(machine.name)")
+            close()
+        }
+    }
+}

@@ -1,0 +1,65 @@
+import CacheNode
+import ClusterCore
+
+/// The cluster's cache-aside settings in a run, and the applications that rely on them.
+package struct AsideLoad: Hashable, Sendable {
+    /// Which connection a thread takes for a request.
+    package enum Style: String, CaseIterable, Sendable {
+        /// Its own.
+        case dedicated
+        /// Any free one of its host.
+        case pooled
+        /// The only one of its host, behind the requests of other threads.
+        case shared
+        /// There are hosts of each style.
+        case mixed
+    }
+
+    /// No other client's key has it.
+    static let prefix = "db:"
+
+    package var style = Style.mixed
+    /// Threads of each host that run all the time. With 0, only steps run the pattern.
+    package var threads = 3
+    package var waitMilliseconds = CacheAsideSettings().waitMilliseconds
+    package var windowMilliseconds = CacheAsideSettings().windowMilliseconds
+    /// The size of each process's table of open misses.
+    package var openMissesMax = OpenMisses.countMaxDefault
+    /// Whether threads flush. A flush excuses misses of the other clients, so most runs have none.
+    package var flushes = false
+
+    package init() {}
+
+    var settings: CacheAsideSettings {
+        CacheAsideSettings(
+            prefixes: [Self.prefix],
+            waitMilliseconds: waitMilliseconds,
+            windowMilliseconds: windowMilliseconds
+        )
+    }
+
+    /// The schedule's options that differ from the defaults.
+    var options: [String] {
+        let usual = AsideLoad()
+        var options = ["aside=\(style)"]
+        if threads != usual.threads { options.append("asideThreads=\(threads)") }
+        if waitMilliseconds != usual.waitMilliseconds { options.append("asideWait=\(waitMilliseconds)") }
+        if windowMilliseconds != usual.windowMilliseconds { options.append("asideWindow=\(windowMilliseconds)") }
+        if openMissesMax != usual.openMissesMax { options.append("openMisses=\(openMissesMax)") }
+        if flushes { options.append("asideFlushes=true") }
+        return options
+    }
+
+    /// Nil for half of the seeds.
+    static func random(seed: UInt64, mayFlush: Bool) -> AsideLoad? {
+        var random = Xoshiro256(seed: seed ^ 0x61_7369_6465)
+        guard Bool.random(using: &random) else { return nil }
+        var load = AsideLoad()
+        load.waitMilliseconds = [0, 100, 250, 250].randomElement(using: &random) ?? 0
+        // With a short window, the doubt after a restart ends within the run.
+        load.windowMilliseconds = [2000, 3000, 10_000].randomElement(using: &random) ?? 2000
+        if Int.random(in: 0..<5, using: &random) == 0 { load.openMissesMax = OpenMisses.stripeCount }
+        load.flushes = Int.random(in: 0..<4, using: &random) == 0 && mayFlush
+        return load
+    }
+}

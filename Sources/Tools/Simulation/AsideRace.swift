@@ -1,0 +1,254 @@
+import CacheNode
+import ClusterControl
+import ClusterCore
+
+/// A scripted interleaving of cache-aside requests. It needs a calm cluster of three nodes with a replica.
+///
+/// The clients use the first gateway if there is one, and otherwise n1. The key's primary is n2.
+package enum AsideRace: String, CaseIterable, Sendable {
+    /// A refill arrives after a delete: as `set`, as `add`, or after a flush.
+    case lateSet, lateAdd, flush
+    /// An updater's `set` follows an old miss of its connection.
+    case updateBySet
+    /// A pool sends the refill on another connection, on that of a later miss, or on the one that sent the delete.
+    case otherConnection, swappedConnections, lentConnection
+    /// The refill times out, and its client repeats it on a new connection.
+    case retry
+    /// The primary crashes between the delete and the refill, or is paused during the miss.
+    case newPrimary, missAtReplica
+    /// The clients' node or gateway has a hot restart between the delete and the refill.
+    case hotRestart
+    /// Fifty readers miss one key.
+    case crowd
+    /// A read need not wait: another request follows it, its own connection has the open miss, the refilling client
+    /// has closed, or an earlier wait has timed out.
+    case nextRequest, ownMiss, closedRefiller, neverRefilled
+}
+
+/// Runs one `AsideRace` on a new key. Each of its requests lets time pass until the reply.
+struct AsideRaceScript {
+    /// A read that takes longer has waited for a refill.
+    private static let promptMilliseconds: UInt64 = 40
+
+    private let applications: Applications
+    private let world: World
+    private let key: Int
+    private let name: String
+    private let machine: SimulatedNode
+    /// Two connections of one host.
+    private let first: ApplicationConnection
+    private let second: ApplicationConnection
+    /// A connection of another host, at n3.
+    private let other: ApplicationConnection
+    private let overlap: RowHistory.Overlap
+
+    /// Nil if n2 is the primary of hardly any key.
+    init?(_ applications: Applications) {
+        let world = applications.world
+        guard world.nodes.count >= 3, let topology = world.nodes[1].process?.control.topology else { return nil }
+        func isAtPrimary(_ key: Int) -> Bool {
+            topology.primaries[Slice.index(of: KeyHash.hash(Array(RowHistory.name(key).utf8)))] == topology.own
+        }
+        guard let key = (0..<200).map({ _ in applications.newKey() }).first(where: isAtPrimary) else { return nil }
+        (self.applications, self.world, self.key, name) = (applications, world, key, RowHistory.name(key))
+        machine = world.gatewayMachines.first ?? world.nodes[0]
+        let address = applications.newSeed()
+        first = ApplicationConnection(world, to: machine, address: address)
+        second = ApplicationConnection(world, to: machine, address: address)
+        other = ApplicationConnection(world, to: world.nodes[2], address: applications.newSeed())
+        overlap = RowHistory.Overlap(began: world.time)
+    }
+
+    func run(_ race: AsideRace) {
+        world.log("race \(race) on \(name)")
+        switch race {
+        case .lateSet: refillLate { update(on: other) }
+        case .lateAdd: refillLate(by: "add") { update(on: other) }
+        case .flush: refillLate { flush() }
+        case .updateBySet: updateBySet()
+        case .otherConnection: refillLate(on: second, isDedicated: false) { update(on: other) }
+        case .swappedConnections:
+            refillLate(on: second, isDedicated: false) {
+                update(on: other)
+                read(on: second)
+            }
+        case .lentConnection: refillLate(isDedicated: false) { update(on: first) }
+        case .retry: retry()
+        case .newPrimary:
+            refillLate {
+                update(on: other)
+                world.crash(1)
+                world.run(milliseconds: 1500)
+            }
+            world.start(1)
+            world.settle(within: 60_000)
+        case .missAtReplica:
+            world.pause(1)
+            refillLate {
+                world.resume(1)
+                update(on: other)
+            }
+            world.settle(within: 60_000)
+        case .hotRestart:
+            refillLate {
+                update(on: other)
+                restartCoordinator()
+            }
+            world.settle(within: 60_000)
+        case .crowd:
+            var isDone = false
+            applications.startCrowd(of: 50) { isDone = true }
+            wait { isDone }
+        case .nextRequest: endWait { second.send("version\r\n", expecting: .line) { _ in } }
+        case .closedRefiller: endWait { first.close() }
+        case .ownMiss:
+            read(on: first)
+            expectPrompt { read(on: first) }
+        case .neverRefilled:
+            read(on: first)
+            read(on: other)
+            other.close()
+            // Otherwise the first of these would take over the refill, and the second would wait for it.
+            expectPrompt { read(on: second) }
+            expectPrompt { read(on: other) }
+        }
+        for connection in [first, second, other] { connection.close() }
+    }
+
+    // MARK: - Races
+
+    /// A miss on `first`, then `body`, then the refill. Another client then reads for longer than a pool's value may last.
+    private func refillLate(
+        by verb: String = "set",
+        on connection: ApplicationConnection? = nil,
+        isDedicated: Bool = true,
+        after body: () -> Void
+    ) {
+        read(on: first)
+        let value = query(isDedicated: isDedicated)
+        body()
+        store(value, by: verb, on: connection ?? first)
+        read(on: other)
+        guard !isDedicated else { return }
+        world.run(milliseconds: 1500)
+        read(on: other)
+    }
+
+    private func updateBySet() {
+        read(on: first)
+        update(on: other)
+        read(on: other)
+        store(query(), on: other)
+        let ticket = applications.rows.commit(key)
+        store(query(), on: first)
+        applications.rows.acknowledge(ticket, at: world.time)
+        world.run(milliseconds: 1)
+        read(on: other)
+    }
+
+    private func retry() {
+        read(on: first)
+        let value = query()
+        update(on: other)
+        world.pause(1)
+        first.send(request("set", value), expecting: .line) { _ in }
+        world.run(milliseconds: Load.timeoutMillisecondsRange.lowerBound)
+        first.close()
+        world.resume(1)
+        world.run(milliseconds: 20)
+        store(value, on: second)
+        read(on: other)
+        world.settle(within: 60_000)
+    }
+
+    /// Returns when the old process has ended, so that the refill is the first thing that the new one reads.
+    private func restartCoordinator() {
+        let (old, deadline) = (machine.process, world.time + 20_000_000_000)
+        if world.gatewayMachines.isEmpty { world.restart(machine.index) } else { world.hotRestartGateways() }
+        wait { machine.process !== old || world.time > deadline }
+        if machine.process === old { world.fail("\(machine.name) has not restarted") }
+    }
+
+    /// `second` waits for the refill of `first`, and `body` must end that wait.
+    private func endWait(by body: () -> Void) {
+        read(on: first)
+        var isAnswered = false
+        second.send("get \(name)\r\n", expecting: .values) { _ in isAnswered = true }
+        world.run(milliseconds: Self.promptMilliseconds)
+        if isAnswered { world.fail("a read of \(name) has not waited for its refill") }
+        body()
+        expectPrompt { wait { isAnswered } }
+    }
+
+    private func expectPrompt(_ body: () -> Void) {
+        let began = world.time
+        body()
+        let milliseconds = (world.time - began) / 1_000_000
+        guard milliseconds > Self.promptMilliseconds else { return }
+        world.fail("NEEDLESS WAIT: a read of \(name) waited for \(milliseconds) ms")
+    }
+
+    // MARK: - Requests
+
+    private func read(on connection: ApplicationConnection) {
+        let sentAt = world.time
+        guard case .values(let values) = ask("get \(name)\r\n", .values, on: connection) else { return }
+        applications.judge(key, values.first?.text, sentAt: sentAt)
+    }
+
+    /// Returns the value to store.
+    private func query(isDedicated: Bool = true) -> Int {
+        overlap.count += 1
+        let version = applications.rows.query(key)
+        return applications.rows.begin(
+            RowHistory.Refill(
+                key: key,
+                version: version,
+                missedAt: world.time,
+                overlap: overlap,
+                isDedicated: isDedicated
+            )
+        )
+    }
+
+    private func request(_ verb: String, _ value: Int) -> String {
+        "\(verb) \(name) 0 0 \(String(value).utf8.count)\r\n\(value)\r\n"
+    }
+
+    private func store(_ value: Int, by verb: String = "set", on connection: ApplicationConnection) {
+        let line = ask(request(verb, value), .line, on: connection)?.line
+        if verb == "set", line != "STORED" { world.fail("a refill of \(name) was answered \(line ?? "by a close")") }
+        applications.rows.noteStored(value, by: world.time)
+    }
+
+    private func update(on connection: ApplicationConnection) {
+        let ticket = applications.rows.commit(key)
+        guard case .line = ask("delete \(name)\r\n", .line, on: connection) else { return }
+        applications.rows.acknowledge(ticket, at: world.time)
+    }
+
+    private func flush() {
+        let (ticket, write) = (applications.rows.commit(nil), world.history.beginFlush(at: world.time))
+        let isDone = ask("flush_all\r\n", .line, on: other)?.line == "OK"
+        world.history.endFlush(write, isDone: isDone, at: world.time)
+        if isDone { applications.rows.acknowledge(ticket, at: world.time) }
+    }
+
+    /// Fails on an error or a close.
+    private func ask(_ text: String, _ form: Answer.Form, on connection: ApplicationConnection) -> Answer? {
+        var (answer, isDone): (Answer?, Bool) = (nil, false)
+        connection.send(text, expecting: form) { (answer, isDone) = ($0, true) }
+        wait { isDone }
+        let outcome = "\(text.prefix { !$0.isNewline }): \(answer.map { "\($0)" } ?? "no reply")"
+        switch answer {
+        case nil, .error: world.fail("a race cannot go on after \(outcome)")
+        default: world.log(outcome)
+        }
+        return answer
+    }
+
+    /// Every request ends, at the latest by its connection's timeout.
+    private func wait(until condition: () -> Bool) {
+        while !condition() { world.run(milliseconds: 1) }
+    }
+}

@@ -1,0 +1,33 @@
+import ClusterCore
+
+// Controls of the rules of cache-aside. Each is a scripted race.
+
+extension ReplicationControl {
+    private init(
+        _ name: String,
+        _ rule: WritableKeyPath<ReplicationRules, Bool>,
+        _ broken: Invariant,
+        _ race: AsideRace
+    ) {
+        let schedule = "nodes=3 replicas=1 clients=0 aside=mixed asideThreads=0; race \(race)"
+        self.init(name, NodeRules(.without(rule)), breaks: broken, in: schedule)
+    }
+
+    static let cacheAside: [ReplicationControl] = [
+        ReplicationControl("dropsOutdatedRefills", \.dropsOutdatedRefills, .freshRows, .lateSet),
+        ReplicationControl("outdatedSetsDelete", \.outdatedSetsDelete, .freshRows, .updateBySet),
+        ReplicationControl("flushesOutdateRefills", \.flushesOutdateRefills, .freshRows, .flush),
+        ReplicationControl("refillsNeedSameService", \.refillsNeedSameService, .freshRows, .newPrimary),
+        ReplicationControl("refillsNeedBounds", \.refillsNeedBounds, .freshRows, .missAtReplica),
+        ReplicationControl("matchesMissesByAddress", \.matchesMissesByAddress, .freshRows, .otherConnection),
+        ReplicationControl("shortensOverlappedRefills", \.shortensOverlappedRefills, .freshRows, .swappedConnections),
+        ReplicationControl("deletesLeaveMissesOpen", \.deletesLeaveMissesOpen, .freshRows, .lentConnection),
+        ReplicationControl("doubtsAfterLostMisses", \.doubtsAfterLostMisses, .freshRows, .hotRestart),
+        ReplicationControl("keepsMissesUntilAnswered", \.keepsMissesUntilAnswered, .freshRows, .retry),
+        ReplicationControl("readsAwaitRefills", \.readsAwaitRefills, .noStampede, .crowd),
+        ReplicationControl("requestsEndWaits", \.requestsEndWaits, .noNeedlessWait, .nextRequest),
+        ReplicationControl("ownMissesSkipWaits", \.ownMissesSkipWaits, .noNeedlessWait, .ownMiss),
+        ReplicationControl("closesEndRefills", \.closesEndRefills, .noNeedlessWait, .closedRefiller),
+        ReplicationControl("stopsFutileWaits", \.stopsFutileWaits, .noNeedlessWait, .neverRefilled),
+    ]
+}

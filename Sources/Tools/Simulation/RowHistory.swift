@@ -1,0 +1,126 @@
+/// The applications' database, and the judge of the rows that they read from the cache.
+///
+/// A row is only its version. A cached value names the refill that stored it. A read is stale if a delete or flush that
+/// followed a later commit was acknowledged before the read began. What is promised about a stale value depends on who
+/// stored it, not on who reads it.
+struct RowHistory {
+    /// The fetches of one key by one host that overlap, directly or through others. A node can take the miss of one of
+    /// them for that of another, so a promise holds for all of them or for none.
+    final class Overlap {
+        let began: UInt64
+        /// Fetches that have joined, and those of them that have not ended.
+        var count = 0
+        var openCount = 0
+        /// A refill has used another connection than its miss.
+        var hasMoved = false
+        var hasLateRefill = false
+
+        init(began: UInt64) {
+            self.began = began
+        }
+    }
+
+    /// One attempt to store a row.
+    struct Refill {
+        var key: Int
+        var version: Int
+        /// When the read that missed was sent.
+        var missedAt: UInt64
+        var overlap: Overlap
+        var isDedicated: Bool
+        /// When it was answered or first read.
+        var storedBy = UInt64.max
+    }
+
+    /// What the faults and settings of a run leave of the promises.
+    struct Promises {
+        /// Earlier misses are not protected.
+        var since: UInt64
+        /// Later refills are not recognized.
+        var windowNanoseconds: UInt64
+        /// How long a stale value of a pool or a shared connection may be readable.
+        var staleNanosecondsMax: UInt64
+    }
+
+    /// A delete or flush that is under way or acknowledged.
+    struct Ticket {
+        fileprivate var key: Int?
+        fileprivate var index: Int
+    }
+
+    private struct Invalidation {
+        var version: Int
+        var acknowledged = UInt64.max
+    }
+
+    private(set) var reads = 0
+    private(set) var staleReads = 0
+    private(set) var queries = 0
+    private var commits = 0
+    /// By key, and under nil for flushes. Each list is in the order of its commits. Looked up only.
+    private var invalidations: [Int?: [Invalidation]] = [:]
+    private var refills: [Refill] = []
+
+    static func name(_ key: Int) -> String { AsideLoad.prefix + String(key) }
+
+    /// Changes a row, or all rows if `key` is nil. The caller then invalidates it.
+    mutating func commit(_ key: Int?) -> Ticket {
+        commits += 1
+        invalidations[key, default: []].append(Invalidation(version: commits))
+        return Ticket(key: key, index: invalidations[key, default: []].count - 1)
+    }
+
+    mutating func acknowledge(_ ticket: Ticket, at time: UInt64) {
+        invalidations[ticket.key]?[ticket.index].acknowledged = time
+    }
+
+    /// Returns the row's version.
+    mutating func query(_ key: Int) -> Int {
+        queries += 1
+        return max(invalidations[key]?.last?.version ?? 0, invalidations[nil]?.last?.version ?? 0)
+    }
+
+    /// Returns the refill's number, which is the value to store.
+    mutating func begin(_ refill: Refill) -> Int {
+        refills.append(refill)
+        return refills.count - 1
+    }
+
+    mutating func noteStored(_ number: Int, by time: UInt64) {
+        refills[number].storedBy = min(refills[number].storedBy, time)
+    }
+
+    /// Returns the failure, if the read breaks a promise. `value` is nil for a miss.
+    mutating func read(_ key: Int, _ value: String?, during span: ClosedRange<UInt64>, _ promises: Promises) -> String?
+    {
+        reads += 1
+        guard let value else { return nil }
+        guard let number = Int(value), refills.indices.contains(number), refills[number].key == key else {
+            return "\(Self.name(key)) has a value that nobody wrote: \(value)"
+        }
+        noteStored(number, by: span.upperBound)
+        let refill = refills[number]
+        guard let invalidatedAt = invalidation(of: refill, before: span.lowerBound) else { return nil }
+        staleReads += 1
+        let overlap = refill.overlap
+        guard overlap.began >= promises.since, !overlap.hasLateRefill,
+            refill.storedBy - refill.missedAt <= promises.windowNanoseconds
+        else { return nil }
+        let isExact = refill.isDedicated && (overlap.count == 1 || !overlap.hasMoved)
+        guard isExact || span.lowerBound > refill.storedBy + promises.staleNanosecondsMax else { return nil }
+        let times = [span.lowerBound, refill.missedAt, invalidatedAt, refill.storedBy].map(History.milliseconds)
+        return "\(isExact ? "STALE ROW" : "LASTING STALE ROW"): \(Self.name(key)) read at \(times[0]) ms is refill"
+            + " \(number): missed at \(times[1]), invalidated by \(times[2]), stored by \(times[3])"
+    }
+
+    /// When a later commit of the refill's row was acknowledged as invalidated, if that was before `time`.
+    private func invalidation(of refill: Refill, before time: UInt64) -> UInt64? {
+        for key in [refill.key, nil] {
+            for invalidation in invalidations[key, default: []].reversed() {
+                guard invalidation.version > refill.version else { break }
+                if invalidation.acknowledged < time { return invalidation.acknowledged }
+            }
+        }
+        return nil
+    }
+}
