@@ -68,9 +68,9 @@ struct MissTable: ~Copyable {
     }
 
     /// Whether a miss from within the window may be missing.
-    var isInDoubt: Bool { lostAt.map(isInWindow) ?? false }
+    var isInDoubt: Bool { if let lostAt { isInWindow(lostAt) } else { false } }
 
-    var isOverflowing: Bool { droppedAt.map(isInWindow) ?? false }
+    var isOverflowing: Bool { if let droppedAt { isInWindow(droppedAt) } else { false } }
 
     /// Sets the time for the calls that follow, and removes what has expired.
     ///
