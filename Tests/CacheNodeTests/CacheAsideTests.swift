@@ -188,6 +188,20 @@ private func hit(_ value: String) -> String { "VALUE u:1 0 \(value.utf8.count)\r
         #expect(rig.misses.statistics(now: rig.front.now.instant).expired == 1)
     }
 
+    @Test(arguments: CacheAsideRoute.allCases)
+    func `a refill that has waited through a long stall is outdated although its miss has expired`(
+        route: CacheAsideRoute
+    ) {
+        let rig = CacheAsideRig(route)
+        let reader = rig.client()
+        rig.front.plane.noteConnected(reader.session, at: rig.front.now.instant, now: rig.front.now.instant)
+        rig.ask(reader, get + delete)
+        rig.pass(15_000)
+        rig.front.plane.noteStall(now: rig.front.now.instant)
+        #expect(rig.set(reader, "old") == stored)
+        #expect(rig.value() == nil)
+    }
+
     @Test(arguments: CacheAsideRoute.allCases, [false, true])
     func `threads that swap their connections leave a stale value for at most a second`(
         route: CacheAsideRoute,

@@ -54,6 +54,8 @@ struct MissTable: ~Copyable {
     private(set) var count = 0
     private(set) var droppedCount: UInt64 = 0
     private(set) var expiredCount: UInt64 = 0
+    /// No open miss that has expired was within its window later than this.
+    private(set) var expiredAt: UInt64 = 0
 
     init(capacity: Int) {
         self.capacity = capacity
@@ -81,6 +83,7 @@ struct MissTable: ~Copyable {
         if let windowMilliseconds { self.windowMilliseconds = windowMilliseconds }
         while oldest != 0, !isInWindow(self[oldest].newestAt) {
             expiredCount += UInt64(self[oldest].openCount)
+            if self[oldest].openCount > 0 { expiredAt = self[oldest].newestAt + self.windowMilliseconds }
             remove(oldest)
         }
     }

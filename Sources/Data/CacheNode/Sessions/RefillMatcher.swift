@@ -38,6 +38,8 @@ struct RefillMatcher: ~Copyable {
 
     /// Refills nest when cached fragments contain others. The readers of the ones beyond this time out if the client closes.
     private static let awaitedMax = 8
+    /// A write that may have waited this long in its socket has no bound if a miss has expired meanwhile.
+    private static let longStallMilliseconds: UInt64 = 1000
 
     private let misses: OpenMisses
     private let rules: ReplicationRules
@@ -84,10 +86,17 @@ struct RefillMatcher: ~Copyable {
 
     /// Gives a request its role. The prefix of a read's key matters only if it misses.
     ///
-    /// - Parameter isLastInput: nothing follows it in the client's input.
+    /// - Parameters:
+    ///   - isLastInput: nothing follows it in the client's input.
+    ///   - isSuspect: see `AbandonmentWatch`.
     @inline(__always)
-    mutating func prepare(_ entry: UnsafeMutablePointer<BatchKey>, _ storage: Storage, isLastInput: Bool, now: Instant)
-    {
+    mutating func prepare(
+        _ entry: UnsafeMutablePointer<BatchKey>,
+        _ storage: Storage,
+        isLastInput: Bool,
+        isSuspect: Bool,
+        now: Instant
+    ) {
         preparedAt = now
         let verb = entry.pointee.frame.verb
         if verb == .get || Self.opensMiss(verb, entry.pointee.frame.parameters.options) {
@@ -102,33 +111,35 @@ struct RefillMatcher: ~Copyable {
                 entry.pointee.frame.cacheAside = .mayWait
             }
         } else if entry.pointee.frame.mayBeRefill || (verb == .delete && !rules.deletesLeaveMissesOpen) {
-            prepareWrite(entry, storage)
+            prepareWrite(entry, storage, isSuspect: isSuspect)
         }
     }
 
     /// A delete closes no miss, because a pool may have lent the reader's connection to the updater.
     @inline(never)
-    private mutating func prepareWrite(_ entry: UnsafeMutablePointer<BatchKey>, _ storage: Storage) {
+    private mutating func prepareWrite(_ entry: UnsafeMutablePointer<BatchKey>, _ storage: Storage, isSuspect: Bool) {
         guard covers(entry.pointee.frame.key, storage) else { return }
         let (hash, isStore) = (entry.pointee.hash, entry.pointee.frame.mayBeRefill)
         let (group, connection) = identify(hash, storage)
         // A client that gets no reply will not repeat the write.
         let closesNow = !entry.pointee.details.format.isPlaced || !rules.keepsMissesUntilAnswered || !isStore
-        let doubts = rules.doubtsAfterLostMisses
-        let (role, match) = misses.withTable(of: group, windowMilliseconds: windowMilliseconds, now: preparedAt) {
-            table in
+        let sentAfter = storage.pointee.state.sentAfter
+        let hasStalled = isSuspect && preparedAt.milliseconds(since: sentAfter) >= Self.longStallMilliseconds
+        let (sentAt, doubts) = (hasStalled ? sentAfter.nanoseconds / 1_000_000 : .max, rules.doubtsAfterLostMisses)
+        let (role, match): (CacheAsideRole, MissTable.Match?) = misses.withTable(
+            of: group,
+            windowMilliseconds: windowMilliseconds,
+            now: preparedAt
+        ) { table in
             let match = table.match(group, connection: connection)
-            // In doubt, another connection's miss proves nothing: this one's own may be lost, and older.
-            let role: CacheAsideRole =
-                if table.isInDoubt, doubts {
-                    match?.isOwn == true ? .refillInDoubt : .unmatched
-                } else {
-                    match == nil ? .none : .refill
-                }
-            if let match, closesNow, role != .unmatched {
-                table.close(group, connection: connection, bound: match.bound)
+            // Another connection's miss proves nothing if this one's own may be gone, and was older.
+            if match?.isOwn != true, doubts {
+                if table.expiredAt > sentAt { return (.refill, nil) }
+                if table.isInDoubt { return (.unmatched, match) }
             }
-            return (role, match)
+            guard let match else { return (.none, nil) }
+            if closesNow { table.close(group, connection: connection, bound: match.bound) }
+            return (table.isInDoubt && doubts ? .refillInDoubt : .refill, match)
         }
         guard isStore, role != .none else { return }
         entry.pointee.frame.cacheAside = role

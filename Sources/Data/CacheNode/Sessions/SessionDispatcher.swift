@@ -247,6 +247,7 @@ struct SessionDispatcher: ~Copyable {
                 entry,
                 storage,
                 isLastInput: entry.pointee.details.end == inputBytes,
+                isSuspect: responder.abandonment.isSuspect(storage, now: turn.now.instant),
                 now: turn.now.instant
             )
         }
