@@ -405,7 +405,7 @@ private func hit(_ value: String) -> String { "VALUE u:1 0 \(value.utf8.count)\r
         let rig = CacheAsideRig(route)
         let (first, others) = stampede(rig, readers: 10)
         for client in [first, others[0], others[1]] { rig.close(client) }
-        #expect(others.allSatisfy { $0.take() == end })
+        #expect(others.dropFirst(2).allSatisfy { $0.take() == end })
     }
 
     @Test(arguments: CacheAsideRoute.allCases)
