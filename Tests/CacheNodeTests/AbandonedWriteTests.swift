@@ -249,6 +249,19 @@ import Testing
         #expect(verbs == [.set, .set, .discard])
     }
 
+    @Test func `a write's wait in its session and its time on the way add up`() throws {
+        worker.publish(Slice.index(of: KeyHash.hash(Array("other".utf8))), PeerNumber(2))
+        worker.connect(2)
+        let client = TestClient(worker)
+        client.send("get other\r\ndelete far\r\nset far 0 0 1\r\n1\r\n")
+        let request = try #require(try worker.takeForwarded().first { $0.verb == .delete })
+        worker.pass(60)
+        report(time: 9000)
+        worker.respond(request, .deleted)
+        client.pump()
+        #expect(try worker.takeForwarded().map(\.abandonableAt) == [9015])
+    }
+
     @Test func `a write that the primary returns is sent again, unless its client has left`() throws {
         worker.connect(2)
         let start: UInt64 = 9000

@@ -94,6 +94,7 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             since: now,
             deadline: now.advanced(byMilliseconds: patience)
         )
+        if configuration.rules.forwardsWritesAsOverdue { request.noteWait(since: suspension.waitsSince) }
         if now < suspension.overdueUntil, configuration.rules.forwardsWritesAsOverdue { request.markOverdue() }
         if frame.value.count > configuration.buffers.smallBytes, !isQueued {
             let primary = routes.primary(of: request.slice)

@@ -63,6 +63,8 @@ struct PendingRequest<Tag> {
     var failoverSerial: UInt32 = 0
     private var bytes = UnsafeMutableRawBufferPointer(start: nil, count: 0)
     let since: Instant
+    /// Since when its client has waited; no later than `since`.
+    private(set) var waitsSince: Instant
     private(set) var deadline: Instant
     private(set) var sentAt = Instant(nanoseconds: 0)
     /// Of a refill, the bound of its miss. Of a read that waits for a refill, the bound that it has as a miss.
@@ -86,6 +88,7 @@ struct PendingRequest<Tag> {
         transferBytes = frame.value.count
         self.state = state
         self.since = since
+        waitsSince = since
         self.deadline = deadline
     }
 
@@ -203,7 +206,7 @@ struct PendingRequest<Tag> {
         endsByTimeout: Bool,
         _ now: Instant
     ) {
-        let waited = min(hasWaited ? .max : now.milliseconds(since: since), AbandonedWrite.overdueMilliseconds)
+        let waited = min(hasWaited ? .max : now.milliseconds(since: waitsSince), AbandonedWrite.overdueMilliseconds)
         var left =
             AbandonedWrite.overdueMilliseconds &- waited &+ AbandonedWrite.graceMilliseconds(refusals: refusalCount)
         // A client that gets the timeout's error carries on without closing.
@@ -217,6 +220,8 @@ struct PendingRequest<Tag> {
     }
 
     mutating func markOverdue() { hasWaited = true }
+
+    mutating func noteWait(since start: Instant) { waitsSince = min(since, start) }
 
     mutating func countRefusal() { refusalCount = min(refusalCount, .max - 1) + 1 }
 

@@ -74,6 +74,8 @@ struct Suspension<Tag> {
     var lastTimeout = Instant(nanoseconds: 0)
     /// Until then, the caller's writes may already be overdue when they reach the router.
     var overdueUntil = Instant(nanoseconds: 0)
+    /// Since when the caller has waited, if that began before the request reached the router.
+    var waitsSince = Instant.distantFuture
     /// If the caller waits for no reply, a short timeout would only lose its write.
     var isAwaited = true
 }

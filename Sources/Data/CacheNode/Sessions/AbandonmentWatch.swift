@@ -20,12 +20,29 @@ package struct AbandonmentWatch {
         fileprivate var suspectUntil = Instant(nanoseconds: 0)
         /// When its input was last taken, or one of its requests ended, while no earlier reply was owed.
         fileprivate var progressAt = Instant(nanoseconds: 0)
+        /// Since when its client may have waited in vain, as of the input that is being taken.
+        private(set) var waitsSince = Instant.distantFuture
         /// When its connection was last seen open.
         fileprivate var probedAt = Instant(nanoseconds: 0)
         /// Once set, it holds for all the session's remaining writes.
         fileprivate var isAbandoned = false
         /// The request at the front of its input began to arrive while the session was suspect.
         fileprivate var hasOverdueInput = false
+
+        /// Input is about to be taken. The client's timeout runs from its last reply, so a wait here and one in the router add up.
+        @inline(__always)
+        mutating func noteInput(hasWaited: Bool, isBehindReply: Bool, now: Instant) {
+            waitsSince = hasWaited || isBehindReply ? progressAt : .distantFuture
+            noteProgress(
+                waitingSince: hasWaited ? Instant(nanoseconds: 0) : nil,
+                isBehindReply: isBehindReply,
+                now: now
+            )
+        }
+
+        /// The client has sent one request with nothing before it.
+        @inline(__always)
+        mutating func noteOnlyRequest(now: Instant) { (waitsSince, progressAt) = (.distantFuture, now) }
 
         /// Input or a request that has been waiting since then moves on. A long pipeline is not overdue while it moves.
         ///

@@ -177,7 +177,7 @@ struct RefillMatcher: ~Copyable {
         }
         let (role, storage) = (request.pointee.cacheAside, session.storage)
         func hasClientGivenUp() -> Bool {
-            abandonment.isAbandoned(since: request.pointee.since, isQuiet: false, session, now: now)
+            abandonment.isAbandoned(since: request.pointee.waitsSince, isQuiet: false, session, now: now)
         }
         if role.isWrite {
             // A library may repeat the write on a new connection.

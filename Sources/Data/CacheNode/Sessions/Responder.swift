@@ -224,6 +224,7 @@ struct Responder: ~Copyable, RouterDelegate {
             attachment: format.opaque,
             lastTimeout: storage.pointee.state.gaveUpAt,
             overdueUntil: abandonment.endOfSuspicion(storage),
+            waitsSince: format.quiet ? .distantFuture : storage.pointee.abandonment.waitsSince,
             isAwaited: place != nil
         )
     }
@@ -298,7 +299,7 @@ struct Responder: ~Copyable, RouterDelegate {
 
     func abandonment(of request: UnsafeMutablePointer<PendingRequest<OwedReply>>, _ now: Instant) -> Abandonment? {
         let (session, isQuiet) = (request.pointee.tag.session.takeUnretainedValue(), request.pointee.tag.format.quiet)
-        guard abandonment.isAbandoned(since: request.pointee.since, isQuiet: isQuiet, session, now: now) else {
+        guard abandonment.isAbandoned(since: request.pointee.waitsSince, isQuiet: isQuiet, session, now: now) else {
             return nil
         }
         return Abandonment(isQuiet: isQuiet, sentAfter: abandonment.known(request.pointee.tag.sentAfter))

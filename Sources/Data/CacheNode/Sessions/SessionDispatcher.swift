@@ -75,8 +75,8 @@ struct SessionDispatcher: ~Copyable {
     ) -> Int {
         let storage = session.storage
         let hasWaited = storage.pointee.state.wantsResume || storage.pointee.waitsForRequest
-        storage.pointee.abandonment.noteProgress(
-            waitingSince: hasWaited ? Instant(nanoseconds: 0) : nil,
+        storage.pointee.abandonment.noteInput(
+            hasWaited: hasWaited,
             isBehindReply: session.hasPlaces,
             now: turn.now.instant
         )
@@ -376,6 +376,7 @@ struct SessionDispatcher: ~Copyable {
         for index in 0..<count {
             gathered.session(at: index)._withUnsafeGuaranteedRef { session in
                 if session.isGone { return }
+                session.storage.pointee.abandonment.noteOnlyRequest(now: turn.now.instant)
                 responder.scheduler.equip(session)
                 let isExecuted = execute(keys + index, inputBytes: keys[index].details.end, session, &router, &turn)
                 precondition(isExecuted, "a session at rest had to wait")
