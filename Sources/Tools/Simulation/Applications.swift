@@ -182,7 +182,9 @@ final class Applications {
             windowNanoseconds: windowNanoseconds,
             staleNanosecondsMax: Self.staleMillisecondsMax * 1_000_000 + clockError
         )
+        let staleReads = rows.staleReads
         if let failure = rows.read(key, value, during: sentAt...world.time, promises) { world.fail(failure) }
+        if rows.staleReads > staleReads { world.log("refill \(value ?? "") of \(RowHistory.name(key)) is stale") }
         let milliseconds = (world.time - sentAt) / 1_000_000
         if milliseconds > load.waitMilliseconds + Self.readMillisecondsMax, isPrompt(since: sentAt) {
             world.fail("LONG WAIT: a read of \(RowHistory.name(key)) took \(milliseconds) ms")
