@@ -1,4 +1,5 @@
 import CacheNode
+import ClusterControl
 import ClusterCore
 
 /// The applications that use cache-aside in a run: it starts their hosts and threads, and checks what they see.
@@ -61,6 +62,10 @@ final class Applications {
     /// Lets each thread end its operation. Fails if one cannot, or if a node still has a waiting read then.
     func finish() {
         isRunning = false
+        // Until then no stale row counts as a failure.
+        if isOn, onSince == nil, world.runningMembers.allSatisfy({ $0.control.clusterVersion >= .third }) {
+            world.fail("SETTINGS: cache-aside has not come on at all nodes and gateways")
+        }
         let limit = 2 * World.clientPatienceMilliseconds
         if !world.run(atMostMilliseconds: limit, until: { threadCount == 0 }) {
             world.fail("\(threadCount) application threads wait for ever")

@@ -50,15 +50,19 @@ package struct AsideLoad: Hashable, Sendable {
         return options
     }
 
-    /// Nil for half of the seeds.
-    static func random(seed: UInt64, mayFlush: Bool) -> AsideLoad? {
+    /// Nil for about half of the seeds. A cluster that starts at an older version has it exactly if it is finalized.
+    static func random(seed: UInt64, for scenario: Scenario) -> AsideLoad? {
         var random = Xoshiro256(seed: seed ^ 0x61_7369_6465)
-        guard Bool.random(using: &random) else { return nil }
+        let isDrawn = Bool.random(using: &random)
+        let isFinalized = scenario.steps.contains { if case .finalize = $0 { true } else { false } }
+        guard scenario.program >= .third ? isDrawn : isFinalized else { return nil }
         var load = AsideLoad()
         load.waitMilliseconds = [0, 100, 250, 250].randomElement(using: &random) ?? 0
         // With a short window, the doubt after a restart ends within the run.
         load.windowMilliseconds = [2000, 3000, 10_000].randomElement(using: &random) ?? 2000
         if Int.random(in: 0..<5, using: &random) == 0 { load.openMissesMax = OpenMisses.stripeCount }
+        // `History` cannot tell whether a flush cancels a delayed one that was sent at about the same time.
+        let mayFlush = !scenario.steps.contains { if case .flushLater = $0 { true } else { false } }
         load.flushes = Int.random(in: 0..<4, using: &random) == 0 && mayFlush
         return load
     }

@@ -722,9 +722,7 @@ extension Scenario {
         }
         if !isPlain, KeyHash.mix(seed ^ 0x736c_6f77).isMultiple(of: 4) { scenario.load.sourceMillisecondsMax = 20 }
         if !isPlain { scenario.drawClientHabits(seed: seed) }
-        // `History` cannot tell whether a flush cancels a delayed one that was sent at about the same time.
-        let mayFlush = !scenario.steps.contains { if case .flushLater = $0 { true } else { false } }
-        if !isPlain { scenario.load.aside = AsideLoad.random(seed: seed, mayFlush: mayFlush) }
+        if !isPlain { scenario.load.aside = AsideLoad.random(seed: seed, for: scenario) }
         return scenario
     }
 
