@@ -35,14 +35,36 @@ import Testing
             by: String(repeating: "x", count: DrainStamp.byBytesMax)
         )
         report.settings = ClusterSettings(replicas: 1, partitionCode: 0, fenceDelayMilliseconds: 600)
+            .with(CacheAsideSettings(prefixes: (10..<74).map { "\($0)" + String(repeating: "x", count: 248) }))
         report.settingsLayout = .tagged
         report.diagnostics = NodeDiagnostics()
         report.diagnostics?.savedSliceWaitSeconds = 86_400
+        report.diagnostics?.hasOpenMissOverflow = true
         var buffer = ByteBuffer()
         ControlMessage.report(report).append(to: &buffer)
         let (kind, body, _) = try #require(try Frame.next(in: buffer.bytes))
         #expect(try ControlMessage(kind, body) == .report(report))
         withExtendedLifetime(buffer) {}
+    }
+
+    @Test func `a report in the layout of release 0_3 has no trace of cache-aside`() {
+        func encoded(_ cacheAside: CacheAsideSettings) -> [UInt8] {
+            var report = NodeReport()
+            report.settings = ClusterSettings(replicas: 1, partitionCode: 0, fenceDelayMilliseconds: 600).with(
+                cacheAside
+            )
+            var buffer = ByteBuffer()
+            ControlMessage.report(report).append(to: &buffer)
+            return buffer.array()
+        }
+        #expect(encoded(.init(prefixes: ["*"])) == encoded(.init()))
+    }
+
+    @Test func `an overflow of open misses is a warning with the node and the remedy`() throws {
+        let overflowing = condition { $0.members[1].hasOpenMissOverflow = true }
+        let warning = try #require(overflowing.warnings.first)
+        #expect(warning.contains("overflows on n2") && warning.contains("raise cache-aside.max-open-misses"))
+        #expect(overflowing.health.level == condition { _ in }.health.level)
     }
 
     @Test func `settings that are being adopted are a planned change, and no warning`() {

@@ -39,6 +39,21 @@ import Testing
         #expect(encoded(sample, as: .init(.third)) == [4, 1, 1, 0, 2, 2, 1, 0, 1, 3, 2, 0, 0xdc, 5, 4, 1, 0, 32])
     }
 
+    @Test func `cache-aside is a field only while it is on, and never in the fixed layout`() {
+        let on = sample.with(.init(prefixes: ["b", "a:"], waitMilliseconds: 1, windowMilliseconds: 1000))
+        let bytes = encoded(on, as: .tagged)
+        #expect(bytes.suffix(15) == [5, 12, 0, 1, 0, 0xe8, 3, 0, 0, 2, 2, 97, 58, 1, 98])
+        #expect(decoded(bytes, as: .tagged) == on)
+        for count in 0..<bytes.count { #expect(decoded(Array(bytes[..<count]), as: .tagged) == nil) }
+        #expect(encoded(on, as: .fixed) == encoded(sample, as: .fixed))
+        #expect(on.limited(to: .second) == sample && on.limited(to: .third) == on)
+    }
+
+    @Test func `nodes agree despite the order of prefixes, and despite the times while it is off`() {
+        #expect(sample.with(.init(prefixes: ["b", "a", "b"])) == sample.with(.init(prefixes: ["a", "b"])))
+        #expect(sample.with(.init(waitMilliseconds: 0)) == sample)
+    }
+
     @Test func `a missing field has its default`() {
         let expected = ClusterSettings(replicas: 1, partitionCode: 2, fenceDelayMilliseconds: 600)
         #expect(decoded([1, 2, 1, 0, 2], as: .tagged) == expected)
@@ -58,6 +73,10 @@ import Testing
             [1, 1, 2, 0, 1, 0],  // a value that is too long
             [1, 3, 1, 0, 9],  // a value that is too short
             [1, 1, 1, 0, 8], [1, 2, 1, 0, 3], [1, 4, 1, 0, 48],  // values out of range
+            [1, 5, 7, 0, 1, 0, 0xe8, 3, 0, 0, 0],  // no prefix
+            [1, 5, 8, 0, 1, 0, 0xe8, 3, 0, 0, 1, 0],  // an empty prefix
+            [1, 5, 11, 0, 1, 0, 0xe8, 3, 0, 0, 2, 1, 97, 1, 97],  // a repeated prefix
+            [1, 5, 9, 0, 1, 0, 0, 0, 0, 0, 1, 1, 97],  // no window
         ] as [[UInt8]]
     )
     func `a field that a node could not follow is malformed`(bytes: [UInt8]) {

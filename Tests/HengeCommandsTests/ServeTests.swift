@@ -27,7 +27,20 @@ import Testing
     private static let ofNodes = SettingsTable.all.filter { $0.key != "cluster.gateway-key-file" }
 
     @Test func `the flags of gateway are those of its table`() throws {
-        #expect(try longFlags(of: GatewayCommand.self) == Set(SettingsTable.gateway.map(\.flag)).union(["--config"]))
+        let flags = SettingsTable.gateway.map(\.flag) + ["--config"] + Self.followedByGateways.keys
+        #expect(try longFlags(of: GatewayCommand.self) == Set(flags))
+    }
+
+    private static let followedByGateways = [
+        "--cache-aside": "a:", "--cache-aside-wait": "1s", "--cache-aside-window": "1s",
+    ]
+
+    @Test func `a gateway that is given cache-aside settings says that it follows the cluster`() async {
+        for (flag, value) in Self.followedByGateways {
+            let recorder = Recorder()
+            #expect(await run("gateway --seeds 10.0.0.1 \(flag) \(value)", recorder.context()) == 2)
+            #expect(recorder.complaints.contains("follows the cluster"), "\(recorder.complaints)")
+        }
     }
 
     @Test func `the flags of serve and config print are those of the table`() throws {

@@ -66,6 +66,23 @@ import Testing
         #expect(names("2" + String(repeating: "\u{1b}[B", count: 50)) == (10...29).map { "n\($0)" })
     }
 
+    @Test func `cache-aside is shown only while it is on, summed over the nodes`() {
+        var report = report(nodes: 3)
+        #expect(!screen(report, after: "8").contains { $0.contains("CACHE-ASIDE") || $0.contains("1-8") })
+        var status = report.overview.status
+        status.cacheAside = .init(prefixes: ["\u{1b}[2J", "page:"], waitMilliseconds: 250, windowMilliseconds: 10_000)
+        var part = CacheAsideReport(prefix: "page:")
+        (part.staleSets, part.queriesSaved, part.waitTimeouts) = (1, 600, 3)
+        let parts = [part, part, CacheAsideReport(prefix: "removed:")]
+        report.overview = OverviewReport(unixMilliseconds: 0, status: status, nodes: [], cacheAside: parts)
+        var view = TopView()
+        #expect(view.lines(report, size: .usual).contains { $0.text.contains("QUERIES SAVED") })
+        _ = view.press(.character("8"))
+        let lines = view.lines(report, size: .usual).map(\.text).drop { !$0.contains("CACHE-ASIDE") }
+        #expect(lines.dropFirst().first?.split(separator: " ") == ["2", "1,200", "6", "page:"], "\(lines)")
+        #expect(!lines.contains { $0.contains("\u{1b}") || $0.contains("removed") })
+    }
+
     @Test func `transfers stand below their task`() {
         #expect(screen(report(nodes: 4), after: "3")[4] == "transfer  9.0M/s  n3 → n1")
     }

@@ -126,7 +126,8 @@ class PrometheusTest(WatchedTest):
         directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="henge-key-")))
         key = nodes.generate_key(support.henge, directory / "key")
         # A node takes about 5 s to resync its slices, however much the rules are shortened.
-        cluster = self.watch(3, patience=2, memory="8M", arguments=("--cluster-key-file", str(key)))
+        arguments = ("--cluster-key-file", str(key), "--cache-aside", "page:")
+        cluster = self.watch(3, patience=2, memory="8M", arguments=arguments)
         for node in cluster.nodes:
             self.enterContext(shoppers(node))
         self.assert_rolling_restart_fires_nothing()

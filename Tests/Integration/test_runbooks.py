@@ -37,6 +37,7 @@ ESSENTIALS = {
     "HengeTaskStalled": (r"cannot\s+reach\s+n3", r"^n1 .*draining", r"^n3 .* down"),
     "HengeSlow": (r"^n1 .* ([5-9]\d|\d{3}) ?ms", r'"read",place="forwarded"} [1-9]', r'peer="n2"} [\d.]*[1-9]'),
     "HengeGatewayErrors": (r"1 gateway", r"denied_total [1-9]", r"links_limit [1-9]"),
+    "HengeOpenMissesOverflow": (r"overflows\s+on\s+n1", r"dropped_total [1-9]", r" 0\.0 ?%.* page$"),
     "HengeHitRatioFell": (r" 0\.0 ?%.* cart$", r"no item", r"evicted_total 0"),
     "HengeEvictsYoungItems": (r"\dM +report$", r'le="300"} [1-9]', r"memory.*16MiB"),
     "HengeMemoryNearLimit": (r"allowed_bytes \d{8,9}$", r"memory.*16MiB", r"^n1 .* up"),
@@ -190,6 +191,13 @@ class NetworkFaultTest(FaultTest, NetworkTest):
             with flood(node):
                 self.follow("HengeEvictsYoungItems")
             self.assert_alerts_end()
+
+    @support.long
+    def test_runbook_of_a_client_that_never_refills(self) -> None:
+        node = self.watch(3, arguments=("--cache-aside", "page:", "--max-open-misses", "1024")).node("n1")
+        with traffic(node, lambda client, turn: client.get_many([f"page:{turn}:{index}" for index in range(50)])):
+            self.follow("HengeOpenMissesOverflow")
+        self.assert_alerts_end()
 
     @support.long
     def test_runbooks_of_a_slow_link_and_a_process_that_is_held_up(self) -> None:

@@ -1,3 +1,4 @@
+import AdminServer
 import Testing
 
 @testable import NodeAdmin
@@ -7,6 +8,19 @@ import Testing
         var page = Metrics.Page()
         page.sample("m", [("tenant", "a\"b\\c\nd")], 1)
         #expect(page.text == #"m{tenant="a\"b\\c\nd"} 1"# + "\n")
+    }
+
+    @Test func `cache-aside has a series for each prefix, and none while it is off`() {
+        var page = Metrics.Page()
+        page.add([CacheAsideReport]())
+        #expect(page.text.isEmpty)
+        var report = CacheAsideReport(prefix: "a\"")
+        (report.refills, report.shortenedRefills, report.staleSets) = (1, 2, 3)
+        (report.unverifiedSets, report.queriesSaved, report.waitTimeouts) = (4, 5, 6)
+        page.add([report])
+        let names = ["refills", "shortened_refills", "stale_sets", "unverified_sets", "queries_saved", "wait_timeouts"]
+        let expected = zip(names, 1...).map { #"henge_cache_aside_\#($0)_total{prefix="a\""} \#($1)"# }
+        #expect(page.text.split(separator: "\n").filter { !$0.hasPrefix("#") }.map(String.init) == expected)
     }
 
     @Test func `a histogram has bounds in seconds, and ends with all observations`() {

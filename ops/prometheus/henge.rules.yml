@@ -148,6 +148,18 @@ groups:
           summary: "requests through gateways of {{ $labels.cluster }} are failing"
           runbook_url: file:///usr/share/henge/runbooks/HengeGatewayErrors.md
 
+      - alert: HengeOpenMissesOverflow
+        expr: |
+          rate(henge_cache_aside_open_misses_dropped_total[5m])
+          * on (job, instance) group_left (cluster, node, gateway) (henge_node_info or henge_gateway_info) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            the table of open cache-aside misses overflows on {{ $labels.node }}{{ $labels.gateway }} in
+            {{ $labels.cluster }}
+          runbook_url: file:///usr/share/henge/runbooks/HengeOpenMissesOverflow.md
+
       - alert: HengeHitRatioFell
         expr: henge:hit_ratio:rate30m < henge:hit_ratio:rate30m offset 1w - 0.1
         for: 30m

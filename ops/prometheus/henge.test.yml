@@ -429,6 +429,30 @@ tests:
       - {alertname: HengeGatewayErrors, eval_time: 75m, exp_alerts: *gateway-errors}
       - {alertname: HengeGatewayErrors, eval_time: 85m}
 
+  - name: HengeOpenMissesOverflow fires for a node and for a gateway, but not for one burst
+    interval: 1m
+    input_series:
+      - *n1
+      - *g1
+      - series: 'henge_cache_aside_open_misses_dropped_total{job="henge", instance="a"}'
+        values: 0x4 500x24 600+100x29 3500x40
+      - series: 'henge_cache_aside_open_misses_dropped_total{job="henge", instance="g"}'
+        values: 0x29 100+100x29 3000x40
+    alert_rule_test:
+      - {alertname: HengeOpenMissesOverflow, eval_time: 21m}
+      - alertname: HengeOpenMissesOverflow
+        eval_time: 50m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: henge, cluster: shop, instance: a, node: n1}
+            exp_annotations:
+              summary: "the table of open cache-aside misses overflows on n1 in shop"
+              runbook_url: file:///usr/share/henge/runbooks/HengeOpenMissesOverflow.md
+          - exp_labels: {severity: warning, job: henge, cluster: shop, instance: g, gateway: web1}
+            exp_annotations:
+              summary: "the table of open cache-aside misses overflows on web1 in shop"
+              runbook_url: file:///usr/share/henge/runbooks/HengeOpenMissesOverflow.md
+      - {alertname: HengeOpenMissesOverflow, eval_time: 70m}
+
   - name: traffic through a gateway counts once although the gateway is scraped too
     interval: 1m
     input_series:

@@ -16,6 +16,8 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
     @Reported package var partition: String
     /// For how long a node may be unreachable before it is fenced; nil from older nodes.
     package var fenceDelayMilliseconds: Int?
+    /// Nil while cache-aside is off.
+    package var cacheAside: CacheAsideStatus?
     /// The member that leads the cluster log, by name; nil while the answering node knows none.
     package var leader: String?
     /// How the cluster stands; nil from nodes that do not tell, and from one that has ended.

@@ -71,6 +71,8 @@ package struct StatisticsReport: Codable, Hashable, Sendable {
     @Reported package var latencies: [Latency] = []
     /// Nil from older nodes.
     package var gateways: Gateways?
+    /// By prefix; nil while cache-aside is off.
+    package var cacheAside: [CacheAsideReport]?
     /// By name.
     @Reported package var peers: [Peer] = []
     /// Of the last seconds; nil in a node's first one.
@@ -273,8 +275,18 @@ package struct OverviewReport: Codable, Hashable, Sendable {
     package var total: Rates?
     /// The fastest first.
     @Reported package var transfers: [Transfer]
+    /// The sums of all members, for each prefix of `status`; nil while cache-aside is off.
+    package var cacheAside: [CacheAsideReport]?
 
-    package init(unixMilliseconds: UInt64, status: ClusterStatus, nodes: [Node], transfers: [Transfer] = []) {
+    /// - Parameter cacheAside: the members' own counts.
+    package init(
+        unixMilliseconds: UInt64,
+        status: ClusterStatus,
+        nodes: [Node],
+        transfers: [Transfer] = [],
+        cacheAside: [CacheAsideReport] = []
+    ) {
+        self.cacheAside = status.cacheAside?.prefixes.map { CacheAsideReport(prefix: $0, sum: cacheAside) }
         self.unixMilliseconds = unixMilliseconds
         self.status = status
         self.nodes = nodes

@@ -21,6 +21,9 @@ static const unsigned char acts_js[] = {
 static const unsigned char api_js[] = {
 #embed "Files/api.js"
 };
+static const unsigned char cache_aside_js[] = {
+#embed "Files/cache-aside.js"
+};
 static const unsigned char chart_js[] = {
 #embed "Files/chart.js"
 };
@@ -80,6 +83,7 @@ static const cdashboard_file files[] = {
     {"/access.js", JAVASCRIPT, CONTENT(access_js)},
     {"/acts.js", JAVASCRIPT, CONTENT(acts_js)},
     {"/api.js", JAVASCRIPT, CONTENT(api_js)},
+    {"/cache-aside.js", JAVASCRIPT, CONTENT(cache_aside_js)},
     {"/chart.js", JAVASCRIPT, CONTENT(chart_js)},
     {"/dom.js", JAVASCRIPT, CONTENT(dom_js)},
     {"/events.js", JAVASCRIPT, CONTENT(events_js)},

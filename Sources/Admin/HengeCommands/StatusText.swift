@@ -27,6 +27,7 @@ struct StatusText {
             status.$replicas.map { "replicas \($0)" },
             "partition \(status.partition)", "ring \(status.ring.hash.description.prefix(8))",
             status.clusterId.map { "id \($0)" }, status.clusterVersion.map { "cluster version \($0)" },
+            status.cacheAside.map { "cache-aside " + PlainText.shortened($0.prefixes.joined(separator: ","), to: 60) },
         ]
         return Self.healthLines(status, columns: columns) + Line.facts(facts.compactMap { $0 }, columns: columns)
     }

@@ -4,6 +4,7 @@ extension ClusterCondition {
     /// Those that `status` and `doctor` both show.
     package var warnings: [String] {
         diskWarnings + (settingsBeingAdopted == nil ? settingsWarnings : []) + zoneWarnings + gatewayWarnings
+            + openMissWarnings
     }
 
     /// The live members whose files or settings differ from this node's. `doctor` has findings for them instead.
@@ -44,6 +45,20 @@ extension ClusterCondition {
             in the same one: \(remedy)
             """
         ]
+    }
+
+    /// - Parameter place: the nodes or the gateway whose table of open misses overflows.
+    package static func openMissWarning(on place: String) -> String {
+        """
+        the table of open misses overflows on \(place), because too many cache-aside misses await their refills, so \
+        some refills are not stored: raise cache-aside.max-open-misses and restart, or keep keys that are read but \
+        never set out of cache-aside.prefixes
+        """
+    }
+
+    private var openMissWarnings: [String] {
+        let overflowing = members.filter { $0.isLiving && $0.hasOpenMissOverflow }
+        return overflowing.isEmpty ? [] : [Self.openMissWarning(on: Self.list(overflowing))]
     }
 
     private var gatewayWarnings: [String] {

@@ -65,6 +65,8 @@ package struct ClusterCondition: Hashable, Sendable {
         package var isConnected = true
         /// A gateway has recently reported timeouts to it.
         package var hasGatewayTimeouts = false
+        /// Its table of open cache-aside misses has recently dropped one.
+        package var hasOpenMissOverflow = false
         /// In which files and settings it differs from this node.
         var differingGroups: [CommonSettings.Group] = []
     }

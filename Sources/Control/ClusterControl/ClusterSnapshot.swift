@@ -43,6 +43,7 @@ package struct ClusterSnapshot: Sendable {
     package var replicas: Int
     package var partition: PartitionPolicy
     package var fenceDelayMilliseconds: UInt64
+    package var cacheAside: CacheAsideSettings
     package var settingsDifferences: [(name: String, settings: ClusterSettings)]
     package var isSafe: Bool
     package var hasLease: Bool

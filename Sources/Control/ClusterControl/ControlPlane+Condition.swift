@@ -39,6 +39,7 @@ extension ControlPlane {
             member.isConnected = index == PeerTable.ownIndex || peer.isControlConnected
             member.differingGroups = differingGroups(index, record)
             member.hasGatewayTimeouts = peer.report.diagnostics?.hasGatewayTimeouts ?? false
+            member.hasOpenMissOverflow = peer.report.diagnostics?.hasOpenMissOverflow ?? false
             member.isStuckJoining =
                 record.lifecycle == .joining && !member.isStopping && peer.report.storedSlices == 0
                 && now.instant.milliseconds(since: peers.changedAt) >= Self.joinMilliseconds

@@ -14,6 +14,8 @@ extension ControlPlane {
     /// A gateway reports that requests of its clients have timed out.
     package mutating func noteGatewayTimeouts(now: Instant) { peers.noteGatewayTimeouts(now: now) }
 
+    package mutating func noteOpenMisses(areOverflowing: Bool) { peers.noteOpenMisses(areOverflowing: areOverflowing) }
+
     func diagnostics(now: Instant) -> NodeDiagnostics? {
         guard let digests = commonDigests else { return nil }
         var diagnostics = NodeDiagnostics()
@@ -22,6 +24,7 @@ extension ControlPlane {
         diagnostics.savedSliceWaitSeconds = UInt32(clamping: savedSliceWaitSeconds(now: now))
         diagnostics.hasGatewayTimeouts =
             peers.gatewayTimeoutsAt.map { now.milliseconds(since: $0) < Self.gatewayTimeoutMilliseconds } ?? false
+        diagnostics.hasOpenMissOverflow = peers.hasOpenMissOverflow
         return diagnostics
     }
 

@@ -101,6 +101,7 @@ extension ControlPlane {
             replicas: replicas,
             partition: partition,
             fenceDelayMilliseconds: profiles.settings.fenceDelayMilliseconds,
+            cacheAside: profiles.settings.cacheAside,
             settingsDifferences: settingsDifferences,
             isSafe: isSafe,
             hasLease: leaseUntil > now.instant,

@@ -46,6 +46,8 @@ struct PeerTable: RandomAccessCollection, Sendable {
     private(set) var changedAt: Instant
     /// When a gateway last reported timeouts to this node.
     private(set) var gatewayTimeoutsAt: Instant?
+    /// Whether this node's table of open cache-aside misses overflows.
+    private(set) var hasOpenMissOverflow = false
 
     init(own: MemberRecord, workers: Int, now: Instant) {
         let nodeGeneration = NodeGeneration(node: own.id, generation: own.generation)
@@ -173,6 +175,8 @@ struct PeerTable: RandomAccessCollection, Sendable {
     mutating func note(_ report: NodeReport, of index: Int) { peers[index].report = report }
 
     mutating func noteGatewayTimeouts(now: Instant) { gatewayTimeoutsAt = now }
+
+    mutating func noteOpenMisses(areOverflowing: Bool) { hasOpenMissOverflow = areOverflowing }
 
     mutating func noteStopping(_ index: Int) { peers[index].isStopping = true }
 

@@ -4,6 +4,7 @@ import ClusterControl
 import ClusterCore
 import Encryption
 import Glibc
+package import Logging
 import Membership
 package import NodeRuntime
 import PeerProtocol
@@ -108,6 +109,13 @@ package final class Administration: NodeAdministration {
         )
         status.clusterId = snapshot?.clusterID.map { HexHash($0) }
         status.fenceDelayMilliseconds = Int(snapshot?.fenceDelayMilliseconds ?? nodeSettings.fenceDelayMilliseconds)
+        if let settings = snapshot?.cacheAside, settings.isOn {
+            status.cacheAside = CacheAsideStatus(
+                prefixes: settings.prefixes,
+                waitMilliseconds: settings.waitMilliseconds,
+                windowMilliseconds: settings.windowMilliseconds
+            )
+        }
         // A node that has never had a log does not know the cluster's version.
         if let snapshot, snapshot.logIndex > 0 || snapshot.upgrade.version > .first {
             status.clusterVersion = Int(snapshot.upgrade.version.number)
@@ -340,6 +348,11 @@ package final class Administration: NodeAdministration {
     /// Takes samples of the node's statistics until it is cancelled.
     package func keepHistory() async { await recorder.run() }
 
+    /// Reports overflows of the table of open misses to the log and the other members, until it is cancelled.
+    package func watchOpenMisses(logger: Logger) async {
+        await OpenMissWatch(shared: node.shared, logger: logger).run(node.noteOpenMisses)
+    }
+
     package func statistics() async -> StatisticsReport { await recorder.statistics() }
 
     package func log() async -> LogReport { LogReport(node: nodeSettings.name, lines: writer.tail) }
@@ -377,7 +390,8 @@ package final class Administration: NodeAdministration {
             unixMilliseconds: now.unixMilliseconds,
             status: status,
             nodes: nodes,
-            transfers: transfers
+            transfers: transfers,
+            cacheAside: names.flatMap { known[$0]?.report.cacheAside ?? [] }
         )
     }
 

@@ -1,5 +1,6 @@
 import AdminServer
 package import CacheNode
+import ClusterControl
 package import ClusterCore
 import Glibc
 package import Logging
@@ -16,6 +17,7 @@ package final class GatewayStatus: GatewayObserver {
     private let notifier: ServiceNotifier
     private let logger: Logger
     private let events: EventLog
+    private let hasOverflow = Atomic(false)
     private let state = Mutex((condition: TopologyFollower.Condition.starting, text: "connecting", isStopping: false))
 
     package init(running: RunningSettings, notifier: ServiceNotifier, logger: Logger) {
@@ -28,8 +30,16 @@ package final class GatewayStatus: GatewayObserver {
     var readiness: Readiness {
         let (condition, text, isStopping) = state.withLock { $0 }
         if isStopping { return Readiness(ready: false, reasons: ["stopping"]) }
-        return Readiness(ready: condition == .following, reasons: condition == .following ? [] : [text])
+        return Readiness(ready: condition == .following, reasons: (condition == .following ? [] : [text]) + warnings)
     }
+
+    private var warnings: [String] {
+        guard hasOverflow.load(ordering: .relaxed) else { return [] }
+        return ["warning: " + ClusterCondition.openMissWarning(on: "this gateway")]
+    }
+
+    /// For the service manager.
+    private var summary: String { ([state.withLock { $0.text }] + warnings).joined(separator: "; ") }
 
     package func log(_ event: NodeEvent) { events.log(event) }
 
@@ -48,7 +58,7 @@ package final class GatewayStatus: GatewayObserver {
             logger.error("no node is reachable; reads miss and writes fail", metadata: ["reason": "\(lastFailure)"])
         }
         state.withLock { ($0.condition, $0.text) = (condition, text) }
-        notifier.status(text)
+        notifier.status(summary)
     }
 
     package func foundOtherCluster(at address: Endpoint, isFollowed: Bool) {
@@ -79,6 +89,14 @@ package final class GatewayStatus: GatewayObserver {
     package func endsAtOnce() {
         events.exitingAtOnce()
         _exit(1)
+    }
+
+    /// Reports overflows of the table of open misses, until it is cancelled.
+    package func watchOpenMisses(of gateway: Gateway) async {
+        await OpenMissWatch(shared: gateway.shared, logger: logger).run { isOverflowing in
+            hasOverflow.store(isOverflowing, ordering: .relaxed)
+            if !state.withLock({ $0.isStopping }) { notifier.status(summary) }
+        }
     }
 
     /// Tells the service manager that the gateway has started, and then that its loops run.

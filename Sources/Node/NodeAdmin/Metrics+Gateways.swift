@@ -1,5 +1,6 @@
 import CacheNode
 import NodeRuntime
+import Reactor
 import Release
 import Settings
 
@@ -31,6 +32,7 @@ extension Metrics {
             facts.refusalsByNodes
         )
         traffic(facts, &page)
+        page.add(shared.openMisses.statistics(now: SystemClock.monotonic()))
         process(allowedBytes: HostFacts.current(environment: [:]).memoryBytes, &page)
         return page.text
     }

@@ -59,6 +59,8 @@ enum Metrics {
         peers(snapshot.members.filter { !$0.isOwn }, shared, &page)
         task(snapshot.ownDrain, &page)
         gateways(shared.gateways.statistics, facts.commands, &page)
+        page.add(shared.cacheAsideReports)
+        page.add(shared.openMisses.statistics(now: SystemClock.monotonic()))
         process(allowedBytes: allowedBytes, storeBytes: storeBytes, &page)
         page.family("henge_node_info", "gauge", "Always 1. The labels give the names of the cluster and of this node.")
         page.sample(

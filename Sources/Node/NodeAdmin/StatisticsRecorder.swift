@@ -145,6 +145,8 @@ final class StatisticsRecorder: Sendable {
         gateways.errors = reported.reads.errors + reported.writes.errors
         gateways.counts = zip(reported.reads.histogram.buckets, reported.writes.histogram.buckets).map(+)
         report.gateways = gateways
+        let cacheAside = node.shared.cacheAsideReports
+        if !cacheAside.isEmpty { report.cacheAside = cacheAside }
         report.peers = zip(peers, node.shared.statistics(of: peers.map(\.number))).map { peer, statistics in
             StatisticsReport.Peer(
                 name: peer.record.name,

@@ -430,5 +430,10 @@ package final class Node: Restartable {
     }
 
     /// See `SharedState.isLively`.
+    /// The table of open misses has begun or ceased to overflow.
+    package func noteOpenMisses(areOverflowing: Bool) {
+        _ = post(.ask { plane, _ in plane.noteOpenMisses(areOverflowing: areOverflowing) })
+    }
+
     package func isLively() async -> Bool { await shared.isLively() }
 }

@@ -107,6 +107,8 @@ enum GatewayServer {
             Task { await restarts.finishInheritedWhenReady() }
         }
         let watchdog = Task { await status.report(on: gateway) }
+        let openMisses = Task { await status.watchOpenMisses(of: gateway) }
+        defer { openMisses.cancel() }
 
         let end = await gateway.ended()
         if case .restarting(let nodes) = end {

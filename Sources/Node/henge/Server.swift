@@ -164,6 +164,8 @@ enum Server {
         )
         if manifest != nil { try? await Task.sleep(for: adminDelay) }
         let history = Task { await administration.keepHistory() }
+        let openMisses = Task { [logger] in await administration.watchOpenMisses(logger: logger) }
+        defer { openMisses.cancel() }
         let admins = try await openAdminPorts(settings, listeners, administration, gate, logger)
         if let interim = image.interim {
             Task { [flags = manifest?.flags?.parsed] in await restart.complete(interim, node, flags: flags) }

@@ -13,19 +13,22 @@ package struct NodeDiagnostics: Hashable, Sendable {
     package var savedSliceWaitSeconds: UInt32 = 0
     /// A gateway has recently reported timeouts to it.
     package var hasGatewayTimeouts = false
+    /// Its table of open cache-aside misses has recently dropped one.
+    package var hasOpenMissOverflow = false
 
     package init() {}
 
     func appendFields(to buffer: inout ByteBuffer) {
         for digest in digests + [followedDigest] { buffer.appendInteger(digest) }
         buffer.appendInteger(savedSliceWaitSeconds)
-        buffer.append(hasGatewayTimeouts ? 1 : 0)
+        buffer.append((hasGatewayTimeouts ? 1 : 0) | (hasOpenMissOverflow ? 2 : 0))
     }
 
     init(_ fields: inout ByteReader) throws(MalformedBytes) {
         for index in digests.indices { digests[index] = try fields.integer() }
         followedDigest = try fields.integer()
         savedSliceWaitSeconds = try fields.integer()
-        hasGatewayTimeouts = try fields.integer(UInt8.self) != 0
+        let flags = try fields.integer(UInt8.self)
+        (hasGatewayTimeouts, hasOpenMissOverflow) = (flags & 1 != 0, flags & 2 != 0)
     }
 }

@@ -44,7 +44,7 @@ tls:
   # Whether the unencrypted port 11211 stays open then.
   keepPlainPort: false
 
-# More settings, such as {client.max-connections: 4096}. They override those of the chart.
+# More settings, such as {client.max-connections: 4096, cache-aside.prefixes: ["page:"]}. They override those of the chart.
 settings: {}
 
 # How long a pod keeps accepting connections after Kubernetes has begun to remove it from the Service.

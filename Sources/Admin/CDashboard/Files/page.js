@@ -1,6 +1,7 @@
 // Where the script begins.
 
 import {showAccess} from './access.js';
+import {showCacheAside} from './cache-aside.js';
 import {byId} from './dom.js';
 import {showEvents} from './events.js';
 import {showHistory} from './history.js';
@@ -13,10 +14,12 @@ import {showTasks} from './tasks.js';
 import {showTraffic} from './traffic.js';
 import {showVerdict} from './verdict.js';
 
+const FIGURES = [showRing, showKey, showNodes, showTasks, showEvents, showHistory, showCacheAside, showTraffic];
+
 function showFigures() {
   byId('figures').hidden = !state.overview;
   if (!state.overview) return;
-  for (const view of [showRing, showKey, showNodes, showTasks, showEvents, showHistory, showTraffic]) view();
+  for (const view of FIGURES) view();
 }
 
 watch(showVerdict, showAccess, showFigures);

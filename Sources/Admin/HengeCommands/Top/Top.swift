@@ -10,6 +10,9 @@ struct Top: ContextCommand {
             tenants or events), which the arrow keys scroll. s changes the sort column. / filters rows by text, and \
             Esc clears the filter.
 
+            While cache-aside is on, 8 shows the stale sets stopped, queries saved and waits timed out for each of its \
+            prefixes, counted since each node started.
+
             The charts cover one hour. A dot marks an interval with no data. A dotted bar marks incomplete data, \
             because a node has restarted since then or is not responding.
 

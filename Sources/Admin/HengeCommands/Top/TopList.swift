@@ -7,6 +7,7 @@ struct TopList {
         case nodes, tasks
         case hotKeys = "hot keys"
         case prefixes, tenants, events
+        case cacheAside = "cache-aside prefixes"
     }
 
     /// What rows are sorted by; a list without that metric stays as it usually is.
@@ -69,6 +70,9 @@ struct TopList {
         case .prefixes: return traffic("PREFIX")
         case .tenants: return traffic("TENANT")
         case .events: return TextTable(["WHEN", "EVENT" + part, "MEMBER", "DETAIL"])
+        case .cacheAside:
+            let head = ["STALE SETS STOPPED", "QUERIES SAVED", "WAITS TIMED OUT", "CACHE-ASIDE" + part]
+            return TextTable(head, fit: .names(column: 3))
         }
     }
 
@@ -84,6 +88,7 @@ struct TopList {
             let traffic = try report.traffic.get()
             return (traffic.prefixes + [traffic.other].filter { $0.reads + $0.writes > 0 }).map(row)
         case .tenants: return try report.traffic.get().tenants.map(row)
+        case .cacheAside: return (overview.cacheAside ?? []).map(row)
         case .events:
             return EventText.entries(try report.events.get()).reversed().map {
                 Row(cells: [CompactText.ago($0.unixMilliseconds, now: overview.unixMilliseconds)] + $0.cells)
@@ -135,6 +140,15 @@ struct TopList {
             Row(cells: ["transfer", "\(Readable.bytes($0.bytesPerSecond))/s  \($0.from) → \($0.to)"])
         }
         return tasks(running: true) + transfers + tasks(running: false)
+    }
+
+    private static func row(_ counts: CacheAsideReport) -> Row {
+        let numbers = [counts.$staleSets, counts.$queriesSaved, counts.$waitTimeouts]
+        return Row(
+            cells: numbers.map { $0.map { Readable.count(Int(clamping: $0)) } ?? "-" } + [counts.prefix],
+            name: counts.prefix,
+            numbers: [.usual: Double(counts.staleSets) + Double(counts.queriesSaved) + Double(counts.waitTimeouts)]
+        )
     }
 
     private static func row(_ traffic: TrafficReport.Row) -> Row {

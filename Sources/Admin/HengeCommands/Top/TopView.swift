@@ -3,8 +3,6 @@ import ClusterCore
 
 /// The screen of `henge top`: what keys have chosen, and what has room.
 struct TopView: LiveView {
-    /// What the keys 1 to 7 show; nil: some of each list.
-    private static let pages: [TopList.Kind?] = [nil] + TopList.Kind.allCases
     /// Charts are left out where they would leave fewer lines to the lists.
     private static let listLinesMin = 8
     /// Nodes get so many rows for each that another list gets.
@@ -18,6 +16,10 @@ struct TopView: LiveView {
     private var isTyping = false
     /// The first row that is seen of a list that is shown alone, and how many are.
     private var window = (first: 0, count: 1)
+    private var hasCacheAside = false
+
+    /// What the keys from 1 on show; nil: some of each list.
+    private var pages: [TopList.Kind?] { [nil] + TopList.Kind.allCases.filter { $0 != .cacheAside || hasCacheAside } }
 
     // MARK: - Keys
 
@@ -42,12 +44,12 @@ struct TopView: LiveView {
         case .backspace where isTyping: _ = filter.popLast()
         case .enter: isTyping = false
         case .escape: (filter, isTyping) = ("", false)
-        case .tab: page = Self.next(after: page, in: Self.pages)
+        case .tab: page = Self.next(after: page, in: pages)
         case .character("/"): (filter, isTyping) = ("", true)
         case .character("s"): order = Self.next(after: order, in: TopList.Order.allCases)
         case .character(let digit):
-            if let number = digit.wholeNumberValue, (1...Self.pages.count).contains(number) {
-                page = Self.pages[number - 1]
+            if let number = digit.wholeNumberValue, (1...pages.count).contains(number) {
+                page = pages[number - 1]
             }
         default: break
         }
@@ -62,6 +64,8 @@ struct TopView: LiveView {
     /// Exactly as many as there are rows.
     mutating func lines(_ report: TopReport, size: Screen.Size) -> [Line] {
         let (columns, rows) = (size.columns, size.rows - 1)
+        hasCacheAside = report.overview.cacheAside != nil
+        if !pages.contains(page) { page = nil }
         var lines = head(report.overview, columns: columns)
         if let page {
             let list = TopList(page, of: report, order: order, filter: filter)
@@ -130,7 +134,7 @@ struct TopView: LiveView {
     private var foot: Line {
         if isTyping { return Line("filter: \(filter)_   Enter to apply, Esc to clear", .bold) }
         let keys = [
-            "q quit", "1-\(Self.pages.count) show: \(page?.rawValue ?? "all")", "s sort: \(order.rawValue)",
+            "q quit", "1-\(pages.count) show: \(page?.rawValue ?? "all")", "s sort: \(order.rawValue)",
             filter.isEmpty ? "/ filter" : "/ filter: \(filter)",
         ]
         return Line(

@@ -1,0 +1,43 @@
+/// The cache-aside settings that the cluster has adopted.
+package struct CacheAsideStatus: Codable, Hashable, Sendable {
+    /// Sorted; `*` stands for all keys.
+    package var prefixes: [String]
+    @Reported package var waitMilliseconds: UInt64
+    @Reported package var windowMilliseconds: UInt64
+
+    package init(prefixes: [String], waitMilliseconds: UInt64, windowMilliseconds: UInt64) {
+        self.prefixes = prefixes
+        self.waitMilliseconds = waitMilliseconds
+        self.windowMilliseconds = windowMilliseconds
+    }
+}
+
+/// What cache-aside did for the keys of one configured prefix, at their primaries, since those started.
+package struct CacheAsideReport: Codable, Hashable, Sendable {
+    package var prefix: String
+    /// Refills that were stored, and those of them that were stored for at most a second.
+    @Reported package var refills: UInt64 = 0
+    @Reported package var shortenedRefills: UInt64 = 0
+    /// Refills that were stopped because their key was invalidated after the miss.
+    @Reported package var staleSets: UInt64 = 0
+    /// Writes that were stopped because that could not be ruled out.
+    @Reported package var unverifiedSets: UInt64 = 0
+    /// Reads that waited for another client's refill, and then hit.
+    @Reported package var queriesSaved: UInt64 = 0
+    @Reported package var waitTimeouts: UInt64 = 0
+
+    package init(prefix: String) { self.prefix = prefix }
+
+    /// The sum of those parts that have this prefix.
+    package init(prefix: String, sum parts: [CacheAsideReport]) {
+        self.prefix = prefix
+        for part in parts where part.prefix == prefix {
+            refills &+= part.refills
+            shortenedRefills &+= part.shortenedRefills
+            staleSets &+= part.staleSets
+            unverifiedSets &+= part.unverifiedSets
+            queriesSaved &+= part.queriesSaved
+            waitTimeouts &+= part.waitTimeouts
+        }
+    }
+}

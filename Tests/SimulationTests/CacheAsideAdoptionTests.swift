@@ -1,0 +1,91 @@
+import ClusterCore
+import PeerProtocol
+import Testing
+
+@testable import CacheNode
+@testable import ClusterControl
+@testable import Simulation
+
+/// How the cache-aside settings get from the nodes' configuration to workers, shards and gateways.
+@Suite struct CacheAsideAdoptionTests {
+    private let off = CacheAsideSettings()
+    private let on = CacheAsideSettings(prefixes: ["page:", "user:"])
+
+    private func world(program: ClusterVersion, gateways: Int, seed: UInt64) -> World {
+        var options = WorldOptions(seed: seed)
+        (options.nodes, options.clients, options.gateways, options.program) = (2, 0, gateways, program)
+        let world = World(options)
+        for index in world.nodes.indices { world.start(index) }
+        world.settle(within: 30_000)
+        world.startGateways()
+        return world
+    }
+
+    private func reload(_ settings: CacheAsideSettings, on indices: [Int], in world: World) throws {
+        for index in indices {
+            var changeable = world.changeableSettings(of: world.nodes[index])
+            changeable.cacheAside = settings
+            world.tell(try #require(world.nodes[index].process)) { plane, _ in plane.adopt(changeable) }
+        }
+    }
+
+    private func isFollowed(_ settings: CacheAsideSettings, in world: World) -> Bool {
+        world.runningMembers.allSatisfy {
+            $0.control.topology.cacheAside == settings
+                && Set($0.shards.cacheAsideCounts().keys) == Set(settings.prefixes)
+        } && world.gatewayMachines.allSatisfy { $0.process?.gateway?.follower.topology.cacheAside == settings }
+    }
+
+    private func warnings(in world: World) -> [String] {
+        world.runningMembers.flatMap { $0.control.condition(now: world.now($0)).warnings }
+    }
+
+    @Test func `it comes on, changes and goes off when all members agree`() throws {
+        let world = world(program: .newest, gateways: 1, seed: 71)
+        try reload(on, on: [0], in: world)
+        world.run(milliseconds: 1000)
+        #expect(isFollowed(off, in: world))
+        #expect(warnings(in: world).count { $0.hasPrefix("n1 is configured with") && $0.contains("page:,user:") } == 2)
+        try reload(CacheAsideSettings(prefixes: ["user:", "page:", "user:"]), on: [1], in: world)
+        #expect(world.run(atMostMilliseconds: 5000) { isFollowed(on, in: world) })
+        for settings in [CacheAsideSettings(prefixes: ["*"], waitMilliseconds: 0, windowMilliseconds: 600_000), off] {
+            try reload(settings, on: [0, 1], in: world)
+            #expect(world.run(atMostMilliseconds: 5000) { isFollowed(settings, in: world) }, "\(settings)")
+        }
+        #expect(warnings(in: world) == [] && world.failures == [])
+    }
+
+    @Test func `the first topology of a new process has the cluster's settings`() throws {
+        let world = world(program: .newest, gateways: 0, seed: 72)
+        try reload(on, on: [0, 1], in: world)
+        #expect(world.run(atMostMilliseconds: 5000) { isFollowed(on, in: world) })
+        world.run(milliseconds: 500)
+        world.crash(1)
+        world.start(1)
+        #expect(world.nodes[1].process?.control.topology.cacheAside == on)
+        world.settle(within: 30_000)
+        #expect(isFollowed(on, in: world) && world.failures == [])
+    }
+
+    @Test func `before finalization it waits and proposes nothing, and then it comes on by itself`() throws {
+        let world = world(program: .second, gateways: 0, seed: 73)
+        for index in world.nodes.indices {
+            world.install(.newest, on: index)
+            world.crash(index)
+            world.start(index)
+            world.settle(within: 30_000)
+        }
+        try reload(on, on: [0, 1], in: world)
+        let applied = world.runningMembers.map { $0.control.log.appliedIndex }
+        world.run(milliseconds: 2000)
+        #expect(isFollowed(off, in: world) && world.runningMembers.map { $0.control.log.appliedIndex } == applied)
+        #expect(warnings(in: world).map { $0.contains("henge upgrade finalize") } == [true, true])
+        #expect(world.upgrade(.finalize, at: 0) == .accepted)
+        var wrong: Set<String> = []
+        let isOn = world.run(atMostMilliseconds: 5000) {
+            wrong.formUnion(warnings(in: world).filter { !$0.contains("henge upgrade finalize") })
+            return isFollowed(on, in: world)
+        }
+        #expect(isOn && wrong == [] && warnings(in: world) == [] && world.failures == [])
+    }
+}
