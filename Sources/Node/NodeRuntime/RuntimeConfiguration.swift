@@ -62,7 +62,7 @@ package struct RuntimeConfiguration: Sendable {
     package var backlog = 1024
     package var prefixSeparator = ":"
     /// The size of the table of open misses; see `OpenMisses`.
-    package var openMissesMax = 131_072
+    package var openMissesMax = OpenMisses.countMaxDefault
     /// What the disk holds of the cluster log.
     package var storedLog = StoredLog()
     /// What the node remembers about its cluster.
