@@ -76,9 +76,10 @@ import Testing
             world.settle(within: 30_000)
         }
         try reload(on, on: [0, 1], in: world)
-        let applied = world.runningMembers.map { $0.control.log.appliedIndex }
+        func logIndices() -> [UInt64] { world.runningMembers.map { $0.control.snapshot(now: world.now($0)).logIndex } }
+        let applied = logIndices()
         world.run(milliseconds: 2000)
-        #expect(isFollowed(off, in: world) && world.runningMembers.map { $0.control.log.appliedIndex } == applied)
+        #expect(isFollowed(off, in: world) && logIndices() == applied)
         #expect(warnings(in: world).map { $0.contains("henge upgrade finalize") } == [true, true])
         #expect(world.upgrade(.finalize, at: 0) == .accepted)
         var wrong: Set<String> = []

@@ -4,7 +4,7 @@ import ClusterCore
 /// derive from it; the flags of `henge serve` are compared with it by a test.
 package enum SettingsTable {
     /// All settings: the top level first, then section by section.
-    package static let all: [Setting] = top + client + cluster + store + cacheAside + other
+    package static let all: [Setting] = top + client + cluster + cacheAside + store + other
 
     /// The setting with that key path.
     package static func setting(_ key: String) -> Setting? {
