@@ -62,6 +62,33 @@ import Testing
         #expect([primary(of: 6), primary(of: 7)] == ["n1", "n3"])
     }
 
+    @Test func `the gateway follows the cache-aside settings, although no slice changes`() throws {
+        try run(milliseconds: 20)
+        let changes = [["page:", "user:"], ["*"], []].map { CacheAsideSettings(prefixes: $0) }
+        for settings in changes + [
+            CacheAsideSettings(prefixes: ["*"], waitMilliseconds: 0, windowMilliseconds: 600_000)
+        ] {
+            let old = node.plane.topology
+            let new = Topology(
+                version: old.version + 1,
+                own: old.own,
+                ringHash: old.ringHash,
+                peers: old.peers,
+                primaries: old.primaries,
+                epochs: old.epochs,
+                ownerCount: old.ownerCount,
+                desired: old.desired,
+                clusterVersion: .third,
+                cacheAside: settings
+            )
+            node.plane.adopt(new, &node.turn)
+            try run(milliseconds: 20)
+            #expect(follower.topology.cacheAside == settings && updates.last?.routes == [])
+        }
+        try run(milliseconds: 300)
+        #expect(updates.last?.nodes == [] && follower.topology.cacheAside.isOn, "a heartbeat changes nothing")
+    }
+
     @Test func `a gateway is cut off only while no node responds`() throws {
         try run(milliseconds: 100)
         node.turn.context.leaseUntil = node.now.instant

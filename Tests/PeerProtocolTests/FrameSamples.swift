@@ -176,6 +176,9 @@ enum FrameSamples {
     static func topology(_ random: inout Xoshiro256) -> TopologyUpdate {
         var update = TopologyUpdate()
         (update.version, update.clusterMilliseconds, update.ownerCount) = (random.next(), version(&random), 2)
+        if Bool.random(using: &random) {
+            (update.clusterVersion, update.cacheAside.prefixes) = (.third, ["page:", "user:"])
+        }
         update.nodes = (1...3).map {
             TopologyUpdate.Node(
                 number: PeerNumber($0),

@@ -6,18 +6,17 @@ import Testing
 @testable import ClusterControl
 @testable import Simulation
 
-/// How the cache-aside settings get from the nodes' configuration to workers, shards and gateways.
+/// How the cache-aside settings get from the nodes' configuration to workers and shards.
 @Suite struct CacheAsideAdoptionTests {
     private let off = CacheAsideSettings()
     private let on = CacheAsideSettings(prefixes: ["page:", "user:"])
 
-    private func world(program: ClusterVersion, gateways: Int, seed: UInt64) -> World {
+    private func world(program: ClusterVersion, seed: UInt64) -> World {
         var options = WorldOptions(seed: seed)
-        (options.nodes, options.clients, options.gateways, options.program) = (2, 0, gateways, program)
+        (options.nodes, options.clients, options.program) = (2, 0, program)
         let world = World(options)
         for index in world.nodes.indices { world.start(index) }
         world.settle(within: 30_000)
-        world.startGateways()
         return world
     }
 
@@ -33,7 +32,7 @@ import Testing
         world.runningMembers.allSatisfy {
             $0.control.topology.cacheAside == settings
                 && Set($0.shards.cacheAsideCounts().keys) == Set(settings.prefixes)
-        } && world.gatewayMachines.allSatisfy { $0.process?.gateway?.follower.topology.cacheAside == settings }
+        }
     }
 
     private func warnings(in world: World) -> [String] {
@@ -41,7 +40,7 @@ import Testing
     }
 
     @Test func `it comes on, changes and goes off when all members agree`() throws {
-        let world = world(program: .newest, gateways: 1, seed: 71)
+        let world = world(program: .newest, seed: 71)
         try reload(on, on: [0], in: world)
         world.run(milliseconds: 1000)
         #expect(isFollowed(off, in: world))
@@ -55,20 +54,26 @@ import Testing
         #expect(warnings(in: world) == [] && world.failures == [])
     }
 
-    @Test func `the first topology of a new process has the cluster's settings`() throws {
-        let world = world(program: .newest, gateways: 0, seed: 72)
+    @Test func `after a hot restart every topology has the cluster's settings, whatever the node's own`() throws {
+        let world = world(program: .newest, seed: 72)
         try reload(on, on: [0, 1], in: world)
         #expect(world.run(atMostMilliseconds: 5000) { isFollowed(on, in: world) })
-        world.run(milliseconds: 500)
-        world.crash(1)
-        world.start(1)
-        #expect(world.nodes[1].process?.control.topology.cacheAside == on)
+        let old = try #require(world.nodes[1].process)
+        world.restart(1)
+        var seen: Set<CacheAsideSettings> = []
+        for _ in 0..<30_000 {
+            world.run(milliseconds: 1)
+            guard let new = world.nodes[1].process, new !== old else { continue }
+            seen.formUnion(new.workers.map { $0.plane.topology.cacheAside })
+            if new.control.publisher.keptIndex == nil { break }
+        }
+        #expect(seen == [on])
         world.settle(within: 30_000)
         #expect(isFollowed(on, in: world) && world.failures == [])
     }
 
     @Test func `before finalization it waits and proposes nothing, and then it comes on by itself`() throws {
-        let world = world(program: .second, gateways: 0, seed: 73)
+        let world = world(program: .second, seed: 73)
         for index in world.nodes.indices {
             world.install(.newest, on: index)
             world.crash(index)

@@ -172,8 +172,9 @@ extension ControlPlane {
 
     mutating func publishIfDue(_ call: inout ControlCall) {
         guard publisher.nextDeadline <= call.now.instant else { return }
-        let (version, replicas, cacheAside) = (clusterVersion, replicas, profiles.settings.cacheAside)
-        let before = self.topology.cacheAside
+        let (version, replicas, before) = (clusterVersion, replicas, self.topology.cacheAside)
+        // After a hot restart, the inherited settings hold until the log has caught up.
+        let cacheAside = publisher.keptIndex == nil ? profiles.settings.cacheAside : before
         if version != self.topology.clusterVersion { call.send(.version(version)) }
         let topology = publisher.publish(
             peers: peers,

@@ -56,6 +56,12 @@ extension ControlPlane {
     /// A hot restart has started this process. Call it before any event.
     package mutating func inherit(_ routes: KeptRoutes) {
         lifecycle.noteSuccessor()
+        publisher = TopologyPublisher(
+            own: Self.own,
+            version: clusterVersion,
+            replicas: replicas,
+            cacheAside: routes.cacheAside
+        )
         let numbers = routes.nodeGenerations.map { $0.node == log.id ? .none : peers.number(for: $0) }
         for (slice, route) in routes.routes.enumerated() {
             let primary = Int(route.primary) < numbers.count ? numbers[Int(route.primary)] : .none

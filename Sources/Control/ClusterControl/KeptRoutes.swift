@@ -14,8 +14,11 @@ package struct KeptRoutes: Hashable, Sendable {
     private(set) var nodeGenerations: [NodeGeneration] = []
     /// One for each slice.
     private(set) var routes: [Route] = []
+    /// The cluster's. The successor needs them for its first request, and only voters have the log on disk.
+    let cacheAside: CacheAsideSettings
 
     init(_ table: SliceTable) {
+        cacheAside = table.profile?.settings.cacheAside ?? CacheAsideSettings()
         appliedIndex = table.appliedIndex
         var slots: [NodeSlot] = []
         routes.reserveCapacity(table.sliceCount)
@@ -42,6 +45,7 @@ package struct KeptRoutes: Hashable, Sendable {
         appliedIndex = try reader.integer()
         for _ in 0..<(try reader.integer(UInt16.self)) { nodeGenerations.append(try reader.nodeGeneration()) }
         for _ in 0..<Slice.count { routes.append(Route(primary: try reader.integer(), epoch: try reader.integer())) }
+        cacheAside = reader.remaining > 0 ? try CacheAsideSettings(&reader) : CacheAsideSettings()
     }
 
     package func append(to buffer: inout ByteBuffer) {
@@ -52,5 +56,6 @@ package struct KeptRoutes: Hashable, Sendable {
             buffer.appendInteger(route.primary)
             buffer.appendInteger(route.epoch)
         }
+        if cacheAside.isOn { cacheAside.append(to: &buffer) }
     }
 }

@@ -86,7 +86,7 @@ package struct TopologyUpdate: Hashable, Sendable {
         buffer.appendInteger(clusterVersion.number)
         buffer.append(UInt8(ownerCount))
         buffer.appendInteger(UInt16(nodes.count))
-        if cacheAside.isOn { buffer.append(1) }
+        if clusterVersion >= .third { buffer.append(cacheAside.isOn ? 1 : 0) }
         Frame.endFields(start, in: &buffer)
         for node in nodes {
             buffer.appendVarint(node.number.value)
@@ -94,7 +94,7 @@ package struct TopologyUpdate: Hashable, Sendable {
             for text in [node.name, node.cluster.description, node.zone] { buffer.appendShortText(text) }
             buffer.append(node.readsReplicas ? 1 : 0)
         }
-        if cacheAside.isOn { cacheAside.append(to: &buffer) }
+        if clusterVersion >= .third, cacheAside.isOn { cacheAside.append(to: &buffer) }
         var next = 0
         for (index, route) in routes.enumerated() {
             buffer.appendVarint(UInt32(route.slice - next))
@@ -131,7 +131,9 @@ package struct TopologyUpdate: Hashable, Sendable {
                 )
             )
         }
-        if fields.remaining > 0, try fields.integer(UInt8.self) != 0 { cacheAside = try CacheAsideSettings(&reader) }
+        if clusterVersion >= .third, try fields.integer(UInt8.self) != 0 {
+            cacheAside = try CacheAsideSettings(&reader)
+        }
         while reader.remaining > 0 {
             let slice = (routes.last.map { $0.slice + 1 } ?? 0) + Int(try reader.varint())
             guard slice < Slice.count else { throw MalformedBytes() }
