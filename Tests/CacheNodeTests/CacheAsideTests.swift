@@ -420,6 +420,29 @@ private func hit(_ value: String) -> String { "VALUE u:1 0 \(value.utf8.count)\r
         #expect(rig.counts.waitTimeouts >= 1)
     }
 
+    @Test(arguments: [0, 7] as [UInt32])
+    func `a refill is ended only in the name of its key's tenant`(tenant: UInt32) {
+        let rig = CacheAsideRig(.primary)
+        let key = Array("u:1".utf8)
+        key.withUnsafeBytes {
+            var frame = RequestFrame(id: 1, epoch: 1, verb: .get, key: $0)
+            frame.cacheAside = .mayWait
+            rig.node.receive(frame)
+        }
+        let miss = try? ResponseFrame(UnsafeRawBufferPointer(rebasing: rig.node.turn.bytes.bytes[Frame.headerBytes...]))
+            .head
+        rig.node.turn.removeAll()
+        let reader = rig.client()
+        #expect(rig.ask(reader, get).isEmpty)
+        StoredKey.prefix(of: tenant).withUnsafeBytes {
+            var frame = RequestFrame(id: 0, epoch: 0, verb: .endRefill, key: $0)
+            (frame.refillHash, frame.bound) = (KeyHash.hash(key), miss?.bound ?? 0)
+            rig.node.receive(frame)
+        }
+        rig.settle()
+        #expect(reader.take() == (tenant == 0 ? end : ""))
+    }
+
     @Test func `readers go to the slice's next primary at once`() throws {
         let rig = CacheAsideRig(.gateway)
         _ = stampede(rig)

@@ -106,7 +106,11 @@ import Testing
     }
 
     @Test func `verbs that do not exist are malformed`() {
-        let known = Set(RequestFrame.Verb.allCases.map(\.rawValue))
+        var known = Set(RequestFrame.Verb.allCases.map(\.rawValue))
+        for role in [CacheAsideRole.mayWait, .hasWaited, .hasTimedOut, .refill, .refillInDoubt, .unmatched] {
+            let verbs: [RequestFrame.Verb] = role.isWrite ? [.set, .add] : [.get, .getAndTouch, .metaGet]
+            known.formUnion(verbs.map { $0.rawValue | role.rawValue << 5 })
+        }
         for verb in 0...255 as ClosedRange<UInt8> {
             let length = StoredKey.prefixBytes
             let request = requestBody(verb, keyLength: UInt8(length), key: length)
@@ -122,7 +126,7 @@ import Testing
             return RequestFrame(id: 0, epoch: 0, verb: verb, parameters: parameters, key: noKey)
         }
         let repeated = RequestFrame.Verb.allCases.filter { !frame($0).isCarriedOutOnce }
-        #expect(repeated == [.get, .getAndTouch, .flush, .metaGet, .inspect, .list])
+        #expect(repeated == [.get, .getAndTouch, .flush, .metaGet, .inspect, .list, .endRefill])
         #expect(RequestFrame.Verb.allCases.filter { frame($0).isRead } == [.get, .metaGet, .inspect])
         #expect(frame(.metaGet, .omitsValue).isRead)
         for change in [.creates, .touches, .recaches] as [OperationParameters.Options] {
@@ -179,7 +183,7 @@ import Testing
                 buffer.appendInteger(UInt32(3))
             }
             let isResponse = response.withUnsafeBytes { (try? ResponseFrame($0)) != nil }
-            #expect(isResponse == (1...22).contains(status), "status \(status)")
+            #expect(isResponse == (1...24).contains(status), "status \(status)")
         }
     }
 

@@ -51,14 +51,11 @@ extension RequestFrame {
         set { delta = newValue }
     }
 
-    /// Of `endRefill`, which has no key: the key's hash. It travels as `delta`.
+    /// Of `endRefill`: the hash of the key that was to be refilled. It travels as `delta`.
     @inlinable
-    public var refillHash: UInt64 { delta }
-
-    /// Tells a primary that the client which was to refill a key has closed.
-    public init(endingRefillOf hash: UInt64, bound: UInt64) {
-        let noKey = UnsafeRawBufferPointer(start: nil, count: 0)
-        self.init(id: 0, epoch: 0, verb: .endRefill, unique: bound, delta: hash, key: noKey)
+    public var refillHash: UInt64 {
+        get { delta }
+        set { delta = newValue }
     }
 
     /// How many bits of its byte the verb takes.

@@ -29,7 +29,8 @@ public struct RequestFrame {
         case inspect = 16
         /// The next part of a key listing; the value is a `ListingRequest`. From cluster version 2 on.
         case list = 17
-        /// The client that was to refill a key has closed. It has no key and no response. From cluster version 3 on.
+        /// The client that was to refill a key has closed. The key is its tenant's prefix, and there is no response.
+        /// From cluster version 3 on.
         case endRefill = 18
     }
 
@@ -187,7 +188,7 @@ public struct RequestFrame {
         let length = Int(try fields.integer(UInt8.self))
         let isKey =
             verb == .flush
-            ? length == 0 || length == StoredKey.prefixBytes : length > 0 || verb == .list || verb == .endRefill
+            ? length == 0 || length == StoredKey.prefixBytes : length > 0 || verb == .list
         guard length <= Self.keyBytesMax, isKey else { throw MalformedBytes() }
         parameters = OperationParameters()
         parameters.options = OperationParameters.Options(rawValue: try fields.integer())

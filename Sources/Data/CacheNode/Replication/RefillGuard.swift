@@ -86,7 +86,8 @@ struct RefillGuard: ~Copyable {
             notes.noteTimeout(key.hash, now: now)
         }
         guard role == .mayWait || role == .hasWaited else { return ReplyHead(missWithBound: bound) }
-        return switch notes.decide(key.hash, stamp: stamp, origin: origin, settings, now: now) {
+        let tenant = StoredKey.tenant(of: key.bytes)
+        return switch notes.decide(key.hash, tenant: tenant, stamp: stamp, origin: origin, settings, now: now) {
         case .refill: ReplyHead(missWithBound: bound, isAwaited: true)
         case .wait: ReplyHead(.refilling, number: bound)
         case .miss: ReplyHead(missWithBound: bound)
@@ -97,9 +98,9 @@ struct RefillGuard: ~Copyable {
         if let prefix = prefixes.index(of: key) { counts[prefix].queriesSaved += 1 }
     }
 
-    /// The client has closed that got a miss with this bound.
-    mutating func noteClosed(_ hash: UInt64, bound: UInt64, offset: UInt64, _ turn: inout Turn) {
-        notes.noteClosed(hash, stamp: bound &- offset, &turn)
+    /// Takes an `endRefill`.
+    mutating func noteClosed(_ frame: RequestFrame, offset: UInt64, _ turn: inout Turn) {
+        notes.noteClosed(frame.refillHash, tenant: StoredKey.tenant(of: frame.key), stamp: frame.bound &- offset, &turn)
     }
 
     // MARK: - Writes

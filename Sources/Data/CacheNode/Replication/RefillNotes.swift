@@ -31,6 +31,8 @@ struct RefillNotes: ~Copyable {
         var closeCount: UInt8 = 0
         /// Whether `listeners` may have an entry.
         var hasListeners = false
+        /// The key's. A gateway may end only the refills of its own tenants.
+        var tenant: UInt32 = 0
     }
 
     static let noteBytes = MemoryLayout<Note>.stride
@@ -57,6 +59,7 @@ struct RefillNotes: ~Copyable {
     /// Decides about a read that has missed and may wait.
     mutating func decide(
         _ hash: UInt64,
+        tenant: UInt32,
         stamp: UInt64,
         origin: Origin,
         _ settings: borrowing CacheAsideSettings,
@@ -72,7 +75,7 @@ struct RefillNotes: ~Copyable {
             listen(note, Origin(worker: origin.worker, link: origin.link, id: 0), until: now &+ ClockRates.atMost(wait))
             return .wait
         case .open, .refilling, .futile:
-            note.pointee.state = .refilling(stamp: stamp, since: now)
+            (note.pointee.state, note.pointee.tenant) = (.refilling(stamp: stamp, since: now), tenant)
             return .refill
         }
     }
@@ -99,9 +102,10 @@ struct RefillNotes: ~Copyable {
     }
 
     /// The client has closed whose miss has that stamp.
-    mutating func noteClosed(_ hash: UInt64, stamp: UInt64, _ turn: inout Turn) {
+    mutating func noteClosed(_ hash: UInt64, tenant: UInt32, stamp: UInt64, _ turn: inout Turn) {
         let note = note(of: hash)
-        guard note.pointee.hash == hash, case .refilling(stamp, _) = note.pointee.state else { return }
+        guard note.pointee.hash == hash, note.pointee.tenant == tenant, case .refilling(stamp, _) = note.pointee.state
+        else { return }
         if note.pointee.hasListeners { note.pointee.closeCount = min(note.pointee.closeCount + 1, Self.closesMax) }
         let isFutile = note.pointee.closeCount == Self.closesMax && stopsFutileWaits
         note.pointee.state = isFutile ? .futile(readAt: turn.context.monotonicMilliseconds) : .open

@@ -56,7 +56,7 @@ extension ShardPlane {
     /// The client has closed that was to refill a key.
     mutating func endRefill(_ frame: RequestFrame, _ turn: inout Turn) {
         let offset = boundOffset(Slice.index(of: frame.refillHash))
-        refills?.noteClosed(frame.refillHash, bound: frame.bound, offset: offset, &turn)
+        refills?.noteClosed(frame, offset: offset, &turn)
     }
 
     private mutating func refillKey(_ frame: RequestFrame, hash: UInt64, _ now: Now) -> RefillGuard.Key {

@@ -25,8 +25,7 @@ package struct GatewayAccess: Hashable, Sendable {
         frame.answerableTo = 0
         if frame.requestID != 0 { frame.requestID |= Self.requestIDBit }
         guard rights.isSuperset(of: Self.rights(for: frame)) else { return false }
-        // Only the gateway that got a miss knows the bound with which its refill can be ended.
-        guard let tenants, frame.verb != .endRefill else { return true }
+        guard let tenants else { return true }
         if frame.verb == .list {
             return (try? ListingRequest(frame.value)).map { tenants.contains($0.tenant) } ?? false
         }
@@ -46,7 +45,7 @@ package struct GatewayAccess: Hashable, Sendable {
         case .set, .add, .replace, .append, .prepend, .compareAndSet, .touch, .delete, .discard: .write
         case .flush: .flush
         case .list: .list
-        case .endRefill: []
+        case .endRefill: .read
         }
     }
 }

@@ -1,6 +1,13 @@
 import ClusterCore
 import PeerProtocol
 
+/// A miss whose refill other readers wait for.
+struct AwaitedRefill {
+    let hash: UInt64
+    let bound: UInt64
+    let tenant: UInt32
+}
+
 /// Lets reads wait at their coordinator while another client refills their key.
 ///
 /// The primary answers such a read at once, with `refilling` and a bound, and sends `refillEnded` later. So the coordinator
@@ -59,14 +66,14 @@ struct RefillWaits<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     }
 
     /// Tells a key's primary that the client which was to refill it has closed. If that is lost, the readers time out.
-    func endRefill(of hash: UInt64, bound: UInt64, _ routes: borrowing RouteTable, _ turn: inout Turn) {
-        let (frame, primary) = (
-            RequestFrame(endingRefillOf: hash, bound: bound), routes.primary(of: Slice.index(of: hash))
-        )
-        if primary == routes.own {
-            serve(frame, &turn)
-        } else if routes.isConnected(to: primary) {
-            turn.send(to: .peer(primary)) { frame.append(to: &$0) }
+    func end(_ refill: AwaitedRefill, _ routes: borrowing RouteTable, _ turn: inout Turn) {
+        let primary = routes.primary(of: Slice.index(of: refill.hash))
+        guard primary == routes.own || routes.isConnected(to: primary) else { return }
+        let isLocal = primary == routes.own
+        StoredKey.prefix(of: refill.tenant).withUnsafeBytes { prefix in
+            var frame = RequestFrame(id: 0, epoch: 0, verb: .endRefill, key: prefix)
+            (frame.refillHash, frame.bound) = (refill.hash, refill.bound)
+            if isLocal { serve(frame, &turn) } else { turn.send(to: .peer(primary)) { frame.append(to: &$0) } }
         }
     }
 

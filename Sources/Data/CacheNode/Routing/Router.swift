@@ -394,10 +394,8 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         }
     }
 
-    /// See `RefillWaits.endRefill`.
-    func endRefill(of hash: UInt64, bound: UInt64, _ turn: inout Turn) {
-        refills.endRefill(of: hash, bound: bound, routes, &turn)
-    }
+    /// See `RefillWaits.end`.
+    func end(_ refill: AwaitedRefill, _ turn: inout Turn) { refills.end(refill, routes, &turn) }
 
     // MARK: - Deferred reads
 

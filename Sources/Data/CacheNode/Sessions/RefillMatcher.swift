@@ -8,12 +8,6 @@ import PeerProtocol
 struct RefillMatcher: ~Copyable {
     typealias Storage = UnsafeMutablePointer<ClientSession.Storage>
 
-    /// A miss whose refill other readers wait for.
-    struct AwaitedRefill {
-        let hash: UInt64
-        let bound: UInt64
-    }
-
     /// A session's part.
     struct Record {
         /// See `ClientSession.address`.
@@ -217,7 +211,8 @@ struct RefillMatcher: ~Copyable {
         }
         guard head.isRefillAwaited else { return }
         if storage.pointee.refills.awaited.count == Self.awaitedMax { storage.pointee.refills.awaited.removeFirst() }
-        storage.pointee.refills.awaited.append(AwaitedRefill(hash: hash, bound: head.bound))
+        let refill = AwaitedRefill(hash: hash, bound: head.bound, tenant: storage.pointee.state.tenant)
+        storage.pointee.refills.awaited.append(refill)
     }
 
     private mutating func close(

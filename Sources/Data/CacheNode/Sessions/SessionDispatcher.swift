@@ -306,7 +306,7 @@ struct SessionDispatcher: ~Copyable {
             switch task {
             case .interrupt(let id, let hasClientLeft):
                 router.interrupt(id, hasClientLeft: hasClientLeft, &responder, &turn)
-            case .endRefill(let refill): router.endRefill(of: refill.hash, bound: refill.bound, &turn)
+            case .endRefill(let refill): router.end(refill, &turn)
             }
         }
     }
