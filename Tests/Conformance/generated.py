@@ -22,6 +22,7 @@ import packets
 import replies
 import rewritings
 from drawing import Connection, Conversation
+from refills import Refills
 from units import Packet, Side, Text, Unit, escape
 from wire import Wire
 
@@ -152,11 +153,14 @@ class Tally:
     codes: collections.Counter[str] = dataclasses.field(default_factory=collections.Counter)
     rewritings: collections.Counter[str] = dataclasses.field(default_factory=collections.Counter)
     units: int = 0
+    # Units that were left out; see `refills`.
+    raced: int = 0
 
     def add(self, other: Tally) -> None:
         self.codes += other.codes
         self.rewritings += other.rewritings
         self.units += other.units
+        self.raced += other.raced
 
 
 class Play:
@@ -166,6 +170,8 @@ class Play:
         self.conversation, self.pieces, self.tally, self.is_old = conversation, pieces, tally, is_old
         self.patience = REPLY_TIMEOUT
         self.old, self.new = Side(prefix), Side(prefix)
+        # Only where the subject has cache-aside.
+        self.refills: Refills | None = None
         # Of each key, which unique of the subject stands for which of the old server.
         self.pairs: dict[bytes, dict[int, int]] = {}
         # What the subject is to get next, and what it has to answer.
@@ -184,6 +190,9 @@ class Play:
 
     def connection(self, connection: Connection, wire: Wire, old: Old) -> None:
         for unit in connection.units:
+            if self.refills and self.refills.is_raced(unit):
+                self.tally.raced += 1
+                continue
             # A line without an end has to come alone: after a close in its middle earlier answers might be lost.
             ends = isinstance(unit, Packet) or unit.end
             if unit.asks_unique or not ends or (self.is_old and is_upset_by_haste(unit)):
@@ -205,6 +214,8 @@ class Play:
         answer = old.answer(unit)
         if self.is_old:
             answer = old.own
+        if self.refills:
+            self.refills.note(unit, answer)
         masked = (replies.binary if binary else replies.text)(answer, times=True)
         self.tally.units += 1
         self.tally.codes.update(masked.codes)
@@ -302,9 +313,10 @@ class Campaign:
         seed: int,
         protocols: tuple[str, ...] = drawing.PROTOCOLS,
         is_old: bool = False,
+        cache_aside: bool = False,
     ):
         self.subject, self.reference, self.seed, self.protocols = subject, reference, seed, protocols
-        self.is_old = is_old
+        self.is_old, self.cache_aside = is_old, cache_aside
         self.tally = Tally()
         self.plays = itertools.count(1)
 
@@ -313,6 +325,7 @@ class Campaign:
         cuts = random.Random(f"{self.seed} {number} cuts")
         play = Play(conversation, b"%d." % next(self.plays), cuts, tally, self.is_old)
         play.patience = patience
+        play.refills = Refills(play.old) if self.cache_aside else None
         try:
             play.run(self.subject, self.reference)
         except Mismatch as mismatch:
@@ -342,6 +355,8 @@ class Campaign:
     def play(self, number: int, conversation: Conversation) -> tuple[Failure | None, Tally]:
         tally = Tally()
         name = f"--seed {self.seed} --sequence {number}"
+        if self.cache_aside:
+            name += " --cache-aside"
         if self.protocols != drawing.PROTOCOLS:
             name += f" --protocols {','.join(self.protocols)}"
         try:

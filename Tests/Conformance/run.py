@@ -4,6 +4,7 @@
     run.py --henge PATH          Henge beside memcached, then `memccapable` against Henge
     run.py --self-check          memcached beside memcached: checks the corpus itself, and that it marks every
                                  difference between 1.6.18 and 1.6.45 and no other; the same of `rewritings`
+    … --cache-aside              Henge with `--cache-aside '*'`; `cache-aside.txt` and `refills` have the differences
     … --generated 1000           so many conversations that are drawn from the seed, after the cases; see `drawing`
     … --seed S --sequence N      the N-th of them alone, as a failure names it
 
@@ -16,6 +17,9 @@ from __future__ import annotations
 
 import argparse
 import concurrent.futures
+import dataclasses
+import ipaddress
+import itertools
 import pathlib
 import random
 import re
@@ -33,7 +37,7 @@ import drawing  # noqa: E402
 import generated  # noqa: E402
 import packets  # noqa: E402
 import replies  # noqa: E402
-from harness import memcached, nodes  # noqa: E402
+from harness import cache_aside, memcached, nodes  # noqa: E402
 from wire import Wire  # noqa: E402
 
 REPLY_TIMEOUT = 10.0
@@ -74,12 +78,12 @@ class Reply:
 class Player:
     """Runs a case against one server."""
 
-    def __init__(self, case: corpus.Case, address: tuple[str, int], pieces: random.Random | None):
-        self.case, self.address, self.pieces = case, address, pieces
+    def __init__(self, case: corpus.Case, address: tuple[str, int], pieces: random.Random | None, host: str | None):
+        self.case, self.address, self.pieces, self.host = case, address, pieces, host
         self.uniques: dict[str, int] = {}
         self.replies = replies.Masked()
         self.now = int(time.time())
-        self.wire = Wire(address)
+        self.wire = Wire(address, host=host)
         self.binary = False
 
     def play(self) -> Reply:
@@ -102,7 +106,7 @@ class Player:
                     self.uniques[step.name] = self.capture(step.text)
                 else:
                     self.wire.close()
-                    self.wire, fresh = Wire(self.address), True
+                    self.wire, fresh = Wire(self.address, host=self.host), True
             self.wire.send(pending, cut(pending, self.pieces))
             self.finish()
             return Reply(self.replies.data, self.wire.closed, self.replies.trouble)
@@ -230,7 +234,12 @@ def flush(address: tuple[str, int]) -> None:
 
 
 class Comparison:
-    def __init__(self, subject: tuple[str, int], reference: tuple[str, int], self_check: bool, seed: int):
+    def __init__(
+        self, subject: tuple[str, int], reference: tuple[str, int], self_check: bool, seed: int, aside: bool = False
+    ):
+        self.cache_aside = aside
+        # Cases share their keys. With cache-aside each is another host, or it would refill the misses of earlier ones.
+        self.hosts = itertools.count(int(ipaddress.IPv4Address("127.1.0.1")))
         self.subject, self.reference, self.self_check, self.seed = subject, reference, self_check, seed
         self.old = memcached.version() == "1.6.18"
         self.passed = self.failed = 0
@@ -240,9 +249,10 @@ class Comparison:
         def generator() -> random.Random | None:
             return random.Random(f"{self.seed} {case.name}") if pieces else None
 
+        host = str(ipaddress.IPv4Address(next(self.hosts))) if self.cache_aside else None
         with concurrent.futures.ThreadPoolExecutor(2) as pool:
-            first = pool.submit(Player(case, self.reference, generator()).play)
-            second = pool.submit(Player(case, self.subject, generator()).play)
+            first = pool.submit(Player(case, self.reference, generator(), host).play)
+            second = pool.submit(Player(case, self.subject, generator(), host).play)
             reference, subject = first.result(), second.result()
         if self.self_check:
             problem = judge(case, None, reference, self.old)
@@ -297,7 +307,12 @@ def memccapable(port: int, comparison: Comparison, refused: set[str]) -> None:
 def generate(comparison: Comparison, numbers: range, protocols: tuple[str, ...]) -> None:
     """Plays drawn conversations, and tells which answers they met."""
     campaign = generated.Campaign(
-        comparison.subject, comparison.reference, comparison.seed, protocols, is_old=comparison.self_check
+        comparison.subject,
+        comparison.reference,
+        comparison.seed,
+        protocols,
+        is_old=comparison.self_check,
+        cache_aside=comparison.cache_aside,
     )
     if comparison.self_check and numbers:
         for name in campaign.unneeded():
@@ -324,12 +339,23 @@ def generate(comparison: Comparison, numbers: range, protocols: tuple[str, ...])
             f"{len(numbers)} conversations of {campaign.tally.units} commands, {time.monotonic() - started:.0f} s; met"
         )
         print("   ", ", ".join(f"{code} {count}" for code, count in sorted(campaign.tally.codes.items())))
+        if comparison.cache_aside:
+            print(f"    {campaign.tally.raced} more commands were refills after an invalidation, and were left out")
+
+
+def load_cases(with_cache_aside: bool) -> list[corpus.Case]:
+    cases = {case.name: case for case in corpus.load(HERE / "cases")}
+    if with_cache_aside:
+        for case in corpus.parse((HERE / "cache-aside.txt").read_text(), "cache-aside.txt"):
+            cases[case.name] = dataclasses.replace(case, differs="it has no cache-aside")
+    return list(cases.values())
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__.split("\n")[0])
     parser.add_argument("--henge", help="the program to test")
     parser.add_argument("--self-check", action="store_true", help="memcached in the place of Henge")
+    parser.add_argument("--cache-aside", action="store_true", help="Henge with cache-aside for all keys")
     parser.add_argument("--seed", type=int, default=None, help="repeats the cuts of an earlier run")
     parser.add_argument("--case", default="", help="only cases whose file and name contain this")
     parser.add_argument("--generated", type=int, metavar="N", help=f"conversations to draw; {GENERATED} without --case")
@@ -341,8 +367,10 @@ def main() -> int:
         parser.error(f"--protocols takes {', '.join(drawing.PROTOCOLS)}")
     if bool(options.henge) == options.self_check:
         parser.error("exactly one of --henge and --self-check")
+    if options.cache_aside and options.self_check:
+        parser.error("--cache-aside needs --henge")
     seed = options.seed if options.seed is not None else random.SystemRandom().randrange(1 << 32)
-    cases = [case for case in corpus.load(HERE / "cases") if options.case in case.place]
+    cases = [case for case in load_cases(options.cache_aside) if options.case in case.place]
     numbers = range(options.generated if options.generated is not None else 0 if options.case else GENERATED)
     if options.sequence is not None:
         cases, numbers = [], range(options.sequence, options.sequence + 1)
@@ -357,10 +385,13 @@ def main() -> int:
                 if cases and not options.case:
                     memccapable(subject.address[1], comparison, set())
         else:
-            with nodes.Cluster(options.henge, 1, pathlib.Path(directory), seeds=False) as cluster:
+            arguments = ("--cache-aside", "*") if options.cache_aside else ()
+            with nodes.Cluster(options.henge, 1, pathlib.Path(directory), seeds=False, arguments=arguments) as cluster:
                 cluster.start_all()
                 cluster.wait_ready()
-                comparison = Comparison(cluster.nodes[0].client, reference.address, False, seed)
+                if options.cache_aside:
+                    cache_aside.wait_covered(cluster.clients().values(), "")
+                comparison = Comparison(cluster.nodes[0].client, reference.address, False, seed, options.cache_aside)
                 comparison.all(cases)
                 generate(comparison, numbers, protocols)
                 if cases and not options.case:

@@ -14,8 +14,9 @@ import time
 class Wire:
     """One connection. `received` grows; `closed` is set once the server has ended the connection."""
 
-    def __init__(self, address: tuple[str, int], timeout: float = 10.0):
-        self.socket = socket.create_connection(address, timeout=timeout)
+    def __init__(self, address: tuple[str, int], timeout: float = 10.0, *, host: str | None = None):
+        """`host` is the loopback address to connect from."""
+        self.socket = socket.create_connection(address, timeout, (host, 0) if host else None)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.socket.setblocking(False)
         self.received = bytearray()
