@@ -61,6 +61,8 @@ class ReadmeTest(ClusterTest):
 
     @support.long
     def test_the_demo_loses_nothing_and_can_leave_its_cluster_up(self) -> None:
-        self.assertIn("\nstale 0\nlost 0\n", self.shell(f"cluster/demo --keep --seed {support.seed}"))
+        output = self.shell(f"cluster/demo --keep --seed {support.seed}")
+        self.assertIn("\nstale 0\nlost 0\n", output)
+        self.assertRegex(output, r"(?s)without cache-aside.*an outdated price.*with cache-aside.*the current price")
         self.assertEqual(self.shell("cluster/henge n1 set a b; cluster/henge n3 get a"), "b")
         self.assertEqual(self.shell("cluster/down"), "stopped n1, n2, n3\n")

@@ -34,6 +34,8 @@ SECONDS, ROUNDS = 2.0, 5
 # spend the time on connecting.
 TURN_SECONDS = 0.25
 QUICK_SECONDS, QUICK_ROUNDS = 0.7, 3
+# So many that nearly every get misses, as long as a server meets each seed only once.
+REFILL_KEYS = 100_000_000
 MEMORY, SMOKE_MEMORY = "200M", "32M"
 # What a smoke run tries with `--before`, too.
 SMOKE_BEFORE = ("get-1", "binary-get-1", "memory", "hit-ratio")
@@ -56,7 +58,7 @@ def arguments_of(bench: Bench, case: Case) -> list[object]:
     return [
         *("--connections", CONNECTIONS, "--depth", case.depth, "--get-share", case.get_share),
         *("--keys-per-get", case.keys_per_get, "--value-size", case.value_bytes),
-        *("--keys", bench.scaled(case.keys)),
+        *(("--keys", REFILL_KEYS, "--look-aside") if case.refills else ("--keys", bench.scaled(case.keys))),
     ]
 
 
@@ -75,7 +77,9 @@ def measure(bench: Bench, case: Case, servers: tuple[Server, Server]) -> dict[st
             for (server, wire), results in zip(sides, done):
                 length = ("--warm-up", seconds / 10, "--seconds", seconds, "--seed", number * turns + turn + 1)
                 result = bench.generate(server, "closed", *arguments_of(bench, case), *length, wire=wire)
-                if case.get_share == 1.0 and result["misses"]:
+                if case.refills and result["hits"] > 0.1 * result["gets"]:
+                    raise ClusterError(f"{case.name}: {result['hits']} of {result['gets']} gets hit; use fewer rounds")
+                if case.get_share == 1.0 and not case.refills and result["misses"]:
                     raise ClusterError(f"{case.name}: {server.name} missed {result['misses']} keys that it was given")
                 if not result["commands"]:
                     raise ClusterError(f"{case.name}: {server.name} answered nothing in {seconds:g} s")

@@ -51,6 +51,8 @@ class Case:
     value_bytes: int = 100
     keys: int = 100_000
     goal: Goal = Goal()
+    # Gets of keys that are missing, each followed by a set.
+    refills: bool = False
 
     @property
     def unit(self) -> str:
@@ -74,6 +76,7 @@ class Case:
 BEFORE = 1.02
 
 META, BINARY = Side("henge", wire="meta"), Side("henge", wire="binary")
+ASIDE, ASIDE_3 = Side("henge-aside"), Side("henge-3-r1-aside")
 
 CASES = [
     Case("get-1", goal=at_most(0.90)),
@@ -123,6 +126,11 @@ CASES = [
     Case("gateway-3-r0-16", Side("gateway-3-r0"), Side("nutcracker"), get_share=0.9, depth=16, goal=at_most(0.35)),
     Case("gateway-3-r1", Side("gateway-3-r1"), Side("nutcracker"), get_share=0.9, goal=at_most(0.75)),
     Case("gateway-3-r1-16", Side("gateway-3-r1"), Side("nutcracker"), get_share=0.9, depth=16, goal=at_most(0.35)),
+    Case("aside-get-1", ASIDE, HENGE, goal=at_most(1.02)),
+    Case("aside-get-16", ASIDE, HENGE, depth=16, goal=at_most(1.02)),
+    Case("aside-refill-1", ASIDE, HENGE, refills=True, goal=at_most(1.15)),
+    Case("aside-3-get", ASIDE_3, Side("henge-3-r1"), goal=at_most(1.02)),
+    Case("aside-3-refill", ASIDE_3, Side("henge-3-r1"), refills=True, goal=at_most(1.15)),
 ]
 
 # Measured in a way of their own, each by a function of `bench_special` or `bench_sizing`.
@@ -161,6 +169,7 @@ OVERLOAD = {
     "zone-reads": "bytes that cross zones on reads: three zones of two nodes, two replicas",
     "gateway-rest": "memory and CPU time of a gateway whose clients ask nothing",
     "login-guesses": "p99 of a client's gets at a single node while another client guesses its password",
+    "aside-drops": "refills that cache-aside drops without a race, at a node with 50,000 invalidations a second",
 }
 
 DESCRIPTIONS = {
@@ -186,6 +195,11 @@ DESCRIPTIONS = {
     "gateway-3-r0-16": "the same, 16 in flight",
     "gateway-3-r1": "a gateway and three nodes with one replica; beside nutcracker and three memcacheds",
     "gateway-3-r1-16": "the same, 16 in flight",
+    "aside-get-1": "hits with cache-aside, one in flight; beside a node without it",
+    "aside-get-16": "the same, 16 in flight",
+    "aside-refill-1": "misses and their refills with cache-aside, one in flight; beside a node without it",
+    "aside-3-get": "hits with cache-aside, three nodes with one replica; beside the same without it",
+    "aside-3-refill": "the same for misses and their refills",
 }
 
 

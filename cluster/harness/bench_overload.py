@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from . import bench_flush, bench_logins, bench_reads, bench_restarts, large_reads
+from . import bench_cache_aside, bench_flush, bench_logins, bench_reads, bench_restarts, large_reads
 from .bench_cases import OVERLOAD, Skipped
 from .bench_context import Bench
 from .bench_figures import Figure
@@ -300,6 +300,7 @@ _CASES = {
     "zone-reads": bench_reads.zone_reads,
     "gateway-rest": bench_reads.gateway_at_rest,
     "login-guesses": bench_logins.login_guesses,
+    "aside-drops": bench_cache_aside.dropped_refills,
 }
 RUN: dict[str, Callable[[Bench], dict[str, Any]]] = {
     name: functools.partial(_report, name, case) for name, case in _CASES.items()

@@ -15,15 +15,17 @@ import socket
 import subprocess
 import tempfile
 import time
-from typing import Callable, ContextManager, Protocol
+from typing import Any, Callable, ContextManager, Protocol
 
-from . import memcached, ports
+from . import cache_aside, memcached, ports
 from .bench_cases import Skipped
 from .gateways import Gateway
 from .nodes import HOST, Cluster, ClusterError, Node, generate_key
 
 NUTCRACKER = "/usr/sbin/nutcracker"
 CONNECTIONS_MAX = 4096
+# All keys of the generator start with it.
+CACHE_ASIDE_PREFIX = "k0000"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -200,6 +202,26 @@ class HengeWithTenant(Henge):
         command = [program, "user", "add", name, "--tenant", name, "--users-file", users]
         subprocess.run(command, input=f"{password}\n", capture_output=True, text=True, check=True)
         super().__init__(program, numbers, arguments=("--users-file", users))
+
+
+class HengeWithCacheAside(Henge):
+    """Nodes that protect the refills of the generator's keys."""
+
+    name = "henge with cache-aside"
+
+    def __init__(self, program: str, numbers: Ports, **options: Any):
+        if not takes(program, "--cache-aside"):
+            raise Skipped(f"{program} has no cache-aside")
+        super().__init__(program, numbers, arguments=("--cache-aside", CACHE_ASIDE_PREFIX), **options)
+
+    def __enter__(self) -> HengeWithCacheAside:
+        super().__enter__()
+        try:
+            cache_aside.wait_covered(self.clients().values(), CACHE_ASIDE_PREFIX)
+        except BaseException:
+            self.close()
+            raise
+        return self
 
 
 class HengeByGateway(Henge):
@@ -427,6 +449,8 @@ SERVERS: dict[str, Callable[[str, Ports], ContextManager[Server]]] = {
     "henge-tls": lambda program, numbers: HengeByTLS(program, numbers),
     "henge-unix": lambda program, numbers: HengeBySocket(program, numbers),
     "henge-tenant": lambda program, numbers: HengeWithTenant(program, numbers),
+    "henge-aside": lambda program, numbers: HengeWithCacheAside(program, numbers),
+    "henge-3-r1-aside": lambda program, numbers: HengeWithCacheAside(program, numbers, count=3, replicas=1),
     "memcached": lambda _, numbers: Memcached(numbers),
     "memcached-tls": lambda _, numbers: MemcachedByTLS(numbers),
     "memcached-threads-2": lambda _, numbers: Memcached(numbers, threads=2),

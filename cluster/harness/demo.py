@@ -1,4 +1,7 @@
-"""`cluster/demo`: what a cluster does when a node is drained, restarted or killed, under a verified load."""
+"""`cluster/demo`: what a cluster does when a node is drained, restarted or killed, under a verified load.
+
+It ends with a stale set, without cache-aside and with it.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,7 @@ import subprocess
 import sys
 import time
 
-from . import load, picture, state
+from . import cache_aside, demo_race, load, picture, state
 from .checker import Checker
 from .nodes import Cluster, ClusterError
 
@@ -47,6 +50,7 @@ class Show:
     def run(self) -> None:
         cluster = self.cluster
         self.say(f"starting {', '.join(self.addresses)} with the same seed list; seed of the load {self.seed}")
+        cache_aside.configure(cluster)
         cluster.start_all()
         cluster.wait_ready()
         cluster.wait_settled()
@@ -96,6 +100,7 @@ class Show:
         self.say("reading every key through every node")
         self.counts.add(load.sweep(self.checker, self.addresses, self.keys))
         self.ring("The ring after:")
+        demo_race.show(cluster, self.say)
 
     def restart(self, name: str) -> None:
         self.say(f"restarting {name} in place: henge restart {name}")
