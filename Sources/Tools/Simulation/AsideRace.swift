@@ -18,6 +18,8 @@ package enum AsideRace: String, CaseIterable, Sendable {
     case newPrimary, missAtReplica
     /// The clients' node or gateway has a hot restart between the delete and the refill.
     case hotRestart
+    /// The refill is sent in time, but its node or gateway is paused until the window has passed.
+    case longStall
     /// Fifty readers miss one key.
     case crowd
     /// A read need not wait: another request follows it, its own connection has the open miss, the refilling client
@@ -95,6 +97,7 @@ struct AsideRaceScript {
                 restartCoordinator()
             }
             world.settle(within: 60_000)
+        case .longStall: stall()
         case .crowd:
             var isDone = false
             applications.startCrowd(of: 50) { isDone = true }
@@ -157,6 +160,26 @@ struct AsideRaceScript {
         world.resume(1)
         world.run(milliseconds: 20)
         store(value, on: second)
+        read(on: other)
+        world.settle(within: 60_000)
+    }
+
+    private func stall() {
+        read(on: first)
+        let (value, milliseconds) = (query(), applications.load.windowMilliseconds + 500)
+        update(on: other)
+        var isAnswered = false
+        first.send(request("set", value), expecting: .line) { _ in isAnswered = true }
+        // With the time of its reply, it would be excused as late.
+        applications.rows.noteStored(value, by: world.time)
+        if world.gatewayMachines.isEmpty {
+            world.pause(machine.index)
+            world.run(milliseconds: milliseconds)
+            world.resume(machine.index)
+        } else {
+            world.pauseGateways(milliseconds: milliseconds)
+        }
+        wait { isAnswered }
         read(on: other)
         world.settle(within: 60_000)
     }
