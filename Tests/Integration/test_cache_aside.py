@@ -320,6 +320,7 @@ class SettingsTest(CacheAsideTest):
         reload([], prefixes=[])
         self.assertIsNone(reader.value())
 
+    @support.long
     def test_prefixes_apply_in_every_tenant_and_tenants_do_not_affect_each_other(self) -> None:
         users = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "users")
         for name in ("shop", "blog"):
@@ -347,6 +348,7 @@ class SettingsTest(CacheAsideTest):
         self.assertTrue(shop.store(key, b"old"))
         self.assertIsNone(shop_updater.get(key))
 
+    @support.long
     def test_it_works_with_nearest_reads(self) -> None:
         clients = self.clients(self.covered(arguments=("--reads", "nearest")))
         for reader, updater in itertools.permutations(clients, 2):
@@ -370,6 +372,7 @@ class ChangeTest(CacheAsideTest):
         self.assertEqual([key for key in keys if updater.get(key)], [])
         self.assert_refills_are_stored(reader, updater)
 
+    @support.long
     def test_no_stale_set_is_stored_across_a_hot_restart_or_a_drain(self) -> None:
         cluster = self.covered()
         reader, updater, _ = self.clients(cluster)
@@ -448,9 +451,9 @@ class UnrefilledMissesTest(CacheAsideTest):
                 # Only single reads make the primary note a refill.
                 for _ in range(10):
                     self.assertIsNone(bulk.get(new_key()))
-        metrics = cluster.metrics("n1")
         reports.append(f"{count:,} misses: resident memory grew by {(memory.peak_bytes - before) / MIB:.1f} MiB")
         self.assertLessEqual(memory.peak_bytes - before, self.GROWTH_BYTES_MAX)
+        metrics = cluster.metrics("n1")
         limit = metrics["henge_cache_aside_open_misses_limit"]
         self.assertLessEqual(metrics["henge_cache_aside_open_misses"], limit)
         self.assertGreaterEqual(metrics["henge_cache_aside_open_misses_dropped_total"], count - limit)
