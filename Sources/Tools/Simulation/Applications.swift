@@ -26,6 +26,8 @@ final class Applications {
     private var random: Xoshiro256
     /// Since when all processes have had the setting; nil while they have not.
     private var onSince: UInt64?
+    /// See `RowHistory.Promises`.
+    private var timeHeldUntil: UInt64 = 0
     private var isRunning = false
     /// Threads that have not ended.
     private var threadCount = 0
@@ -91,6 +93,11 @@ final class Applications {
     private func check() {
         guard isRunning else { return }
         world.after(Self.checkMilliseconds * 1_000_000) { [self] in check() }
+        for process in world.runningMembers
+        where world.now(process).unixMilliseconds == process.clockSetting.floorMilliseconds {
+            world.log("the cluster time stands still at \(process.node.name)")
+            timeHeldUntil = world.time + Self.checkMilliseconds * 1_000_000
+        }
         if isOn, onSince == nil, !world.runningMembers.isEmpty,
             coordinators.allSatisfy({ $0.workers.allSatisfy { $0.plane.topology.cacheAside.isOn } })
         {
@@ -185,7 +192,8 @@ final class Applications {
         let promises = RowHistory.Promises(
             since: max(onSince ?? .max, world.oneClusterSince),
             windowNanoseconds: windowNanoseconds,
-            staleNanosecondsMax: Self.staleMillisecondsMax * 1_000_000 + clockError
+            staleNanosecondsMax: Self.staleMillisecondsMax * 1_000_000 + clockError,
+            timeHeldUntil: timeHeldUntil
         )
         let staleReads = rows.staleReads
         if let failure = rows.read(key, value, during: sentAt...world.time, promises) { world.fail(failure) }

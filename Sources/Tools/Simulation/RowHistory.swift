@@ -40,6 +40,8 @@ struct RowHistory {
         var windowNanoseconds: UInt64
         /// How long a stale value of a pool or a shared connection may be readable.
         var staleNanosecondsMax: UInt64
+        /// Until then the cluster time has stood still for a correction, and nothing has expired.
+        var timeHeldUntil: UInt64 = 0
     }
 
     /// A delete or flush that is under way or acknowledged.
@@ -107,7 +109,8 @@ struct RowHistory {
             refill.storedBy - refill.missedAt <= promises.windowNanoseconds
         else { return nil }
         let isExact = refill.isDedicated && (overlap.count == 1 || !overlap.hasMoved)
-        guard isExact || span.lowerBound > refill.storedBy + promises.staleNanosecondsMax else { return nil }
+        let expiredBy = max(refill.storedBy, promises.timeHeldUntil) + promises.staleNanosecondsMax
+        guard isExact || span.lowerBound > expiredBy else { return nil }
         let times = [span.lowerBound, refill.missedAt, invalidatedAt, refill.storedBy].map(History.milliseconds)
         return "\(isExact ? "STALE ROW" : "LASTING STALE ROW"): \(Self.name(key)) read at \(times[0]) ms is refill"
             + " \(number): missed at \(times[1]), invalidated by \(times[2]), stored by \(times[3])"
