@@ -418,7 +418,7 @@ class ConformanceTest(ClusterTest):
     @support.long
     def test_with_all_keys_covered_only_the_documented_replies_differ_from_memcached(self) -> None:
         options = ["--henge", support.henge, "--cache-aside", "--seed", str(support.seed)]
-        command = ["setpriv", "--pdeathsig", "KILL", sys.executable, TOP / "Tests/Conformance/run.py", *options]
+        command = ["setpriv", "--pdeathsig", "INT", sys.executable, TOP / "Tests/Conformance/run.py", *options]
         done = subprocess.run(command, capture_output=True, text=True, timeout=900)
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
         reports.extend(line.strip() for line in done.stdout.splitlines()[-2:])
