@@ -289,6 +289,32 @@ private func hit(_ value: String) -> String { "VALUE u:1 0 \(value.utf8.count)\r
         #expect(rig.counts.unverifiedSets == 1)
     }
 
+    @Test(arguments: [false, true])
+    func `a miss stays open while the reply to its refill waits behind another`(hasGivenUp: Bool) {
+        let rig = CacheAsideRig(.primary)
+        rig.node.publish(Slice.index(of: KeyHash.hash(Array("far".utf8))), PeerNumber(2))
+        rig.node.adopt(CacheAsideSettings(prefixes: ["u:"]))
+        let reader = rig.client()
+        rig.ask(reader, get + delete)
+        #expect(rig.ask(reader, "get far\r\nset u:1 0 0 3\r\nold\r\n").isEmpty)
+        if hasGivenUp { rig.close(reader) }
+        rig.pass(5000)
+        rig.set(rig.client(), "again")
+        #expect(rig.value() == (hasGivenUp ? nil : "again"))
+    }
+
+    @Test(arguments: CacheAsideRoute.allCases)
+    func `the refills of a shared connection take its misses from the newest to the oldest`(route: CacheAsideRoute) {
+        let rig = CacheAsideRig(route)
+        let shared = rig.client()
+        for request in [get, delete, get, get, get] { rig.ask(shared, request) }
+        #expect(rig.misses.statistics(now: rig.front.now.instant).count == 2)
+        for value in ["3", "2", "1", "0"] {
+            rig.set(shared, value)
+            #expect(rig.value() == (value == "0" ? nil : value))
+        }
+    }
+
     @Test func `a bound from before the primary had the prefix, or from another generation, is outdated`() {
         let rig = CacheAsideRig(.gateway)
         let reader = rig.client()
@@ -499,12 +525,12 @@ private func hit(_ value: String) -> String { "VALUE u:1 0 \(value.utf8.count)\r
         var table = MissTable(capacity: 64)
         for now in 1...UInt64(30_000) {
             table.advance(to: now, windowMilliseconds: 10_000)
-            table.open(5, connection: 1, bound: now)
+            table.open(5, connection: 1, bound: now, slack: now)
         }
         let (count, dropped, match) = (table.count, table.droppedCount, table.match(5, connection: 1))
         #expect(count <= 10 && dropped == 0)
         #expect(match?.bound == 30_000)
-        #expect((18_000...20_001).contains(match?.oldestBound ?? 0))
+        #expect((20_001...21_252).contains(match?.oldestBound ?? 0))
     }
 
     @Test func `the table of misses agrees with a list`() {
@@ -530,7 +556,7 @@ private func hit(_ value: String) -> String { "VALUE u:1 0 \(value.utf8.count)\r
                 list[index].isOpen = false
                 if open.count == 1 { list.removeAll { $0.group == group } }
             } else {
-                table.open(group, connection: connection, bound: step)
+                table.open(group, connection: connection, bound: step, slack: step)
                 list.append((group, connection, step, true))
             }
         }

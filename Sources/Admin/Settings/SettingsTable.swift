@@ -570,7 +570,7 @@ package enum SettingsTable {
             unit: "misses",
             help: """
                 maximum number of misses of cache-aside keys that this process remembers until their refills, 1024 to \
-                16777216, at 56 bytes each; when more are open, some refills are not stored
+                16777216, at 52 bytes each; when more are open, some refills are not stored
                 """,
             show: { String($0.openMissesMax) },
             apply: { value, settings throws(SettingsError) in

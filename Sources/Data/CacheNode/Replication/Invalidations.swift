@@ -101,11 +101,22 @@ struct Invalidations: ~Copyable {
     func isInvalidated(_ hash: UInt64, _ local: Int, after stamp: UInt64) -> Answer {
         if slices[local].flushedAt > stamp { return .yes }
         guard latest > stamp else { return .no }
+        let last = find(hash)
+        return last.stamp <= stamp ? .no : last.isOfKey ? .yes : .unknown
+    }
+
+    /// A stamp after which the key has not been invalidated.
+    func validSince(_ hash: UInt64, _ local: Int) -> UInt64 {
+        max(slices[local].flushedAt, slices[local].unknownUntil, latest == 0 ? 0 : find(hash).stamp)
+    }
+
+    /// The key's entry, or else the latest one that its bucket has forgotten.
+    private func find(_ hash: UInt64) -> (stamp: UInt64, isOfKey: Bool) {
         let (bucket, tag) = (bucket(of: hash), Self.tag(of: hash))
         for index in 1..<Self.bucketWords where Self.tag(in: bucket[index]) == tag {
-            return bucket[index] &>> Self.tagBits > stamp ? .yes : .no
+            return (bucket[index] &>> Self.tagBits, true)
         }
-        return bucket[0] > stamp ? .unknown : .no
+        return (bucket[0], false)
     }
 
     private func bucket(of hash: UInt64) -> UnsafeMutablePointer<UInt64> {

@@ -80,18 +80,21 @@ struct RefillGuard: ~Copyable {
         guard let prefix = prefixes.index(of: key.bytes) else { return nil }
         compareFlush(key, now: now)
         let stamp = invalidations.stamp(now: now)
-        let bound = stamp &+ key.offset
         if role == .hasTimedOut {
             counts[prefix].waitTimeouts += 1
             notes.noteTimeout(key.hash, now: now)
         }
-        guard role == .mayWait || role == .hasWaited else { return ReplyHead(missWithBound: bound) }
-        let tenant = StoredKey.tenant(of: key.bytes)
-        return switch notes.decide(key.hash, tenant: tenant, stamp: stamp, origin: origin, settings, now: now) {
-        case .refill: ReplyHead(missWithBound: bound, isAwaited: true)
-        case .wait: ReplyHead(.refilling, number: bound)
-        case .miss: ReplyHead(missWithBound: bound)
+        var decision = RefillNotes.Decision.miss
+        if role == .mayWait || role == .hasWaited {
+            let tenant = StoredKey.tenant(of: key.bytes)
+            decision = notes.decide(key.hash, tenant: tenant, stamp: stamp, origin: origin, settings, now: now)
         }
+        return ReplyHead(
+            decision == .wait ? .refilling : .miss,
+            bound: stamp &+ key.offset,
+            slack: stamp &- invalidations.validSince(key.hash, key.local),
+            isAwaited: decision == .refill
+        )
     }
 
     mutating func noteHitAfterWait(_ key: UnsafeRawBufferPointer) {

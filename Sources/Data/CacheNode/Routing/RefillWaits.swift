@@ -23,7 +23,7 @@ struct RefillWaits<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     @inline(never)
     func begin(
         _ id: UInt64,
-        bound: UInt64,
+        _ refilling: ReplyHead,
         _ requests: inout Requests,
         _ lookups: inout PendingLookups,
         _ routes: borrowing RouteTable,
@@ -31,6 +31,8 @@ struct RefillWaits<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ now: Instant
     ) {
         guard let request = requests[id] else { return }
+        var miss = refilling
+        miss.status = .miss
         // The last attempt needs time before the read itself times out.
         let timeout = request.pointee.deadline.milliseconds(since: request.pointee.since)
         let wait = min(routes.topology.cacheAside.waitMilliseconds, timeout / 4 * 3)
@@ -39,9 +41,9 @@ struct RefillWaits<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         if now < deadline, delegate.beginWait(of: request, id: id, now),
             lookups.addRefillWait(id: id, epoch: epoch, hash: KeyHash.hash(request.pointee.key), until: deadline)
         {
-            request.pointee.awaitRefill(bound: bound)
+            request.pointee.awaitRefill(bound: miss.bound)
         } else {
-            requests.finish(id, ReplyView(ReplyHead(missWithBound: bound)), .answered, &delegate, now)
+            requests.finish(id, ReplyView(miss), .answered, &delegate, now)
         }
     }
 
@@ -61,7 +63,7 @@ struct RefillWaits<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             hasClientLeft && now.milliseconds(since: request.pointee.since) >= AbandonedWrite.overdueMilliseconds
         request.pointee.endWait(isTimeout: isTimeout, now)
         if isTimeout { return request }
-        requests.finish(id, ReplyView(ReplyHead(missWithBound: request.pointee.bound)), .answered, &delegate, now)
+        requests.finish(id, ReplyView(ReplyHead(.miss, bound: request.pointee.bound)), .answered, &delegate, now)
         return nil
     }
 

@@ -377,7 +377,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     ) {
         let id = requests.add(entry, caller, isForwarded: true, routes, &delegate, now)
         requests[id]?.pointee.executeHere()
-        refills.begin(id, bound: head.bound, &requests, &lookups, routes, &delegate, now)
+        refills.begin(id, head, &requests, &lookups, routes, &delegate, now)
     }
 
     /// See `RefillWaits.interrupt`.
@@ -492,7 +492,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             shards.unlock(index)
             request.pointee.executeHere()
             if head.status == .refilling {
-                return refills.begin(id, bound: head.bound, &requests, &lookups, routes, &delegate, turn.now.instant)
+                return refills.begin(id, head, &requests, &lookups, routes, &delegate, turn.now.instant)
             }
             requests.finish(id, ReplyView(head), .answered, &delegate, turn.now.instant)
         case .busy:
@@ -556,15 +556,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         if response.head.status == .refillEnded { return wake(hash: response.head.number, &delegate, &turn) }
         if response.head.status == .refilling {
             guard case .forwarded(peer) = requests[response.id]?.pointee.state else { return }
-            return refills.begin(
-                response.id,
-                bound: response.head.bound,
-                &requests,
-                &lookups,
-                routes,
-                &delegate,
-                turn.now.instant
-            )
+            return refills.begin(response.id, response.head, &requests, &lookups, routes, &delegate, turn.now.instant)
         }
         guard let next = forwarder.receive(response, from: peer, &requests, routes, &counters, &delegate, turn.context),
             let request = requests[response.id]

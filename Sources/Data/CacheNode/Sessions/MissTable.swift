@@ -17,11 +17,11 @@ struct MissTable: ~Copyable {
     /// An entry's index plus one; 0 is none.
     private typealias Link = UInt32
 
-    /// Misses of one connection that came shortly after each other, so that a key which is never set takes few entries.
+    /// Misses of one connection that came shortly after each other, with no invalidation between them. So a key that is
+    /// never set takes few entries.
     private struct Entry {
         var group: UInt64
-        var newestBound: UInt64
-        var oldestBound: UInt64
+        var bound: UInt64
         var newestAt: UInt64
         var connection: UInt32
         var openCount: UInt16
@@ -91,12 +91,12 @@ struct MissTable: ~Copyable {
     /// Misses that were answered before now may be missing.
     mutating func noteLoss() { lostAt = now }
 
-    mutating func open(_ group: UInt64, connection: UInt32, bound: UInt64) {
+    /// - Parameter slack: see `ReplyHead.boundSlack`.
+    mutating func open(_ group: UInt64, connection: UInt32, bound: UInt64, slack: UInt64) {
         if usedCount == 0 { buckets.initialize(repeating: 0, count: bucketMask + 1) }
         var entry = Entry(
             group: group,
-            newestBound: bound,
-            oldestBound: bound,
+            bound: bound,
             newestAt: now,
             connection: connection,
             openCount: 1,
@@ -108,8 +108,7 @@ struct MissTable: ~Copyable {
             let earlier = self[link]
             if earlier.group == group, earlier.connection == connection {
                 let span = now - earlier.newestAt + UInt64(earlier.spanMilliseconds)
-                guard earlier.openCount > 0, span <= spanMax else { break }
-                entry.oldestBound = Self.older(earlier.oldestBound, bound)
+                guard earlier.openCount > 0, span <= spanMax, bound &- earlier.bound <= slack else { break }
                 (entry.openCount, entry.spanMilliseconds) = (min(earlier.openCount, .max - 1) + 1, UInt16(span))
                 remove(link)
                 break
@@ -130,12 +129,12 @@ struct MissTable: ~Copyable {
         var (own, other): (UInt64?, UInt64?) = (nil, nil)
         var oldestBound: UInt64?
         forEach(in: group) { _, entry in
-            oldestBound = Self.older(oldestBound ?? entry.oldestBound, entry.oldestBound)
+            oldestBound = Self.older(oldestBound ?? entry.bound, entry.bound)
             guard entry.openCount > 0 else { return }
             if entry.connection == connection {
-                own = own ?? entry.newestBound
+                own = own ?? entry.bound
             } else {
-                other = other ?? entry.newestBound
+                other = other ?? entry.bound
             }
         }
         guard let bound = own ?? other, let oldestBound else { return nil }
@@ -148,14 +147,12 @@ struct MissTable: ~Copyable {
         forEach(in: group) { link, entry in
             guard entry.openCount > 0 else { return }
             openCount += Int(entry.openCount)
-            let rank = (entry.newestBound == bound ? 2 : 0) + (entry.connection == connection ? 1 : 0)
+            let rank = (entry.bound == bound ? 2 : 0) + (entry.connection == connection ? 1 : 0)
             if rank > bestRank { (best, bestRank) = (link, rank) }
         }
         guard best != 0 else { return }
         guard openCount > 1 else { return removeAll(in: group) }
         self[best].openCount -= 1
-        // The bounds between these two are not kept, and an older one is safe.
-        if self[best].newestBound == bound { self[best].newestBound = self[best].oldestBound }
     }
 
     /// Bounds of one primary and epoch are ordered and close to each other. Of two others one is outdated, as 0 is.

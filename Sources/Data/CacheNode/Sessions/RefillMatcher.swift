@@ -7,6 +7,15 @@ import PeerProtocol
 /// `RefillGuard` has the overview.
 struct RefillMatcher: ~Copyable {
     typealias Storage = UnsafeMutablePointer<ClientSession.Storage>
+    typealias Pending = UnsafeMutablePointer<PendingRequest<Responder.OwedReply>>
+
+    /// A refill that has ended, and whose miss closes when its reply leaves.
+    fileprivate struct Refill {
+        let hash: UInt64
+        let bound: UInt64
+        /// The replies before this place leave first.
+        let place: UInt64
+    }
 
     /// A session's part.
     struct Record {
@@ -20,6 +29,8 @@ struct RefillMatcher: ~Copyable {
         fileprivate var waitingID: UInt64?
         /// Oldest first. In a pool, some may have been refilled through another connection.
         fileprivate var awaited: [AwaitedRefill] = []
+        /// Those whose replies wait behind an earlier one.
+        fileprivate var held: [Refill] = []
         /// The hash of a key whose refill by `add` has just been refused.
         fileprivate var refusedHash: UInt64?
     }
@@ -32,6 +43,8 @@ struct RefillMatcher: ~Copyable {
 
     /// Refills nest when cached fragments contain others. The readers of the ones beyond this time out if the client closes.
     private static let awaitedMax = 8
+    /// Beyond so many refills in `Record.held`, misses close at once.
+    private static let heldMax = 1024
     /// A write that may have waited this long in its socket has no bound if a miss has expired meanwhile.
     private static let longStallMilliseconds: UInt64 = 1000
 
@@ -151,7 +164,8 @@ struct RefillMatcher: ~Copyable {
         let frame = entry.pointee.frame
         if frame.cacheAside.isWrite {
             guard entry.pointee.details.format.isPlaced else { return }
-            close(entry.pointee.hash, role: frame.cacheAside, bound: frame.bound, head.status, storage, preparedAt)
+            let refill = Refill(hash: entry.pointee.hash, bound: frame.bound, place: storage.pointee.replies.nextPlace)
+            end(refill, role: frame.cacheAside, head.status, storage, preparedAt)
         } else if head.status != .hit, opensMiss(entry.pointee.details.format, frame.key, storage) {
             open(entry.pointee.hash, head, storage, preparedAt)
         }
@@ -161,7 +175,7 @@ struct RefillMatcher: ~Copyable {
     @inline(__always)
     mutating func noteResult(
         _ head: ReplyHead,
-        of request: UnsafeMutablePointer<PendingRequest<Responder.OwedReply>>,
+        of request: Pending,
         _ session: ClientSession,
         _ abandonment: AbandonmentWatch,
         _ now: Instant
@@ -170,26 +184,39 @@ struct RefillMatcher: ~Copyable {
             return
         }
         let (role, storage) = (request.pointee.cacheAside, session.storage)
-        func hasClientGivenUp() -> Bool {
-            abandonment.isAbandoned(since: request.pointee.waitsSince, isQuiet: false, session, now: now)
-        }
         if role.isWrite {
-            // A library may repeat the write on a new connection.
-            guard request.pointee.tag.place != nil, !hasClientGivenUp() else { return }
-            close(
-                KeyHash.hash(request.pointee.key),
+            guard let place = request.pointee.tag.place, !abandonment.hasClientGivenUp(on: request, session, now) else {
+                return
+            }
+            end(
+                Refill(hash: KeyHash.hash(request.pointee.key), bound: request.pointee.bound, place: place),
                 role: role,
-                bound: request.pointee.bound,
                 head.status,
                 storage,
                 now
             )
         } else if opensMiss(request.pointee.tag.format, request.pointee.key, storage), head.status != .denied,
             // Applications take a read that has timed out for a miss.
-            head.status != .hit || hasClientGivenUp()
+            head.status != .hit || abandonment.hasClientGivenUp(on: request, session, now)
         {
             open(KeyHash.hash(request.pointee.key), head, storage, now)
             if session.isGone { endRefills(of: storage) }
+        }
+    }
+
+    /// The reply to that request has become output, and with it those that were ready behind it.
+    @inline(__always)
+    mutating func noteReplies(
+        after request: Pending,
+        _ session: ClientSession,
+        _ abandonment: AbandonmentWatch,
+        _ now: Instant
+    ) {
+        let storage = session.storage
+        guard !storage.pointee.refills.held.isEmpty else { return }
+        let hasGivenUp = session.isGone || abandonment.hasClientGivenUp(on: request, session, now)
+        for refill in exchange(&storage.pointee.refills.held, with: []) where !hasGivenUp {
+            close(refill, storage, now)
         }
     }
 
@@ -207,7 +234,7 @@ struct RefillMatcher: ~Copyable {
     private mutating func open(_ hash: UInt64, _ head: ReplyHead, _ storage: Storage, _ now: Instant) {
         let (group, connection) = identify(hash, storage)
         misses.withTable(of: group, windowMilliseconds: windowMilliseconds, now: now) {
-            $0.open(group, connection: connection, bound: head.bound)
+            $0.open(group, connection: connection, bound: head.bound, slack: head.boundSlack)
         }
         guard head.isRefillAwaited else { return }
         if storage.pointee.refills.awaited.count == Self.awaitedMax { storage.pointee.refills.awaited.removeFirst() }
@@ -215,21 +242,28 @@ struct RefillMatcher: ~Copyable {
         storage.pointee.refills.awaited.append(refill)
     }
 
-    private mutating func close(
-        _ hash: UInt64,
+    /// The miss stays open after an error, or if the client gets no reply: a library may repeat the write on a new connection.
+    private mutating func end(
+        _ refill: Refill,
         role: CacheAsideRole,
-        bound: UInt64,
         _ status: ReplyStatus,
         _ storage: Storage,
         _ now: Instant
     ) {
-        if status == .notStored { storage.pointee.refills.refusedHash = hash }
+        if status == .notStored { storage.pointee.refills.refusedHash = refill.hash }
         guard status == .stored || status == .notStored, role != .unmatched, rules.keepsMissesUntilAnswered else {
             return
         }
-        let (group, connection) = identify(hash, storage)
+        close(refill, storage, now)
+    }
+
+    private mutating func close(_ refill: Refill, _ storage: Storage, _ now: Instant) {
+        if !storage.pointee.replies.hasReached(refill.place), storage.pointee.refills.held.count < Self.heldMax {
+            return storage.pointee.refills.held.append(refill)
+        }
+        let (group, connection) = identify(refill.hash, storage)
         misses.withTable(of: group, windowMilliseconds: windowMilliseconds, now: now) {
-            $0.close(group, connection: connection, bound: bound)
+            $0.close(group, connection: connection, bound: refill.bound)
         }
     }
 
@@ -289,5 +323,15 @@ struct RefillMatcher: ~Copyable {
     mutating func endRefills(of storage: Storage) {
         let awaited = exchange(&storage.pointee.refills.awaited, with: [])
         if rules.closesEndRefills { tasks += awaited.map(Task.endRefill) }
+    }
+}
+
+extension AbandonmentWatch {
+    fileprivate func hasClientGivenUp(
+        on request: RefillMatcher.Pending,
+        _ session: ClientSession,
+        _ now: Instant
+    ) -> Bool {
+        isAbandoned(since: request.pointee.waitsSince, isQuiet: false, session, now: now)
     }
 }

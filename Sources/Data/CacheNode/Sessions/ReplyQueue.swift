@@ -41,6 +41,12 @@ struct ReplyQueue: ~Copyable {
     /// Whether a reply would become output at once. Nil stands for a reply behind all others.
     func isNext(_ place: UInt64?) -> Bool { place.map { $0 == firstPlace } ?? (placeCount == 0) }
 
+    /// The number that the next place gets.
+    var nextPlace: UInt64 { firstPlace + UInt64(placeCount) }
+
+    /// Whether all replies before that place have become output.
+    func hasReached(_ place: UInt64) -> Bool { firstPlace >= place }
+
     /// Appends an answer behind all others.
     mutating func write(_ body: (inout ByteBuffer) -> Void) {
         if placeCount == 0 {

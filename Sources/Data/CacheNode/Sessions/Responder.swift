@@ -269,6 +269,7 @@ struct Responder: ~Copyable, RouterDelegate {
                 guard !isSent else { return }
                 request.pointee.tag.format.write(request.pointee.key, reply, timedOut: ending == .unserved, to: &$0)
             }
+            if refills.isOn, isNext { refills.noteReplies(after: request, session, abandonment, now) }
             budget.settle(session)
             scheduler.resume(session)
         }
