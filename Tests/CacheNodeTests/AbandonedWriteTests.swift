@@ -262,6 +262,23 @@ import Testing
         #expect(try worker.takeForwarded().map(\.abandonableAt) == [9015])
     }
 
+    @Test(arguments: [false, true])
+    func `requests that end without a reply do not restart the client's timeout`(isQuiet: Bool) throws {
+        worker.connect(2)
+        probe.isClosed = true
+        let client = TestClient(worker)
+        let first = "delete far\(isQuiet ? " noreply" : "")\r\n"
+        client.send(first + first + "set far 0 0 1\r\n1\r\n")
+        for _ in 0..<2 {
+            let request = try #require(try worker.takeForwarded().first)
+            worker.pass(50)
+            worker.respond(request, .deleted)
+            _ = client.take()
+            client.pump()
+        }
+        #expect(try worker.takeForwarded().map(\.verb) == [isQuiet ? .discard : .set])
+    }
+
     @Test func `a write that the primary returns is sent again, unless its client has left`() throws {
         worker.connect(2)
         let start: UInt64 = 9000

@@ -103,6 +103,7 @@ package struct DataPlane: ~Copyable {
     package mutating func reclaim(_ session: ClientSession, sentBytes: Int = 0) {
         sessions.responder.scheduler.reclaim(session)
         sessions.responder.budget.noteSent(sentBytes, to: session)
+        if sentBytes > 0 { session.storage.pointee.abandonment.noteOutput() }
     }
 
     /// The connection is closed. Its writes still take effect; replies are dropped.

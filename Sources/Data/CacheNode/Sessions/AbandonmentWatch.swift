@@ -20,7 +20,10 @@ package struct AbandonmentWatch {
         fileprivate var suspectUntil = Instant(nanoseconds: 0)
         /// When its input was last taken, or one of its requests ended, while no earlier reply was owed.
         fileprivate var progressAt = Instant(nanoseconds: 0)
-        /// Since when its client may have waited in vain, as of the input that is being taken.
+        /// When its input was last taken, or one of its requests ended.
+        private var activeAt = Instant(nanoseconds: 0)
+        /// Since when its client may have waited for a reply without getting a byte. Its timeout runs from there, so a write's
+        /// waits in the session and in the router add up.
         private(set) var waitsSince = Instant.distantFuture
         /// When its connection was last seen open.
         fileprivate var probedAt = Instant(nanoseconds: 0)
@@ -29,10 +32,10 @@ package struct AbandonmentWatch {
         /// The request at the front of its input began to arrive while the session was suspect.
         fileprivate var hasOverdueInput = false
 
-        /// Input is about to be taken. The client's timeout runs from its last reply, so a wait here and one in the router add up.
+        /// Input is about to be taken.
         @inline(__always)
         mutating func noteInput(hasWaited: Bool, isBehindReply: Bool, now: Instant) {
-            waitsSince = hasWaited || isBehindReply ? progressAt : .distantFuture
+            if !hasWaited, !isBehindReply { waitsSince = now }
             noteProgress(
                 waitingSince: hasWaited ? Instant(nanoseconds: 0) : nil,
                 isBehindReply: isBehindReply,
@@ -42,7 +45,11 @@ package struct AbandonmentWatch {
 
         /// The client has sent one request with nothing before it.
         @inline(__always)
-        mutating func noteOnlyRequest(now: Instant) { (waitsSince, progressAt) = (.distantFuture, now) }
+        mutating func noteOnlyRequest(now: Instant) { (waitsSince, progressAt, activeAt) = (now, now, now) }
+
+        /// Output has left.
+        @inline(__always)
+        mutating func noteOutput() { waitsSince = activeAt }
 
         /// Input or a request that has been waiting since then moves on. A long pipeline is not overdue while it moves.
         ///
@@ -53,6 +60,7 @@ package struct AbandonmentWatch {
                 noteStall(now: now)
             }
             if !isBehindReply { progressAt = now }
+            activeAt = now
         }
 
         mutating func noteStall(now: Instant) {
@@ -112,6 +120,13 @@ package struct AbandonmentWatch {
     @inline(__always)
     func isSuspect(_ storage: UnsafeMutablePointer<ClientSession.Storage>, now: Instant) -> Bool {
         now < endOfSuspicion(storage)
+    }
+
+    /// Whether a write that is taken now may be overdue.
+    @inline(__always)
+    func mayBeOverdue(isQuiet: Bool, _ storage: UnsafeMutablePointer<ClientSession.Storage>, now: Instant) -> Bool {
+        let waited = isQuiet ? 0 : now.milliseconds(since: storage.pointee.abandonment.waitsSince)
+        return waited >= AbandonedWrite.overdueMilliseconds || isSuspect(storage, now: now)
     }
 
     @inline(__always)

@@ -254,7 +254,8 @@ struct SessionDispatcher: ~Copyable {
         if !entry.pointee.isPlainRead {
             storage.pointee.state.assignWriter(router.drawWriter())
             entry.pointee.frame.writer = storage.pointee.state.writer
-            if responder.abandonment.isSuspect(storage, now: turn.now.instant),
+            let isQuiet = entry.pointee.details.format.quiet
+            if responder.abandonment.mayBeOverdue(isQuiet: isQuiet, storage, now: turn.now.instant),
                 AbandonedWrite.concerns(entry.pointee.frame.verb),
                 responder.abandonment.hasClientLeft(session, now: turn.now.instant)
             {
