@@ -227,6 +227,22 @@ private func hit(_ value: String) -> String { "VALUE u:1 0 \(value.utf8.count)\r
     }
 
     @Test(arguments: CacheAsideRoute.allCases)
+    func `a refill is judged although another thread has closed its miss and the other's has expired`(
+        route: CacheAsideRoute
+    ) {
+        let rig = CacheAsideRig(route)
+        let (first, second) = (rig.client(), rig.client())
+        rig.ask(first, get)
+        rig.pass(7000)
+        rig.ask(second, get)
+        rig.set(second, "first")
+        rig.ask(first, delete)
+        rig.pass(3500)
+        #expect(rig.set(second, "second") == stored)
+        #expect(rig.value() == nil)
+    }
+
+    @Test(arguments: CacheAsideRoute.allCases)
     func `after a restart a write without a miss is outdated if its key was deleted within the window`(
         route: CacheAsideRoute
     ) {
@@ -528,7 +544,7 @@ private func hit(_ value: String) -> String { "VALUE u:1 0 \(value.utf8.count)\r
             table.open(5, connection: 1, bound: now, slack: now)
         }
         let (count, dropped, match) = (table.count, table.droppedCount, table.match(5, connection: 1))
-        #expect(count <= 10 && dropped == 0)
+        #expect(count <= 11 && dropped == 0)
         #expect(match?.bound == 30_000)
         #expect((20_001...21_252).contains(match?.oldestBound ?? 0))
     }
@@ -542,7 +558,7 @@ private func hit(_ value: String) -> String { "VALUE u:1 0 \(value.utf8.count)\r
             table.advance(to: step * 130, windowMilliseconds: 1000)
             list.removeAll { (step - $0.bound) * 130 >= 1000 }
             // The two groups share a bucket.
-            let (group, connection) = ((random.next() % 2) << 20, UInt32(random.next() % 3))
+            let (group, connection) = ((random.next() % 2) << 20, UInt32(1 + random.next() % 3))
             let open = list.indices.filter { list[$0].group == group && list[$0].isOpen }
             let index = open.last { list[$0].connection == connection } ?? open.last
             let oldest = list.first { $0.group == group }?.bound ?? 0

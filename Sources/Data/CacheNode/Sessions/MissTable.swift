@@ -3,7 +3,8 @@ import ClusterCore
 /// The open misses of one stripe of `OpenMisses`: a hash table of fixed size that drops its oldest entry when it is full.
 ///
 /// The misses of one key from one client address form a *group*. A closed miss stays until its whole group has closed,
-/// because a thread of a pool may have closed it in another's place. Times are milliseconds of the monotonic clock.
+/// because a thread of a pool may have closed it in another's place. For the same reason, a miss that expires before the rest
+/// of its group leaves a *marker*: a later thread may still refill in its place. Times are milliseconds of the monotonic clock.
 struct MissTable: ~Copyable {
     /// The miss that a refill is taken to follow.
     struct Match: Equatable {
@@ -23,6 +24,7 @@ struct MissTable: ~Copyable {
         var group: UInt64
         var bound: UInt64
         var newestAt: UInt64
+        /// 0 in a marker.
         var connection: UInt32
         var openCount: UInt16
         /// From the oldest miss to the newest.
@@ -82,10 +84,34 @@ struct MissTable: ~Copyable {
         self.now = max(self.now, now)
         if let windowMilliseconds { self.windowMilliseconds = windowMilliseconds }
         while oldest != 0, !isInWindow(self[oldest].newestAt) {
-            expiredCount += UInt64(self[oldest].openCount)
-            if self[oldest].openCount > 0 { expiredAt = self[oldest].newestAt + self.windowMilliseconds }
-            remove(oldest)
+            expireOldest()
         }
+    }
+
+    private mutating func expireOldest() {
+        let entry = self[oldest]
+        remove(oldest)
+        guard entry.openCount > 0 else { return }
+        expiredCount += UInt64(entry.openCount)
+        expiredAt = entry.newestAt + windowMilliseconds
+        var (marker, hasLaterMiss): (Link, Bool) = (0, false)
+        var link = bucket(of: entry.group).pointee
+        while link != 0, marker == 0 || !hasLaterMiss, isInWindow(self[link].newestAt) {
+            if self[link].group == entry.group {
+                if self[link].connection == 0 { marker = link } else { hasLaterMiss = true }
+            }
+            link = self[link].next
+        }
+        guard hasLaterMiss else { return }
+        if marker != 0 { remove(marker) }
+        insert(Entry(group: entry.group, bound: 0, newestAt: now, connection: 0, openCount: 0, spanMilliseconds: 0))
+    }
+
+    /// Whether a refill of the group may come although none of its misses is open.
+    func hasMarker(_ group: UInt64) -> Bool {
+        var link = count == 0 ? 0 : bucket(of: group).pointee
+        while link != 0, self[link].group != group || self[link].connection != 0 { link = self[link].next }
+        return link != 0
     }
 
     /// Misses that were answered before now may be missing.
@@ -175,12 +201,12 @@ struct MissTable: ~Copyable {
         buckets + (Int(truncatingIfNeeded: group) & bucketMask)
     }
 
-    /// Newest first.
+    /// Newest first, and without a marker.
     @inline(__always)
     private func forEach(in group: UInt64, _ visit: (Link, Entry) -> Void) {
         var link = count == 0 ? 0 : bucket(of: group).pointee
         while link != 0 {
-            if self[link].group == group { visit(link, self[link]) }
+            if self[link].group == group, self[link].connection != 0 { visit(link, self[link]) }
             link = self[link].next
         }
     }
@@ -215,7 +241,7 @@ struct MissTable: ~Copyable {
         var link = bucket(of: group).pointee
         while link != 0 {
             let next = self[link].next
-            if self[link].group == group { remove(link) }
+            if self[link].group == group, self[link].connection != 0 { remove(link) }
             link = next
         }
     }

@@ -142,7 +142,7 @@ struct RefillMatcher: ~Copyable {
             // Another connection's miss proves nothing if this one's own may be gone, and was older.
             if match?.isOwn != true, doubts {
                 if table.expiredAt > sentAt { return (.refill, nil) }
-                if table.isInDoubt { return (.unmatched, match) }
+                if table.isInDoubt || (match == nil && table.hasMarker(group)) { return (.unmatched, match) }
             }
             guard let match else { return (.none, nil) }
             if closesNow { table.close(group, connection: connection, bound: match.bound) }
