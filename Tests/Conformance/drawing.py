@@ -97,8 +97,10 @@ class Drawing:
         """One that was seen of the key: most often the latest."""
         if self.chance(0.1):
             return self.source.choice([b"0", b"1", b"18446744073709551614"])
-        name = key.strip(b"{}").split(b" ")[1]
-        return b"{cas %s %d}" % (name, self.source.choice([1, 1, 1, 2, 3]))
+        kind, name = key.strip(b"{}").split(b" ")
+        latest = self.source.choice([1, 1, 1, 2, 3])
+        # Uniques are recorded for the short key only. That is another key, and Henge may give two keys the same unique.
+        return b"1" if kind == b"long" else b"{cas %s %d}" % (name, latest)
 
     def new_unique(self) -> bytes:
         self.count += 1
