@@ -268,7 +268,7 @@ import Testing
         probe.isClosed = true
         let client = TestClient(worker)
         let first = "delete far\(isQuiet ? " noreply" : "")\r\n"
-        client.send(first + first + "set far 0 0 1\r\n1\r\n")
+        client.send(first + "delete far\r\n" + "set far 0 0 1\r\n1\r\n")
         for _ in 0..<2 {
             let request = try #require(try worker.takeForwarded().first)
             worker.pass(50)

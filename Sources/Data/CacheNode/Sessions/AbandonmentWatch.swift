@@ -24,7 +24,9 @@ package struct AbandonmentWatch {
         private var activeAt = Instant(nanoseconds: 0)
         /// Since when its client may have waited for a reply without getting a byte. Its timeout runs from there, so a write's
         /// waits in the session and in the router add up.
-        private(set) var waitsSince = Instant.distantFuture
+        private var waitsSince = Instant.distantFuture
+        /// Until then its client may have timed out before the last output.
+        private var overdueUntil = Instant(nanoseconds: 0)
         /// When its connection was last seen open.
         fileprivate var probedAt = Instant(nanoseconds: 0)
         /// Once set, it holds for all the session's remaining writes.
@@ -49,7 +51,18 @@ package struct AbandonmentWatch {
 
         /// Output has left.
         @inline(__always)
-        mutating func noteOutput() { waitsSince = activeAt }
+        mutating func noteOutput() {
+            if activeAt.milliseconds(since: waitsSince) >= AbandonedWrite.overdueMilliseconds {
+                overdueUntil = activeAt.advanced(byMilliseconds: AbandonmentWatch.suspicionMilliseconds)
+            }
+            waitsSince = activeAt
+        }
+
+        /// From when a request that is taken now counts as waiting. Without a reply to wait for, a client has no timeout.
+        @inline(__always)
+        func startOfWait(isQuiet: Bool) -> Instant {
+            isQuiet ? .distantFuture : activeAt < overdueUntil ? Instant(nanoseconds: 0) : waitsSince
+        }
 
         /// Input or a request that has been waiting since then moves on. A long pipeline is not overdue while it moves.
         ///
@@ -125,7 +138,7 @@ package struct AbandonmentWatch {
     /// Whether a write that is taken now may be overdue.
     @inline(__always)
     func mayBeOverdue(isQuiet: Bool, _ storage: UnsafeMutablePointer<ClientSession.Storage>, now: Instant) -> Bool {
-        let waited = isQuiet ? 0 : now.milliseconds(since: storage.pointee.abandonment.waitsSince)
+        let waited = now.milliseconds(since: storage.pointee.abandonment.startOfWait(isQuiet: isQuiet))
         return waited >= AbandonedWrite.overdueMilliseconds || isSuspect(storage, now: now)
     }
 

@@ -224,7 +224,7 @@ struct Responder: ~Copyable, RouterDelegate {
             attachment: format.opaque,
             lastTimeout: storage.pointee.state.gaveUpAt,
             overdueUntil: abandonment.endOfSuspicion(storage),
-            waitsSince: format.quiet ? .distantFuture : storage.pointee.abandonment.waitsSince,
+            waitsSince: storage.pointee.abandonment.startOfWait(isQuiet: format.quiet),
             isAwaited: place != nil
         )
     }
