@@ -50,7 +50,7 @@ extension ClusterCondition {
     /// - Parameter place: the nodes or the gateway whose table of open misses overflows.
     package static func openMissWarning(on place: String) -> String {
         """
-        the table of open misses overflows on \(place), because too many cache-aside misses await their refills, so \
+        the table of open misses overflows on \(place), because too many cache-aside misses lack their refills, so \
         some refills are not stored: raise cache-aside.max-open-misses and restart, or keep keys that are read but \
         never set out of cache-aside.prefixes
         """

@@ -51,7 +51,7 @@ package struct AsideLoad: Hashable, Sendable {
     }
 
     /// Nil for about half of the seeds. A cluster that starts at an older version has it exactly if it is finalized.
-    static func random(seed: UInt64, for scenario: Scenario) -> AsideLoad? {
+    static func drawn(seed: UInt64, for scenario: Scenario) -> AsideLoad? {
         var random = Xoshiro256(seed: seed ^ 0x61_7369_6465)
         let isDrawn = Bool.random(using: &random)
         let isFinalized = scenario.steps.contains { if case .finalize = $0 { true } else { false } }

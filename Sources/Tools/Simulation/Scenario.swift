@@ -722,7 +722,7 @@ extension Scenario {
         }
         if !isPlain, KeyHash.mix(seed ^ 0x736c_6f77).isMultiple(of: 4) { scenario.load.sourceMillisecondsMax = 20 }
         if !isPlain { scenario.drawClientHabits(seed: seed) }
-        if !isPlain { scenario.load.aside = AsideLoad.random(seed: seed, for: scenario) }
+        if !isPlain { scenario.load.aside = AsideLoad.drawn(seed: seed, for: scenario) }
         return scenario
     }
 

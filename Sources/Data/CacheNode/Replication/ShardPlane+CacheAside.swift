@@ -7,15 +7,8 @@ import SliceTable
 
 extension ShardPlane {
     package mutating func adopt(_ settings: CacheAsideSettings, _ context: Context) {
-        guard settings.isOn else {
-            refills = nil
-            return
-        }
-        if refills == nil {
-            let memoryBytes = store.configuration.memoryBytes
-            refills = RefillGuard(slices: slices.count, memoryBytes: memoryBytes, rules: configuration.rules)
-        }
-        guard refills?.adopt(settings) == true else { return }
+        setCacheAside(isOn: settings.isOn)
+        guard withRefills({ $0.adopt(settings) }) == true else { return }
         for slice in slices { forgetInvalidations(of: slice, context) }
     }
 
@@ -24,7 +17,7 @@ extension ShardPlane {
         guard refills != nil else { return }
         let (local, row) = (slice - slices.lowerBound, store.row(slice).pointee)
         guard row.newest > 0 || states[local].view.row.emptyEpoch > 1 else { return }
-        refills?.forget(local, flushVersion: row.flushVersion, now: context.monotonicMilliseconds)
+        withRefills { $0.forget(local, flushVersion: row.flushVersion, now: context.monotonicMilliseconds) }
     }
 
     /// The reply to a read that has found nothing here as the primary; nil unless the key is a cache-aside key.
@@ -42,7 +35,8 @@ extension ShardPlane {
         _ context: Context
     ) -> ReplyHead? {
         let key = refillKey(frame, hash: hash, context.now)
-        return refills?.miss(key, role: frame.cacheAside, origin: origin, now: context.monotonicMilliseconds)
+        return withRefills { $0.miss(key, role: frame.cacheAside, origin: origin, now: context.monotonicMilliseconds) }
+            ?? nil
     }
 
     /// See `RefillGuard.admit`.
@@ -50,13 +44,14 @@ extension ShardPlane {
     mutating func admit(_ operation: inout Operation, of frame: RequestFrame, _ turn: inout Turn) -> Bool {
         let key = refillKey(frame, hash: operation.hash, turn.now)
         // The coordinator may have the settings before this node, which then cannot verify a refill.
-        return refills?.admit(&operation, frame, key, &turn) ?? RefillGuard.stop(&operation, configuration.rules)
+        return withRefills { $0.admit(&operation, frame, key, &turn) }
+            ?? RefillGuard.stop(&operation, configuration.rules)
     }
 
     /// The client has closed that was to refill a key.
     mutating func endRefill(_ frame: RequestFrame, _ turn: inout Turn) {
         let offset = boundOffset(Slice.index(of: frame.refillHash))
-        refills?.noteClosed(frame, offset: offset, &turn)
+        withRefills { $0.noteClosed(frame, offset: offset, &turn) }
     }
 
     private mutating func refillKey(_ frame: RequestFrame, hash: UInt64, _ now: Now) -> RefillGuard.Key {
@@ -82,7 +77,8 @@ extension ShardTable {
     package func cacheAsideCounts() -> [String: CacheAsideCounts] {
         var sums: [String: CacheAsideCounts] = [:]
         withEach { shard in
-            for (prefix, counts) in shard.refills?.statistics ?? [:] { sums[prefix, default: .init()].add(counts) }
+            let own: [String: CacheAsideCounts] = shard.withRefills { $0.statistics } ?? [:]
+            for (prefix, counts) in own { sums[prefix, default: CacheAsideCounts()].add(counts) }
         }
         return sums
     }

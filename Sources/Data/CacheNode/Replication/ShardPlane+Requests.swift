@@ -65,7 +65,7 @@ extension ShardPlane {
                 use: { (frame.outcome(ofHit: $0, now: now), $1) }
             ) {
             case .hit(let (outcome, isPermitted)):
-                if frame.cacheAside.isAfterWait { refills?.noteHitAfterWait(frame.key) }
+                if frame.cacheAside.isAfterWait { withRefills { $0.noteHitAfterWait(frame.key) } }
                 return isPermitted ? .done(outcome) : answer(outcome, frame, slice, hash: hash, origin: origin, &turn)
             case .miss: return answerMiss(frame, slice, hash: hash, origin: origin, &turn)
             case .pending: return .awaitsItem
@@ -95,7 +95,7 @@ extension ShardPlane {
         let (decided, applied) = store.apply(operation, version: version, now: now)
         let outcome = Self.told(decided, frame)
         if case .miss = outcome, applied == .none { return answerMiss(frame, slice, hash: hash, origin: origin, &turn) }
-        if frame.cacheAside.isAfterWait { refills?.noteHitAfterWait(frame.key) }
+        if frame.cacheAside.isAfterWait { withRefills { $0.noteHitAfterWait(frame.key) } }
         var change = applied
         if change != .none || frame.isCarriedOutOnce {
             let time = turn.context.monotonicMilliseconds
@@ -320,7 +320,7 @@ extension ShardPlane {
         withRecentWrites { $0.noteAll(local, now: time) }
         defer {
             let flushVersion = store.row(slice).pointee.flushVersion
-            refills?.noteFlush(local, flushVersion: flushVersion, now: time)
+            withRefills { $0.noteFlush(local, flushVersion: flushVersion, now: time) }
         }
         if exptime == 0, isFlushedEverywhere(slice) { return .done }
         store.settle(slice: slice, now: turn.now)

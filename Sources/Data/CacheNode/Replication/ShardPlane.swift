@@ -78,7 +78,7 @@ package struct ShardPlane: ~Copyable {
     private(set) var recentWrites: RecentWrites
     var pulls = PullQueue()
     /// Nil while cache-aside is off.
-    var refills: RefillGuard?
+    private(set) var refills: RefillGuard?
     package var counters = Counters()
     private var itemSource: (any ItemSource)?
     /// Whether there is one. Reading this counts no references.
@@ -223,6 +223,21 @@ package struct ShardPlane: ~Copyable {
     @inline(__always)
     mutating func withRecentWrites<Failure>(_ body: (inout RecentWrites) throws(Failure) -> Void) throws(Failure) {
         try body(&recentWrites)
+    }
+
+    /// Creates or frees the tables of cache-aside.
+    mutating func setCacheAside(isOn: Bool) {
+        guard isOn != (refills != nil) else { return }
+        let memoryBytes = store.configuration.memoryBytes
+        refills = isOn ? RefillGuard(slices: slices.count, memoryBytes: memoryBytes, rules: configuration.rules) : nil
+    }
+
+    /// Nil while cache-aside is off.
+    @inline(__always)
+    @discardableResult
+    mutating func withRefills<Result>(_ body: (inout RefillGuard) -> Result) -> Result? {
+        // The condition proves the unwrapping safe. A binding would move the tables out and back.
+        refills == nil ? nil : body(&refills!)
     }
 
     /// Lets a source make reads wait from now on.

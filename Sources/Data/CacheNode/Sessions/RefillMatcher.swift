@@ -36,7 +36,7 @@ struct RefillMatcher: ~Copyable {
     }
 
     /// What the router has to do.
-    enum Task {
+    enum Action {
         case interrupt(id: UInt64, hasClientLeft: Bool)
         case endRefill(AwaitedRefill)
     }
@@ -58,7 +58,7 @@ struct RefillMatcher: ~Copyable {
     private var lastConnection: UInt64
     /// When `prepare` was last called, for the results that come in the same call.
     private var preparedAt = Instant(nanoseconds: 0)
-    private var tasks: [Task] = []
+    private var actions: [Action] = []
 
     init(worker: UInt16, misses: OpenMisses, topology: Topology, rules: ReplicationRules) {
         self.misses = misses
@@ -85,9 +85,9 @@ struct RefillMatcher: ~Copyable {
         prefixes = KeyPrefixes(settings.prefixes)
     }
 
-    var isDue: Bool { !tasks.isEmpty }
+    var isDue: Bool { !actions.isEmpty }
 
-    mutating func takeTasks() -> [Task] { exchange(&tasks, with: []) }
+    mutating func takeActions() -> [Action] { exchange(&actions, with: []) }
 
     // MARK: - Requests
 
@@ -316,13 +316,13 @@ struct RefillMatcher: ~Copyable {
     mutating func endWait(of storage: Storage, hasClientLeft: Bool) {
         storage.pointee.refills.lastRead = nil
         guard let id = storage.pointee.refills.waitingID.take() else { return }
-        tasks.append(.interrupt(id: id, hasClientLeft: hasClientLeft))
+        actions.append(.interrupt(id: id, hasClientLeft: hasClientLeft))
     }
 
     /// The client has closed. Its misses stay open, since a refill may come through another connection.
     mutating func endRefills(of storage: Storage) {
         let awaited = exchange(&storage.pointee.refills.awaited, with: [])
-        if rules.closesEndRefills { tasks += awaited.map(Task.endRefill) }
+        if rules.closesEndRefills { actions += awaited.map(Action.endRefill) }
     }
 }
 

@@ -303,8 +303,8 @@ struct SessionDispatcher: ~Copyable {
 
     /// Ends the waits and the refills of clients that have moved on or closed.
     mutating func endRefills(_ router: inout ClientRouter, _ turn: inout Turn) {
-        for task in responder.refills.takeTasks() {
-            switch task {
+        for action in responder.refills.takeActions() {
+            switch action {
             case .interrupt(let id, let hasClientLeft):
                 router.interrupt(id, hasClientLeft: hasClientLeft, &responder, &turn)
             case .endRefill(let refill): router.end(refill, &turn)
