@@ -14,6 +14,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 # The files that write /metrics.
 METRIC_SOURCES = (
     "Sources/Node/NodeAdmin/Metrics.swift",
+    "Sources/Node/NodeAdmin/Metrics+CacheAside.swift",
     "Sources/Node/NodeAdmin/Metrics+Clients.swift",
     "Sources/Node/NodeAdmin/Metrics+Gateways.swift",
     "Sources/Node/NodeAdmin/Metrics+Buffers.swift",
