@@ -164,7 +164,9 @@ extension World {
                 log("client \(client.index) gives up on \(client.process?.node.name ?? "nobody")")
                 // One that paused answers once it goes on.
                 let patience = Self.clientPatienceMilliseconds * 1_000_000
-                if let process = client.process, !process.isPaused, time - process.resumedAt > patience {
+                if let process = client.process, !process.isPaused, time - process.resumedAt > patience,
+                    !mayWaitForMemory(client, process)
+                {
                     monitor.unanswered += 1
                     fail("client \(client.index) got no answer from \(client.process?.node.name ?? "") in 12 s")
                 }
@@ -191,6 +193,11 @@ extension World {
         }
         let pause = UInt64.random(in: 1...options.load.pauseMillisecondsMax, using: &client.random) * 1_000_000
         schedule(.clientTurn(client), after: pause)
+    }
+
+    /// A wait for memory has no deadline. During a fault, each large request ahead of it may hold the memory until its timeout.
+    private func mayWaitForMemory(_ client: Client, _ process: Process) -> Bool {
+        process.workers[client.thread - 1].plane.isShortOfMemory && !isCalm(since: client.sentAt)
     }
 
     func connect(_ client: Client) {
