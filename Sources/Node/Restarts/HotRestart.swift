@@ -19,6 +19,7 @@ package final class HotRestart: Sendable {
         var wantsInterim: Bool
         /// The generation that is on disk for the next process; nil for a gateway.
         var generation: UInt64?
+        var isLogged = false
     }
 
     private let image: ProcessImage
@@ -92,9 +93,18 @@ package final class HotRestart: Sendable {
             plan.withLock { $0 = previous }
             throw CommandError(.refused, obstacle)
         }
-        var metadata: Logger.Metadata = ["program": "\(image.program.path)"]
-        if memory != nil { metadata["keeps-items"] = "\(keepsStore)" }
-        logger.notice("restarting", metadata: metadata)
+        logRestartOnce()
+    }
+
+    /// A process without clients can reach `finish` before `begin` has resumed, so both call this.
+    private func logRestartOnce() {
+        plan.withLock { plan in
+            guard let reply = plan?.reply, plan?.isLogged == false else { return }
+            plan?.isLogged = true
+            var metadata: Logger.Metadata = ["program": "\(image.program.path)"]
+            if memory != nil { metadata["keeps-items"] = "\(reply.keepsStore)" }
+            logger.notice("restarting", metadata: metadata)
+        }
     }
 
     /// Restarts an interim process into the unit's next main process. The preflight of the first restart covers this one.
@@ -126,6 +136,7 @@ package final class HotRestart: Sendable {
         addRoutes: (inout RestartManifest) -> Void
     ) -> CommandError {
         guard let plan = plan.withLock({ $0 }) else { preconditionFailure("a restart without a plan") }
+        logRestartOnce()
         // A gateway draws a new id at each start.
         let nodeGeneration = files?.nodeGeneration ?? NodeGeneration(node: NodeID(high: 0, low: 0), generation: 1)
         var manifest = RestartManifest(nodeGeneration: nodeGeneration, madeAt: SystemClock.monotonic())
