@@ -15,7 +15,7 @@ import itertools
 import random
 import re
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 
 import drawing
 import packets
@@ -33,6 +33,8 @@ IMPATIENT_TIMEOUT = 1.0
 # Conversations at the same time, and those that are drawn at once.
 BESIDE = 4
 BATCH = 200
+# With a disk tier, the share of the units that wait until all items are on disk. The others follow in a pipeline.
+DEMOTED_SHARE = 0.5
 # Asked of the old server after each unit in text. No conversation uses its words.
 ASIDE = b"mg end-of-unit k Oend-of-unit\r\n"
 ASIDE_ANSWER = b"EN kend-of-unit Oend-of-unit\r\n"
@@ -172,6 +174,8 @@ class Play:
         self.old, self.new = Side(prefix), Side(prefix)
         # Only where the subject has cache-aside.
         self.refills: Refills | None = None
+        # Only where the subject has a disk tier.
+        self.wait_demoted: Callable[[], None] | None = None
         # Of each key, which unique of the subject stands for which of the old server.
         self.pairs: dict[bytes, dict[int, int]] = {}
         # What the subject is to get next, and what it has to answer.
@@ -197,6 +201,9 @@ class Play:
             ends = isinstance(unit, Packet) or unit.end
             if unit.asks_unique or not ends or (self.is_old and is_upset_by_haste(unit)):
                 self.settle(wire, connection.binary)
+            if self.wait_demoted and self.pieces.random() < DEMOTED_SHARE:
+                self.settle(wire, connection.binary)
+                self.wait_demoted()
             self.expect(unit, old, connection.binary)
             self.data += self.bytes_for_subject(unit)
             if unit.closes:
@@ -244,9 +251,9 @@ class Play:
         for old, new in zip(wanted.seconds, masked.seconds):
             if abs(old - new) > SECONDS_APART:
                 raise Mismatch(f"    {new} seconds where {old} were expected: {escape(masked.data)}")
-        # memcached notes only some accesses, so that an item may seem older than it is.
+        # memcached notes only some accesses, so that an item may seem older than it is. Henge notes none on disk.
         for old, new in zip(wanted.ages, masked.ages):
-            if new > old + SECONDS_APART:
+            if not self.wait_demoted and new > old + SECONDS_APART:
                 raise Mismatch(f"    {new} seconds since the last access, {old} were expected: {escape(masked.data)}")
 
     def receive(self, wire: Wire, binary: bool, closes: bool) -> tuple[bytes, str]:
@@ -314,9 +321,13 @@ class Campaign:
         protocols: tuple[str, ...] = drawing.PROTOCOLS,
         is_old: bool = False,
         cache_aside: bool = False,
+        wait_demoted: Callable[[], None] | None = None,
+        flags: str = "",
     ):
         self.subject, self.reference, self.seed, self.protocols = subject, reference, seed, protocols
-        self.is_old, self.cache_aside = is_old, cache_aside
+        self.is_old, self.cache_aside, self.wait_demoted = is_old, cache_aside, wait_demoted
+        # What else the command needs that repeats a conversation.
+        self.flags = flags
         self.tally = Tally()
         self.plays = itertools.count(1)
 
@@ -324,7 +335,7 @@ class Campaign:
         """An empty string, or how the answers differ. Each play has keys of its own."""
         cuts = random.Random(f"{self.seed} {number} cuts")
         play = Play(conversation, b"%d." % next(self.plays), cuts, tally, self.is_old)
-        play.patience = patience
+        play.patience, play.wait_demoted = patience, self.wait_demoted
         play.refills = Refills(play.old) if self.cache_aside else None
         try:
             play.run(self.subject, self.reference)
@@ -354,9 +365,7 @@ class Campaign:
 
     def play(self, number: int, conversation: Conversation) -> tuple[Failure | None, Tally]:
         tally = Tally()
-        name = f"--seed {self.seed} --sequence {number}"
-        if self.cache_aside:
-            name += " --cache-aside"
+        name = f"--seed {self.seed} --sequence {number}{self.flags}"
         if self.protocols != drawing.PROTOCOLS:
             name += f" --protocols {','.join(self.protocols)}"
         try:

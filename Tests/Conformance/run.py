@@ -5,6 +5,8 @@
     run.py --self-check          memcached beside memcached: checks the corpus itself, and that it marks every
                                  difference between 1.6.18 and 1.6.45 and no other; the same of `rewritings`
     … --cache-aside              Henge with `--cache-aside '*'`; `cache-aside.txt` and `refills` have the differences
+    … --disk                     Henge with a disk tier, to which every item goes at once; see `demotions`
+    … --through node             two nodes with a replica, of which one is asked; `gateway` asks a gateway before them
     … --generated 1000           so many conversations that are drawn from the seed, after the cases; see `drawing`
     … --seed S --sequence N      the N-th of them alone, as a failure names it
 
@@ -17,6 +19,7 @@ from __future__ import annotations
 
 import argparse
 import concurrent.futures
+import contextlib
 import dataclasses
 import ipaddress
 import itertools
@@ -28,6 +31,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Callable, Iterator
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE), str(HERE.parents[1] / "cluster")]
@@ -37,7 +41,9 @@ import drawing  # noqa: E402
 import generated  # noqa: E402
 import packets  # noqa: E402
 import replies  # noqa: E402
-from harness import cache_aside, memcached, nodes  # noqa: E402
+from demotions import Demotions  # noqa: E402
+from harness import cache_aside, disk, memcached, nodes  # noqa: E402
+from harness.gateways import Gateway  # noqa: E402
 from wire import Wire  # noqa: E402
 
 REPLY_TIMEOUT = 10.0
@@ -86,7 +92,8 @@ class Player:
         self.wire = Wire(address, host=host)
         self.binary = False
 
-    def play(self) -> Reply:
+    def play(self, wait_demoted: Callable[[], None] | None = None) -> Reply:
+        """With `wait_demoted`, each line or packet is sent by itself, and that is called after it."""
         try:
             pending, fresh = b"", True
             for step in self.case.steps:
@@ -95,6 +102,10 @@ class Player:
                     fresh = False
                     expand = corpus.expand_packet if step.kind == "packet" else corpus.expand
                     pending += expand(step.text, self.uniques, self.now)
+                    if wait_demoted:
+                        self.wire.send(pending)
+                        pending = b""
+                        wait_demoted()
                     continue
                 self.wire.send(pending, cut(pending, self.pieces))
                 pending = b""
@@ -238,6 +249,10 @@ class Comparison:
         self, subject: tuple[str, int], reference: tuple[str, int], self_check: bool, seed: int, aside: bool = False
     ):
         self.cache_aside = aside
+        # Only where the subject has a disk tier.
+        self.wait_demoted: Callable[[], None] | None = None
+        # The options that describe the subject.
+        self.flags = ""
         # Cases share their keys. With cache-aside each is another host, or it would refill the misses of earlier ones.
         self.hosts = itertools.count(int(ipaddress.IPv4Address("127.1.0.1")))
         self.subject, self.reference, self.self_check, self.seed = subject, reference, self_check, seed
@@ -250,9 +265,11 @@ class Comparison:
             return random.Random(f"{self.seed} {case.name}") if pieces else None
 
         host = str(ipaddress.IPv4Address(next(self.hosts))) if self.cache_aside else None
+        # In pieces, the commands race with the demotions instead.
+        wait_demoted = None if pieces or case.whole else self.wait_demoted
         with concurrent.futures.ThreadPoolExecutor(2) as pool:
             first = pool.submit(Player(case, self.reference, generator(), host).play)
-            second = pool.submit(Player(case, self.subject, generator(), host).play)
+            second = pool.submit(Player(case, self.subject, generator(), host).play, wait_demoted)
             reference, subject = first.result(), second.result()
         if self.self_check:
             problem = judge(case, None, reference, self.old)
@@ -313,6 +330,8 @@ def generate(comparison: Comparison, numbers: range, protocols: tuple[str, ...])
         protocols,
         is_old=comparison.self_check,
         cache_aside=comparison.cache_aside,
+        wait_demoted=comparison.wait_demoted,
+        flags=comparison.flags,
     )
     if comparison.self_check and numbers:
         for name in campaign.unneeded():
@@ -351,11 +370,33 @@ def load_cases(with_cache_aside: bool) -> list[corpus.Case]:
     return list(cases.values())
 
 
+@contextlib.contextmanager
+def serving(options: argparse.Namespace, directory: pathlib.Path) -> Iterator[tuple[nodes.Cluster, tuple[str, int]]]:
+    """The nodes that the options describe, and the address to ask."""
+    arguments = ("--cache-aside", "*") if options.cache_aside else ()
+    count = 2 if options.through else 1
+    with nodes.Cluster(options.henge, count, directory, seeds=count > 1, arguments=arguments) as cluster:
+        for node in cluster.nodes if options.disk else ():
+            disk.add(node, "256M", *disk.PATIENT, forced=True)
+        cluster.start_all()
+        cluster.wait_ready()
+        cluster.wait_settled()
+        if options.cache_aside:
+            cache_aside.wait_covered(cluster.clients().values(), "")
+        if options.through == "gateway":
+            with Gateway(cluster) as gateway:
+                yield cluster, gateway.client
+        else:
+            yield cluster, cluster.nodes[0].client
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__.split("\n")[0])
     parser.add_argument("--henge", help="the program to test")
     parser.add_argument("--self-check", action="store_true", help="memcached in the place of Henge")
     parser.add_argument("--cache-aside", action="store_true", help="Henge with cache-aside for all keys")
+    parser.add_argument("--disk", action="store_true", help="Henge with all items on disk")
+    parser.add_argument("--through", choices=("node", "gateway"), help="two nodes, and what is asked")
     parser.add_argument("--seed", type=int, default=None, help="repeats the cuts of an earlier run")
     parser.add_argument("--case", default="", help="only cases whose file and name contain this")
     parser.add_argument("--generated", type=int, metavar="N", help=f"conversations to draw; {GENERATED} without --case")
@@ -367,8 +408,10 @@ def main() -> int:
         parser.error(f"--protocols takes {', '.join(drawing.PROTOCOLS)}")
     if bool(options.henge) == options.self_check:
         parser.error("exactly one of --henge and --self-check")
-    if options.cache_aside and options.self_check:
-        parser.error("--cache-aside needs --henge")
+    given = {"--cache-aside": options.cache_aside, "--disk": options.disk, f"--through {options.through}": options.through}
+    flags = [flag for flag, is_given in given.items() if is_given]
+    if flags and options.self_check:
+        parser.error(f"{flags[0]} needs --henge")
     seed = options.seed if options.seed is not None else random.SystemRandom().randrange(1 << 32)
     cases = [case for case in load_cases(options.cache_aside) if options.case in case.place]
     numbers = range(options.generated if options.generated is not None else 0 if options.case else GENERATED)
@@ -385,17 +428,21 @@ def main() -> int:
                 if cases and not options.case:
                     memccapable(subject.address[1], comparison, set())
         else:
-            arguments = ("--cache-aside", "*") if options.cache_aside else ()
-            with nodes.Cluster(options.henge, 1, pathlib.Path(directory), seeds=False, arguments=arguments) as cluster:
-                cluster.start_all()
-                cluster.wait_ready()
-                if options.cache_aside:
-                    cache_aside.wait_covered(cluster.clients().values(), "")
-                comparison = Comparison(cluster.nodes[0].client, reference.address, False, seed, options.cache_aside)
+            with (
+                serving(options, pathlib.Path(directory)) as (cluster, address),
+                Demotions(cluster) if options.disk else contextlib.nullcontext() as demotions,
+            ):
+                comparison = Comparison(address, reference.address, False, seed, options.cache_aside)
+                comparison.wait_demoted = demotions.wait if demotions else None
+                comparison.flags = "".join(f" {flag}" for flag in flags)
                 comparison.all(cases)
                 generate(comparison, numbers, protocols)
                 if cases and not options.case:
-                    memccapable(cluster.nodes[0].client[1], comparison, MEMCCAPABLE_REFUSES)
+                    memccapable(address[1], comparison, MEMCCAPABLE_REFUSES)
+                if demotions:
+                    line, problem = demotions.report()
+                    print(line)
+                    comparison.count("disk", problem)
                 if comparison.failed:
                     sys.stdout.write(cluster.log_tail("n1", 30))
     print(f"{comparison.passed} passed, {comparison.failed} failed")

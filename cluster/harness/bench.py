@@ -23,8 +23,8 @@ import subprocess
 import sys
 from typing import Any, Iterator
 
-from . import bench_overload, bench_sizing, bench_special, memcached
-from .bench_cases import CASES, NAMES, OVERLOAD, SPECIAL, Case, Side, Skipped, describe
+from . import bench_disk, bench_overload, bench_sizing, bench_special, memcached
+from .bench_cases import CASES, DISK, GROUPS, NAMES, OVERLOAD, SPECIAL, Case, Side, Skipped, describe
 from .bench_context import CONNECTIONS, Bench, spread
 from .bench_servers import Pinning, Ports, Server, has_memcached
 from .nodes import ClusterError, size_bytes
@@ -41,6 +41,7 @@ MEMORY, SMOKE_MEMORY = "200M", "32M"
 SMOKE_BEFORE = ("get-1", "binary-get-1", "memory", "hit-ratio")
 # Each overload case takes seconds at any size, so a smoke run has only these unless --case names others.
 SMOKE_OVERLOAD = ("loki", "flood-crash", "full-restart", "full-pause")
+SMOKE_DISK = ("disk-16k",)
 
 
 # MARK: processor time
@@ -232,7 +233,8 @@ def parse() -> argparse.Namespace:
         parser.error(f"--memory: {problem}")
     if options.workers < 1:
         parser.error("--workers is at least 1")
-    unknown = [name for name in options.case or [] if name not in NAMES]
+    options.case = [each for name in options.case or [] for each in GROUPS.get(name, [name])]
+    unknown = [name for name in options.case if name not in NAMES]
     if unknown:
         parser.error(f"no case is called {unknown[0]}: see --list")
     if options.before and not os.access(options.before / "henge", os.X_OK):
@@ -261,7 +263,7 @@ def run(options: argparse.Namespace) -> int:
         workers=options.workers,
         encrypted=options.encrypted,
     )
-    left_out = OVERLOAD.keys() - SMOKE_OVERLOAD if bench.smoke else set()
+    left_out = (OVERLOAD | DISK).keys() - {*SMOKE_OVERLOAD, *SMOKE_DISK} if bench.smoke else set()
     names = options.case or [name for name in NAMES if name not in left_out]
     passes = [(bench, names)]
     if bench.smoke and bench.before is None:
@@ -289,7 +291,7 @@ def run(options: argparse.Namespace) -> int:
         )
     for each, chosen in passes:
         run_costs(each, chosen, report)
-        for name, run_case in (bench_special.RUN | bench_sizing.RUN | bench_overload.RUN).items():
+        for name, run_case in (bench_special.RUN | bench_sizing.RUN | bench_disk.RUN | bench_overload.RUN).items():
             if name in chosen:
                 try:
                     report["cases"].append({"case": name, **run_case(each)})
@@ -314,8 +316,10 @@ def main() -> int:
     if options.list:
         for case in CASES:
             print(f"{case.name:16} {describe(case)}")
-        for name, what in (SPECIAL | OVERLOAD).items():
+        for name, what in (SPECIAL | DISK | OVERLOAD).items():
             print(f"{name:16} {what}")
+        for name, members in GROUPS.items():
+            print(f"{name:16} all of {', '.join(members)}")
         return 0
     if options.programs is None:
         print("cluster/bench: --programs says where the programs are", file=sys.stderr)

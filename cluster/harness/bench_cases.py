@@ -131,6 +131,7 @@ CASES = [
     Case("aside-refill-1", ASIDE, HENGE, refills=True, goal=at_most(1.15)),
     Case("aside-3-get", ASIDE_3, Side("henge-3-r1"), goal=at_most(1.02)),
     Case("aside-3-refill", ASIDE_3, Side("henge-3-r1"), refills=True, goal=at_most(1.15)),
+    Case("disk-get-1", Side("henge-disk"), HENGE, goal=at_most(1.02)),
 ]
 
 # Measured in a way of their own, each by a function of `bench_special` or `bench_sizing`.
@@ -146,6 +147,16 @@ SPECIAL = {
     "sizing": "one node of 3, 24 and 100 evicts nothing of what the formula in docs/sizing.md allows",
     "first-eviction": "share of --memory in use at the first eviction, for one node of 4 to 500",
 }
+
+# The disk tier, each case by a function of `bench_disk`.
+DISK = {
+    "disk-1k": "values of 1 KB on a disk of ten times the memory, from a cold page cache; beside memcached's extstore",
+    "disk-16k": "the same with values of 16 KB",
+    "disk-1m": "the same with values of 1 MB",
+    "disk-crash": "the time until a node with a million items on disk is in sync after a crash; three nodes",
+}
+# Names that stand for several cases.
+GROUPS = {"disk": ["disk-get-1", *DISK]}
 
 # Three nodes with one replica, each case by a function of `bench_overload`; --memory, --workers and --encrypted apply.
 OVERLOAD = {
@@ -200,6 +211,7 @@ DESCRIPTIONS = {
     "aside-refill-1": "misses and their refills with cache-aside, one in flight; beside a node without it",
     "aside-3-get": "hits with cache-aside, three nodes with one replica; beside the same without it",
     "aside-3-refill": "the same for misses and their refills",
+    "disk-get-1": "hits in the memory of a node with a disk tier, one in flight; beside a node without it",
 }
 
 
@@ -213,4 +225,4 @@ def describe(case: Case) -> str:
     return f"{kind}{wire}{keys}, {case.depth} in flight, {case.value_bytes} bytes{beside}"
 
 
-NAMES = [case.name for case in CASES] + list(SPECIAL) + list(OVERLOAD)
+NAMES = [case.name for case in CASES] + list(SPECIAL) + list(DISK) + list(OVERLOAD)

@@ -17,7 +17,7 @@ import tempfile
 import time
 from typing import Any, Callable, ContextManager, Protocol
 
-from . import cache_aside, memcached, ports
+from . import cache_aside, disk, memcached, ports
 from .bench_cases import Skipped
 from .gateways import Gateway
 from .nodes import HOST, Cluster, ClusterError, Node, generate_key
@@ -86,7 +86,7 @@ class Henge(Cluster):
     """`count` nodes, a worker each unless said otherwise."""
 
     name = "henge"
-    login = None
+    login: str | None = None
 
     def __init__(
         self,
@@ -222,6 +222,19 @@ class HengeWithCacheAside(Henge):
             self.close()
             raise
         return self
+
+
+class HengeWithDisk(Henge):
+    """Nodes with a disk tier of `size` each, in the directory for temporary files."""
+
+    name = "henge with a disk"
+
+    def __init__(self, program: str, numbers: Ports, size: str, **options: Any):
+        if not takes(program, "--disk-path"):
+            raise Skipped(f"{program} has no disk tier")
+        super().__init__(program, numbers, **options)
+        for node in self.nodes:
+            disk.add(node, size)
 
 
 class HengeByGateway(Henge):
@@ -451,6 +464,7 @@ SERVERS: dict[str, Callable[[str, Ports], ContextManager[Server]]] = {
     "henge-tenant": lambda program, numbers: HengeWithTenant(program, numbers),
     "henge-aside": lambda program, numbers: HengeWithCacheAside(program, numbers),
     "henge-3-r1-aside": lambda program, numbers: HengeWithCacheAside(program, numbers, count=3, replicas=1),
+    "henge-disk": lambda program, numbers: HengeWithDisk(program, numbers, "1G"),
     "memcached": lambda _, numbers: Memcached(numbers),
     "memcached-tls": lambda _, numbers: MemcachedByTLS(numbers),
     "memcached-threads-2": lambda _, numbers: Memcached(numbers, threads=2),

@@ -5,7 +5,8 @@ begins when the cluster has recovered from the one before. The nodes run in netw
 
 Besides sets, deletes and gets, clients use conditional writes, counters and noreply, and check their results.
 
-Exits with 1 if Henge returned a stale value or a wrong result, and with 2 if the run could not be completed.
+Exits with 1 if Henge returned a stale value or a wrong result, and with 2 if the run could not be completed. With
+--disk, too much memory is a failure too, and a run whose reads did not reach the disk counts as not completed.
 """
 
 from __future__ import annotations
@@ -27,6 +28,7 @@ from . import chaos_load, chaos_target, chaos_timeline, load
 from .chaos_checker import EvictionChecker, Miss
 from .chaos_henge import henge_target
 from .chaos_history_checker import HistoryChecker
+from .chaos_load import Profile
 from .chaos_proxy import proxy_target
 from .chaos_record import Event, Record, Sample
 from .chaos_scripts import Clients, scripted_load
@@ -40,7 +42,7 @@ from .nodes import ClusterError, size_bytes
 from .periodic import periodically
 
 SAMPLE_SECONDS = 1.0
-MEMORY_MIN = "32M"
+MEMORY, DISK_MEMORY, MEMORY_MIN = "200M", "64M", "32M"
 
 Choice = TypeVar("Choice", bound=enum.Enum)
 
@@ -58,15 +60,18 @@ class Run:
 
     def run(self, seconds: float, kinds: list[Kind], clients: list[Clients]) -> None:
         target, seed = self._target, self._record.seed
+        profile = Profile.for_disk(target.memory_bytes) if target.disk_use() else Profile.for_memory()
+        everywhere = target.clients(*NODES)
         FullCache(self._generator, target.capacity_bytes, seed=seed).fill(target.clients(), 1.5)
-        chaos_load.store_first_values(self._checker, target.clients(), seed)
+        chaos_load.store_first_values(self._checker, target.clients(), profile, seed)
+        target.begin_run()
         self._began = time.monotonic()
         running = None
         try:
             with (
                 self._memory.running(),
-                chaos_load.checked_load(self._checker, target.clients(*NODES), target.memory_bytes, seed) as running,
-                scripted_load(self._histories, clients, target.clients(*NODES), self._now, seed),
+                chaos_load.checked_load(self._checker, everywhere, profile, target.memory_bytes, seed) as running,
+                scripted_load(self._histories, clients, everywhere, self._now, seed),
                 periodically(SAMPLE_SECONDS, lambda: self._sample(running)),
             ):
                 self._cause_faults(seconds, kinds)
@@ -117,6 +122,7 @@ class Run:
         record.samples.append(sample)
         record.peak_bytes = self._memory.peak_bytes
         record.counters = {**self._histories.counts(), **self._target.counters()}
+        record.disk = self._target.disk_use()
         record.violations = [f"{found.verdict.value} {found.key}: {found.text}" for found in checker.violations]
         record.violations += self._histories.violations
         record.losses = [f"lost at {at - self._began:.2f} s: {text}" for at, text in checker.losses()]
@@ -140,6 +146,7 @@ def parse() -> argparse.Namespace:
         "--against", choices=("henge", "proxy"), default="henge", help="proxy: nutcracker with memcacheds (henge)"
     )
     parser.add_argument("--gateways", action="store_true", help="clients use a gateway on each node's machine")
+    parser.add_argument("--disk", action="store_true", help="give each node a disk tier of four times its memory")
     parser.add_argument(
         "--faults",
         type=lambda text: choices(Kind, text),
@@ -154,7 +161,9 @@ def parse() -> argparse.Namespace:
         metavar="LIST",
         help=f"leave these clients out, with commas: {', '.join(each.value for each in Clients)} (none)",
     )
-    parser.add_argument("--memory", default="200M", metavar="SIZE", help="memory of each node, such as 2G (200M)")
+    parser.add_argument(
+        "--memory", metavar="SIZE", help=f"memory of each node, such as 2G ({MEMORY}; {DISK_MEMORY} with --disk)"
+    )
     parser.add_argument("--workers", type=int, default=1, metavar="N", help="worker threads of each node (1)")
     parser.add_argument(
         "--output", type=pathlib.Path, metavar="DIR", help="for the timeline and the logs (.build/chaos/AGAINST-SEED)"
@@ -173,6 +182,9 @@ def parse() -> argparse.Namespace:
         parser.error("--minutes is above 0")
     if options.gateways and options.against != "henge":
         parser.error("--gateways needs --against henge")
+    if options.disk and options.against != "henge":
+        parser.error("--disk needs --against henge")
+    options.memory = options.memory or (DISK_MEMORY if options.disk else MEMORY)
     if (Kind.JOIN in options.faults) != (Kind.DRAIN in options.faults):
         parser.error("--faults takes join and drain only together")
     if options.workers < 1:
@@ -200,7 +212,12 @@ def main() -> int:
     started: contextlib.AbstractContextManager[Target]
     if record.is_henge:
         started = henge_target(
-            options.programs, options.memory, options.workers, options.output, has_gateways=options.gateways
+            options.programs,
+            options.memory,
+            options.workers,
+            options.output,
+            has_gateways=options.gateways,
+            has_disks=options.disk,
         )
     else:
         started = proxy_target(options.memory, options.workers)

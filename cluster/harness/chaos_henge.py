@@ -7,11 +7,14 @@ import pathlib
 import shutil
 from collections.abc import Iterator
 
+from . import disk
+from .chaos_record import DiskUse
 from .chaos_series import FIRST_MEMBERS, NODES
 from .chaos_target import LINK
 from .cluster_watch import EMPTIED, FENCED, ClusterWatch
 from .full_cache import Addresses
 from .gateways import Gateway, add_key
+from .memory_watch import MIB
 from .network import NetworkCluster
 from .nodes import ClusterError, size_bytes
 
@@ -19,18 +22,22 @@ REPLICAS = 1
 # How long a stop, a drain or a recovery may take before the run ends with an error.
 PATIENCE_SECONDS = 300.0
 GATEWAY_PORTS = (11_311, 11_313)
+DISK_PER_MEMORY = 4
+DISK_COUNTERS = (disk.HITS, disk.WRITTEN, disk.CLEANED, disk.UNREADABLE)
 
 
 class HengeTarget:
-    def __init__(self, cluster: NetworkCluster, watch: ClusterWatch, gateways: dict[str, Gateway]):
+    def __init__(self, cluster: NetworkCluster, watch: ClusterWatch, gateways: dict[str, Gateway], disk_bytes: int):
         """`gateways` is empty, or has one on each node's machine, by the node's name. Clients then use only those."""
         self._cluster, self._watch, self._gateways = cluster, watch, gateways
         self._members = set(FIRST_MEMBERS)
         self.title = f"Henge, encrypted, {REPLICAS} replica, {cluster.memory} a node"
+        self._disk_bytes = disk_bytes
+        self.title += f" and a disk of {disk_bytes // MIB}M" if disk_bytes else ""
         self.title += ", through gateways" if gateways else ""
         self.network = cluster.network
         self.memory_bytes = size_bytes(cluster.memory)
-        self.capacity_bytes = len(FIRST_MEMBERS) * self.memory_bytes // (REPLICAS + 1)
+        self.capacity_bytes = len(FIRST_MEMBERS) * (self.memory_bytes + disk_bytes) // (REPLICAS + 1)
 
     def clients(self, *names: str) -> Addresses:
         if self._gateways:
@@ -78,6 +85,15 @@ class HengeTarget:
     def counters(self) -> dict[str, int]:
         return {"slices emptied": self._watch.increase(EMPTIED), "nodes fenced": self._watch.increase(FENCED)}
 
+    def begin_run(self) -> None:
+        self._watch.restart_counts()
+
+    def disk_use(self) -> DiskUse | None:
+        if not self._disk_bytes:
+            return None
+        hits, written, cleaned, unreadable = map(self._watch.increase, DISK_COUNTERS)
+        return DiskUse(len(FIRST_MEMBERS) * self._disk_bytes, hits, written, cleaned, unreadable)
+
 
 def _gateway(cluster: NetworkCluster, name: str, key: pathlib.Path) -> Gateway:
     return Gateway(
@@ -91,7 +107,13 @@ def _gateway(cluster: NetworkCluster, name: str, key: pathlib.Path) -> Gateway:
 
 @contextlib.contextmanager
 def henge_target(
-    programs: pathlib.Path, memory: str, workers: int, logs: pathlib.Path, *, has_gateways: bool = False
+    programs: pathlib.Path,
+    memory: str,
+    workers: int,
+    logs: pathlib.Path,
+    *,
+    has_gateways: bool = False,
+    has_disks: bool = False,
 ) -> Iterator[HengeTarget]:
     """A settled cluster. At the end, the processes' logs are copied into the directory `logs`."""
     cluster = NetworkCluster(
@@ -103,10 +125,15 @@ def henge_target(
                 key = add_key(cluster.henge, cluster.directory / "gateways", "chaos")
                 for node in cluster.nodes:
                     node.arguments = ("--gateways-file", str(cluster.directory / "gateways"))
+            disk_bytes = DISK_PER_MEMORY * size_bytes(memory) if has_disks else 0
+            if has_disks:
+                for node in cluster.nodes:
+                    # The small items of conditional writes and counters go to the disk too.
+                    disk.add(node, f"{disk_bytes // MIB}M", *disk.ANY_SIZE)
             cluster.start_first(len(FIRST_MEMBERS), PATIENCE_SECONDS)
             gateways = {name: stack.enter_context(_gateway(cluster, name, key)) for name in NODES if has_gateways}
-            with ClusterWatch(cluster, interval=0.5).running() as watch:
-                yield HengeTarget(cluster, watch, gateways)
+            with ClusterWatch(cluster, 0.5, DISK_COUNTERS if has_disks else ()).running() as watch:
+                yield HengeTarget(cluster, watch, gateways, disk_bytes)
         finally:
             for log in cluster.directory.glob("*.log"):
                 shutil.copy(log, logs)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import dataclasses
 import itertools
 import random
 from collections.abc import Iterator
@@ -23,20 +24,45 @@ PAUSE_SECONDS = 0.006
 # The time in which the new items add up to the memory of one node.
 TURNOVER_SECONDS = 60.0
 NEW_VALUE_BYTES = (100, 40_000)
+VALUE_BYTES_MAX = 1_000_000
 
 
-def store_first_values(checker: EvictionChecker, addresses: Addresses, seed: int) -> None:
+@dataclasses.dataclass(frozen=True)
+class Profile:
+    """What the checked load reads and writes, and how fast."""
+
+    popularity: workload.Distribution
+    sizes: workload.Distribution
+    batch: int
+    pause_seconds: float
+
+    @staticmethod
+    def for_memory() -> Profile:
+        return Profile(workload.Popularity(len(KEYS)), workload.Sizes(), BATCH, PAUSE_SECONDS)
+
+    @staticmethod
+    def for_disk(memory_bytes: int) -> Profile:
+        """Values that take twice the memory of a node. Half of the requests go to any key, and so mostly to the disk.
+
+        It is limited to about 1,400 reads a second, because the values are large.
+        """
+        popularity = workload.Either(workload.Popularity(len(KEYS)), workload.Uniform(0, len(KEYS) - 1))
+        sizes = workload.Uniform(0, min(VALUE_BYTES_MAX, 4 * memory_bytes // len(KEYS)))
+        return Profile(popularity, sizes, batch=8, pause_seconds=0.03)
+
+
+def store_first_values(checker: EvictionChecker, addresses: Addresses, profile: Profile, seed: int) -> None:
     """One at a time, so that a write which fails is repeated and recorded as in the run."""
-    chance, sizes = random.Random(f"{seed} first values"), workload.Sizes()
+    chance = random.Random(f"{seed} first values")
     with contextlib.closing(load.Session(addresses, "pymemcache")) as session:
         for key in KEYS:
-            if not load.write(checker, session, key, sizes.draw(chance)):
+            if not load.write(checker, session, key, profile.sizes.draw(chance)):
                 raise ClusterError(f"{key} was not stored before the first fault: {dict(session.trouble)}")
 
 
 @contextlib.contextmanager
 def checked_load(
-    checker: EvictionChecker, addresses: Addresses, memory_bytes: int, seed: int
+    checker: EvictionChecker, addresses: Addresses, profile: Profile, memory_bytes: int, seed: int
 ) -> Iterator[load.Load]:
     """`addresses` may include nodes that are not running. `checker` must be one for `KEYS`."""
     chance, numbers = random.Random(f"{seed} new items"), itertools.count()
@@ -49,7 +75,17 @@ def checked_load(
         session.do(lambda connection: connection.set(key, value))
 
     running = load.Load(
-        addresses, KEYS, checker, seed=seed, threads=THREADS, mix=MIX, pause=PAUSE_SECONDS, batch=BATCH, sticky=True
+        addresses,
+        KEYS,
+        checker,
+        seed=seed,
+        threads=THREADS,
+        mix=MIX,
+        pause=profile.pause_seconds,
+        batch=profile.batch,
+        sticky=True,
+        popularity=profile.popularity,
+        sizes=profile.sizes,
     )
     with contextlib.closing(session), periodically(interval, write_new_item), running:
         yield running

@@ -16,6 +16,7 @@ from collections.abc import Iterator
 
 from . import memcached, proxy
 from .bench_servers import Process, has_memcached, has_nutcracker, nutcracker_command
+from .chaos_record import DiskUse
 from .chaos_series import FIRST_MEMBERS, NODES
 from .chaos_target import LINK
 from .full_cache import Addresses
@@ -101,6 +102,12 @@ class ProxyTarget:
 
     def counters(self) -> dict[str, int]:
         return {}
+
+    def begin_run(self) -> None:
+        pass
+
+    def disk_use(self) -> DiskUse | None:
+        return None
 
     def _restart_proxies(self, names: list[str]) -> None:
         for name in names:

@@ -6,9 +6,11 @@ import dataclasses
 
 from .chaos_checker import RECENT_SECONDS
 from .chaos_series import Fault
-from .memory_watch import MIB
+from .memory_watch import MIB, OVERHEAD_BYTES
 
 PASSED, STALE, INCOMPLETE = 0, 1, 2
+# With a disk tier, a run in which fewer of the hits came from the disk has tested too little.
+DISK_HIT_SHARE_MIN = 0.05
 
 
 @dataclasses.dataclass(frozen=True)
@@ -43,6 +45,27 @@ class Event:
     ended: float
 
 
+@dataclasses.dataclass(frozen=True)
+class DiskUse:
+    """What the nodes have counted since the start of the run, all together."""
+
+    size_bytes: int
+    hits: int
+    written_bytes: int
+    # The fill leaves the disks full, so a region must be cleaned before it is written again.
+    cleaned_regions: int
+    unreadable_items: int
+
+    def summary(self) -> list[tuple[str, str]]:
+        wraps = self.written_bytes / self.size_bytes
+        return [
+            ("disk hits", f"{self.hits:,}"),
+            ("disk writes", f"{self.written_bytes // MIB:,} MiB, {wraps:.1f} times the size of three disks"),
+            ("regions cleaned", f"{self.cleaned_regions:,}"),
+            ("unreadable", f"{self.unreadable_items:,}"),
+        ]
+
+
 @dataclasses.dataclass
 class Record:
     seed: int
@@ -53,6 +76,7 @@ class Record:
     samples: list[Sample] = dataclasses.field(default_factory=lambda: [Sample()])
     events: list[Event] = dataclasses.field(default_factory=list)
     counters: dict[str, int] = dataclasses.field(default_factory=dict)
+    disk: DiskUse | None = None
     # The first stale and wrong values.
     violations: list[str] = dataclasses.field(default_factory=list)
     # The first lost items.
@@ -65,10 +89,16 @@ class Record:
         total = self.samples[-1]
         if self.is_henge and (total.stale or total.wrong):
             return STALE, "FAILED: stale values or wrong results were returned"
+        if self.disk and self.peak_bytes > self.memory_bytes + OVERHEAD_BYTES:
+            return STALE, f"FAILED: a node used more than --memory plus {OVERHEAD_BYTES // MIB} MiB"
         if self.problem is not None:
             return INCOMPLETE, f"INCOMPLETE: {self.problem}"
         if not total.hits:
             return INCOMPLETE, "INCOMPLETE: no read returned a value, so nothing was checked"
+        if self.disk and self.disk.hits < DISK_HIT_SHARE_MIN * total.hits:
+            return INCOMPLETE, f"INCOMPLETE: less than {DISK_HIT_SHARE_MIN:.0%} of the hits came from the disk"
+        if self.disk and not self.disk.cleaned_regions:
+            return INCOMPLETE, "INCOMPLETE: no disk has wrapped; use more --minutes or less --memory"
         return PASSED, "finished with stale or wrong values" if total.stale or total.wrong else "passed: no stale value"
 
     def summary(self) -> list[tuple[str, str]]:
@@ -87,4 +117,5 @@ class Record:
             ("longest wait", f"{max(sample.longest_seconds for sample in self.samples) * 1e3:,.0f} ms"),
             ("peak memory", f"{peak:,} MiB in one process; --memory is {memory:,} MiB"),
             *((name, f"{count:,}") for name, count in self.counters.items()),
+            *(self.disk.summary() if self.disk else ()),
         ]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from typing import Protocol
 
+from .chaos_record import DiskUse
 from .chaos_series import Fault, Kind
 from .flood import flood
 from .full_cache import Addresses
@@ -21,7 +22,7 @@ class Target(Protocol):
 
     title: str
     network: Network
-    # Of one node, and the memory for one copy of all items.
+    # Of one node, and the memory and disk space for one copy of all items.
     memory_bytes: int
     capacity_bytes: int
 
@@ -51,6 +52,12 @@ class Target(Protocol):
 
     def counters(self) -> dict[str, int]:
         """What the servers themselves have counted, by title."""
+
+    def begin_run(self) -> None:
+        """Leaves the fill out of the counters."""
+
+    def disk_use(self) -> DiskUse | None:
+        """None without a disk tier."""
 
 
 def apply(fault: Fault, target: Target, generator: Generator, seed: int) -> None:

@@ -10,6 +10,7 @@ import threading
 import time
 from collections.abc import Iterable, Iterator
 
+from .disk import total
 from .nodes import Cluster, poll
 from .periodic import periodically
 
@@ -33,8 +34,9 @@ def covered_seconds(intervals: Iterable[tuple[float, float]]) -> float:
 class ClusterWatch:
     """Polls each node in a thread of its own, so that a paused node delays no other. Any thread may read it."""
 
-    def __init__(self, cluster: Cluster, interval: float = 0.1):
+    def __init__(self, cluster: Cluster, interval: float = 0.1, further_counters: Iterable[str] = ()):
         self._cluster, self._interval = cluster, interval
+        self._counters = (FENCED, EMPTIED, TRANSFERRED, *further_counters)
         self._lock = threading.Lock()
         # The latest value of each counter, by node, process and counter. A new process starts at 0.
         self._latest: dict[tuple[str, int, str], float] = {}
@@ -48,16 +50,21 @@ class ClusterWatch:
     @contextlib.contextmanager
     def running(self) -> Iterator[ClusterWatch]:
         """No node may be paused at the start or at the end of the block."""
-        self._sample_all()
-        self._increase.clear()
+        self.restart_counts()
         with contextlib.ExitStack() as threads:
             for node in self._cluster.nodes:
                 threads.enter_context(periodically(self._interval, functools.partial(self._try_sample, node.name)))
             yield self
         self._sample_all()
 
+    def restart_counts(self) -> None:
+        """Makes `increase` count from now. No node may be paused."""
+        self._sample_all()
+        with self._lock:
+            self._increase.clear()
+
     def increase(self, counter: str, but: str | None = None) -> int:
-        """By how much `FENCED`, `EMPTIED` or `TRANSFERRED` has grown, over all nodes but the named one."""
+        """By how much one of the counters has grown, over all nodes but the named one."""
         with self._lock:
             return sum(count for (node, name), count in self._increase.items() if name == counter and node != but)
 
@@ -97,11 +104,11 @@ class ClusterWatch:
             if metrics[TRANSFERRED] > self._latest.get((name, pid, TRANSFERRED), 0):
                 self._transfers.append(self._sampled_at.get(name, now))
             self._sampled_at[name] = now
-            for counter in (FENCED, EMPTIED, TRANSFERRED):
-                before = self._latest.get((name, pid, counter), 0)
+            for counter in self._counters:
+                before, value = self._latest.get((name, pid, counter), 0), total(metrics, counter)
                 # A hot restart resets the counters and keeps the process id.
-                self._increase[name, counter] += int(metrics[counter] - (before if before <= metrics[counter] else 0))
-                self._latest[name, pid, counter] = metrics[counter]
+                self._increase[name, counter] += int(value - (before if before <= value else 0))
+                self._latest[name, pid, counter] = value
             if (since := self._short_since.pop(name, None)) is not None:
                 self._short.append((since, min(now, since + VALID_SECONDS)))
             # A node without a lease, such as one that is joining, may not know the state of the slices.

@@ -181,7 +181,8 @@ class Worker:
 class Load:
     """A running load. A context: entering starts the threads, leaving stops and joins them.
 
-    Each read asks for up to `batch` keys. `sticky` is as for `Session`.
+    Each read asks for up to `batch` keys. `sticky` is as for `Session`. Key numbers and value sizes are those of a
+    production cache, unless `popularity` and `sizes` are given.
     """
 
     def __init__(
@@ -197,11 +198,13 @@ class Load:
         pause: float = 0.0,
         batch: int = 1,
         sticky: bool = False,
+        popularity: workload.Distribution | None = None,
+        sizes: workload.Distribution | None = None,
     ):
         self.batch, self.sticky = batch, sticky
         self.addresses, self.keys, self.checker, self.seed = addresses, keys, checker, seed
         self.threads, self.mix, self.pause = threads, mix or Mix(), pause
-        self.popularity, self.sizes = workload.Popularity(len(keys)), workload.Sizes()
+        self.popularity, self.sizes = popularity or workload.Popularity(len(keys)), sizes or workload.Sizes()
         self.stopping = threading.Event()
         self.broken: list[Exception] = []
         self.workers = [Worker(self, index, libraries[index % len(libraries)]) for index in range(threads)]

@@ -48,6 +48,8 @@ class Node:
     seeds: str = ""
     # What its command has beside the others', from its next start on.
     arguments: tuple[str, ...] = ()
+    # Variables beside those of this process, from its next start on.
+    environment: dict[str, str] = dataclasses.field(default_factory=dict)
     process: subprocess.Popen[bytes] | None = None
     # Exit codes of the processes that ran under this name, in order; negative for a signal.
     exits: list[int] = dataclasses.field(default_factory=list)
@@ -212,7 +214,12 @@ class Cluster:
             command = ["setpriv", "--pdeathsig", "KILL", *command]
         with open(node.log, "ab") as log:
             node.process = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True
+                command,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                env=os.environ | node.environment,
+                start_new_session=True,
             )
         return node
 

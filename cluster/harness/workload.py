@@ -9,6 +9,7 @@ import bisect
 import itertools
 import pathlib
 import random
+from typing import Protocol
 
 DATA = pathlib.Path(__file__).resolve().parents[1] / "data"
 # The largest value drawn; a few in ten thousand of the histogram are larger.
@@ -18,6 +19,30 @@ VALUE_BYTES_MAX = 200_000
 def _table(name: str) -> list[tuple[int, int]]:
     lines = (DATA / name).read_text(encoding="utf-8").splitlines()
     return [(int(a), int(b)) for a, b in (line.split("\t") for line in lines if not line.startswith("#"))]
+
+
+class Distribution(Protocol):
+    def draw(self, chance: random.Random) -> int: ...
+
+
+class Uniform:
+    """Draws evenly from `low` to `high`, both included."""
+
+    def __init__(self, low: int, high: int) -> None:
+        self._low, self._high = low, high
+
+    def draw(self, chance: random.Random) -> int:
+        return chance.randint(self._low, self._high)
+
+
+class Either:
+    """Draws from each of several distributions equally often."""
+
+    def __init__(self, *parts: Distribution) -> None:
+        self._parts = parts
+
+    def draw(self, chance: random.Random) -> int:
+        return chance.choice(self._parts).draw(chance)
 
 
 class Sizes:
