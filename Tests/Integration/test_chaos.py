@@ -15,9 +15,10 @@ import support
 from documents import TOP
 from harness import chaos_timeline, workload
 from harness.chaos_checker import GIVEN_UP_SECONDS, RECENT_SECONDS, EvictionChecker, Miss
-from harness.chaos_record import INCOMPLETE, PASSED, STALE, Event, Record, Sample
+from harness.chaos_record import INCOMPLETE, PASSED, STALE, DiskUse, Event, Record, Sample
 from harness.chaos_series import FIRST_MEMBERS, Fault, Kind, series
 from harness.checker import Verdict
+from harness.memory_watch import OVERHEAD_BYTES
 from support import reports
 
 
@@ -170,6 +171,17 @@ class VerdictTest(unittest.TestCase):
         ):
             self.assertEqual(record.verdict()[0], code, record)
 
+    def test_a_run_with_disks_needs_disk_hits_a_wrap_and_little_memory(self) -> None:
+        for hits, cleaned, peak_bytes, code in (
+            (50, 1, OVERHEAD_BYTES, PASSED),
+            (50, 1, OVERHEAD_BYTES + 1, STALE),
+            (4, 1, 0, INCOMPLETE),
+            (50, 0, 0, INCOMPLETE),
+        ):
+            record = record_of(hits=100)
+            record.memory_bytes, record.peak_bytes, record.disk = 0, peak_bytes, DiskUse(1, hits, 0, cleaned, 0)
+            self.assertEqual(record.verdict()[0], code, record)
+
     def test_a_run_that_ended_early_or_checked_nothing_does_not_pass(self) -> None:
         for record in (record_of(problem="n1 has ended"), record_of(problem="", is_henge=False), record_of(hits=0)):
             self.assertEqual(record.verdict()[0], INCOMPLETE, record)
@@ -221,6 +233,11 @@ class RunTest(unittest.TestCase):
     @support.quiet
     def test_a_minute_of_chaos_returns_no_stale_value(self) -> None:
         self.chaos("--minutes", "1")
+
+    @support.long
+    @support.quiet
+    def test_a_minute_of_chaos_with_disks_returns_no_stale_value(self) -> None:
+        self.chaos("--minutes", "1", "--disk")
 
     @support.long
     @support.quiet

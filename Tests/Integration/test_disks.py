@@ -5,6 +5,7 @@ from __future__ import annotations
 import pathlib
 import subprocess
 import time
+from collections.abc import Callable
 
 import skips
 import support
@@ -16,16 +17,28 @@ WAIT_SECONDS = 30.0
 
 
 class SmallDisks(Cluster):
-    """Nodes whose data directories are small file systems, in a mount namespace that lasts as long as the cluster."""
+    """Nodes with a small file system each, in a mount namespace that lasts as long as the cluster.
 
-    def __init__(self, henge: str, count: int, **options) -> None:
+    It is mounted at the data directory, unless `place` names another.
+    """
+
+    def __init__(
+        self,
+        henge: str,
+        count: int,
+        *,
+        mount: str = "-t tmpfs -o size=16m",
+        place: Callable[[Node], pathlib.Path] = lambda node: node.data,
+        **options,
+    ) -> None:
         super().__init__(henge, count, **options)
-        places = [str(node.data) for node in self.nodes]
-        for place in places:
-            pathlib.Path(place).mkdir(parents=True)
-        mount = 'for place; do mount -t tmpfs -o size=16m henge "$place" || exit; done; echo ready; exec cat'
+        self._place = place
+        places = [str(place(node)) for node in self.nodes]
+        for each in places:
+            pathlib.Path(each).mkdir(parents=True)
+        script = f'for place; do mount {mount} henge "$place" || exit; done; echo ready; exec cat'
         self._keeper = subprocess.Popen(
-            ["unshare", "--mount", "sh", "-c", mount, "sh", *places], stdin=subprocess.PIPE, stdout=subprocess.PIPE
+            ["unshare", "--mount", "sh", "-c", script, "sh", *places], stdin=subprocess.PIPE, stdout=subprocess.PIPE
         )
         if self._keeper.stdout.readline() != b"ready\n":
             self.close()
@@ -35,11 +48,11 @@ class SmallDisks(Cluster):
         return ["nsenter", f"--mount=/proc/{self._keeper.pid}/ns/mnt"]
 
     def inside(self, name: str) -> pathlib.Path:
-        """A node's data directory as its process sees it."""
-        return pathlib.Path(f"/proc/{self._keeper.pid}/root{self.node(name).data}")
+        """A node's small file system as its process sees it."""
+        return pathlib.Path(f"/proc/{self._keeper.pid}/root{self._place(self.node(name))}")
 
     def socket(self, name: str) -> str:
-        return f"unix:{self.inside(name)}/admin.sock"
+        return f"unix:/proc/{self._keeper.pid}/root{self.node(name).data}/admin.sock"
 
     def run_inside(self, *command: str) -> None:
         subprocess.run(["nsenter", f"--mount=/proc/{self._keeper.pid}/ns/mnt", *command], check=True)
