@@ -66,7 +66,7 @@ private func started(_ line: String, isRoot: Bool = false, conf: String = "") as
     @Test(arguments: [
         ("-d", "systemd"), ("-U|11211", "TCP only"), ("-M", "evicts"),
         ("-S", "--users-file"), ("--auth-file=f", "--users-file"),
-        ("-o|ext_path=/f:1G", "memory only"), ("-o|proxy_config=p", "--seeds"), ("-o|drop_privileges", "systemd"),
+        ("-o|ext_path=/f", "FILE:SIZE"), ("-o|proxy_config=p", "--seeds"), ("-o|drop_privileges", "systemd"),
         ("-o|ssl_ciphers=HIGH", "--tls-minimum"), ("-o|ssl_verify_mode=4", "use 0, or 2"),
         ("-l|proto[proxy]:a", "--seeds"), ("-l|proto[udp]:a", "use ascii"), ("-l|btls:a", "needs -Z"),
         ("-Z|-l|mtls:a", "needs -o ssl_ca_cert"), ("-Z|-l|mtls:a,b|-o|ssl_ca_cert=ca", "mtls: for all"),

@@ -73,6 +73,8 @@ import Testing
             "admin.tls-key": "k.pem --admin-tls-certificate c.pem", "admin.prefix-separator": "/",
             "cache-aside.prefixes": "user:", "cache-aside.wait": "50ms", "cache-aside.window": "1m",
             "cache-aside.max-open-misses": "2000",
+            "disk.path": "/ssd --disk-size 1G", "disk.size": "1G --disk-path /ssd", "disk.min-item": "1K",
+            "disk.read-timeout": "100ms", "disk.write-budget": "1T",
         ]
         let value = try #require(values[key])
         let recorder = Recorder()

@@ -65,6 +65,8 @@ private let others: [(key: String, text: String, toml: String)] = [
     ("admin.tls-certificate", "a.pem", "\"a.pem\""), ("admin.tls-key", "b.pem", "\"b.pem\""),
     ("cache-aside.prefixes", "user:,page:", "[\"user:\", \"page:\"]"), ("cache-aside.wait", "0", "0"),
     ("cache-aside.window", "1m", "\"1m\""), ("cache-aside.max-open-misses", "2000", "2000"),
+    ("disk.path", "/ssd", "\"/ssd\""), ("disk.size", "2G", "\"2G\""), ("disk.min-item", "1024", "1024"),
+    ("disk.read-timeout", "100ms", "\"100ms\""), ("disk.write-budget", "1T", "\"1T\""),
 ]
 
 private func expectOthers(_ settings: NodeSettings) {
@@ -103,6 +105,9 @@ private func expectOthers(_ settings: NodeSettings) {
         settings.cacheAside == .init(prefixes: ["page:", "user:"], waitMilliseconds: 0, windowMilliseconds: 60_000)
     )
     #expect(settings.openMissesMax == 2000)
+    #expect(settings.disk.file == "/ssd/items" && settings.disk.sizeBytes == 2 << 30)
+    #expect(settings.disk.itemBytesMin == 1024 && settings.disk.readTimeoutMilliseconds == 100)
+    #expect(settings.disk.writeBudgetBytes == 1 << 40)
 }
 
 @Suite struct LayerTests {

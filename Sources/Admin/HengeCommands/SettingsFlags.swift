@@ -57,6 +57,11 @@ struct SettingsFlags: ParsableArguments {
     @Option(name: .customLong("max-item-size"), help: help("store.max-item-size", "SIZE")) var maxItemSize: String?
     @Flag(name: .long, help: help("store.save-on-stop", "")) var saveOnStop = false
     @Option(name: .long, help: help("store.saved-lifetime", "TIME")) var savedLifetime: String?
+    @Option(name: .long, help: help("disk.path", "DIR"), completion: .directory) var diskPath: String?
+    @Option(name: .long, help: help("disk.size", "SIZE")) var diskSize: String?
+    @Option(name: .long, help: help("disk.min-item", "SIZE")) var diskMinItem: String?
+    @Option(name: .long, help: help("disk.read-timeout", "TIME")) var diskReadTimeout: String?
+    @Option(name: .long, help: help("disk.write-budget", "SIZE")) var diskWriteBudget: String?
     @Option(name: .long, help: help("cache-aside.prefixes", "PREFIX,…")) var cacheAside: [String] = []
     @Option(name: .long, help: help("cache-aside.wait", "TIME")) var cacheAsideWait: String?
     @Option(name: .long, help: help("cache-aside.window", "TIME")) var cacheAsideWindow: String?
@@ -157,6 +162,11 @@ struct SettingsFlags: ParsableArguments {
         add("store.max-item-size", "--max-item-size", maxItemSize)
         add("store.save-on-stop", "--save-on-stop", saveOnStop ? "true" : nil)
         add("store.saved-lifetime", "--saved-lifetime", savedLifetime)
+        add("disk.path", "--disk-path", diskPath)
+        add("disk.size", "--disk-size", diskSize)
+        add("disk.min-item", "--disk-min-item", diskMinItem)
+        add("disk.read-timeout", "--disk-read-timeout", diskReadTimeout)
+        add("disk.write-budget", "--disk-write-budget", diskWriteBudget)
         add("cache-aside.prefixes", "--cache-aside", cacheAside)
         add("cache-aside.wait", "--cache-aside-wait", cacheAsideWait)
         add("cache-aside.window", "--cache-aside-window", cacheAsideWindow)

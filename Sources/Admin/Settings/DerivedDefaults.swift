@@ -15,6 +15,7 @@ struct DerivedDefaults {
         (settings, self.origins, self.layers) = (given, origins, layers)
         var host = layers.host
         if origins["data-dir"] == nil { settings.dataDirectory = host.dataDirectory(forNode: settings.name) }
+        if settings.disk.directory != nil, !layers.isGateway { followDisk() }
         let hasMoved = (layers.memcachedFile != nil || !layers.memcachedArguments.isEmpty) && avoidCollisions()
         if let memoryFile { follow(memoryFile: memoryFile) }
         if origins["admin.socket"] == nil, !layers.isGateway {
@@ -23,6 +24,18 @@ struct DerivedDefaults {
             settings.adminSocket = host.adminSocket(dataDirectory: settings.dataDirectory)
         }
         fitMemoryOption()
+    }
+
+    /// A reboot should neither lose the items on disk nor start to copy them. A witness follows too, so that its
+    /// cluster-wide settings equal those of the nodes whose file it shares.
+    private mutating func followDisk() {
+        if origins["store.save-on-stop"] == nil {
+            (settings.savesOnStop, origins["store.save-on-stop"]) = (true, .disk)
+        }
+        if origins["cluster.fill-delay"] == nil {
+            settings.rereplicationDelaySeconds = DiskSettings.rereplicationDelaySeconds
+            origins["cluster.fill-delay"] = .disk
+        }
     }
 
     /// Replaces the defaults with which the node would not start. Returns whether it has replaced all of them.

@@ -87,7 +87,9 @@ struct MemcachedOption: Sendable {
         case "drop_privileges": .refused("the systemd unit restricts the node's system calls instead")
         case "ssl_ciphers": .refused("Henge cannot restrict the ciphers; --tls-minimum 1.3 excludes the older ones")
         case "sock_cookie_id": .refused("Henge cannot mark its sockets; match them by cgroup or port instead")
-        case _ where word.hasPrefix("ext_"): .refused("Henge keeps items in memory only; raise -m or add nodes")
+        case "ext_path": .special
+        case "ext_item_size": .setting("disk.min-item")
+        case _ where word.hasPrefix("ext_"): .ignored
         case _ where word.hasPrefix("proxy_"): .refused(useSeeds)
         default: ignoredWords.split(separator: " ").contains(word[...]) ? .ignored : nil
         }

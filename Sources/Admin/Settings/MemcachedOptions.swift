@@ -12,6 +12,8 @@ package struct MemcachedOptions: Sendable {
     var pidFile: String? { given["-P"]?.last }
     /// `-e`.
     var memoryFile: String? { given["-e"]?.last }
+    /// `-o ext_path`.
+    private(set) var extstore: ExtstorePath?
     /// Whether `--listen` was read as memcached's `-l`, so that `values` replace it.
     private(set) var hasListenFlag = false
 
@@ -172,6 +174,7 @@ package struct MemcachedOptions: Sendable {
         let secured = try translateListeners(hasIPv6: host.hasIPv6)
         try translateTLS()
         try translateClientCertificates(at: secured)
+        try translateExtstore()
         if !ignored.isEmpty {
             warnings.append("these options of memcached are ignored: \(ignored.joined(separator: ", "))")
         }
@@ -246,6 +249,20 @@ package struct MemcachedOptions: Sendable {
         case (true, nil):
             throw SettingsError("\(isDefault ? "-o ssl_verify_mode=\(mode)" : "-l mtls:") needs -o ssl_ca_cert")
         }
+    }
+
+    private mutating func translateExtstore() throws(SettingsError) {
+        guard let paths = given["ext_path"] else { return }
+        guard Set(paths).count == 1 else {
+            throw SettingsError(
+                "-o ext_path: the disk tier has one file: name one, and join several disks with RAID 0 or LVM"
+            )
+        }
+        let path = try ExtstorePath(paths[0])
+        if let bucket = path.bucket, bucket != "default" { ignore("the bucket of -o ext_path") }
+        set("disk.path", "-o ext_path", path.directory)
+        set("disk.size", "-o ext_path", path.size)
+        extstore = path
     }
 
     private mutating func translateTLS() throws(SettingsError) {

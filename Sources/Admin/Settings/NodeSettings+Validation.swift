@@ -68,6 +68,7 @@ extension NodeSettings {
         list.check(!isGateway || !seeds.isEmpty, "a gateway needs the cluster addresses of some nodes: pass --seeds")
         // The highest number in a hello is that of the link for the topology.
         list.check(!isGateway || workers < Self.workersMax, "a gateway has at most \(Self.workersMax - 1) workers")
+        if !isGateway { checkDisk(&list) }
         checkListeners(&list)
         checkAdmin(&list)
         checkAdvertised(&list)
@@ -84,6 +85,10 @@ extension NodeSettings {
             warnings.append(
                 "cluster.gateway-key-file is for gateways only; nodes list the keys in cluster.gateways-file"
             )
+        }
+        if disk.directory != nil, isWitness { warnings.append("a witness stores no items, and does not use disk.path") }
+        if disk.directory != nil, disk.itemBytesMin >= itemBytesMax {
+            warnings.append("disk.min-item is not below store.max-item-size, so the disk tier stays empty: lower it")
         }
         if usersFile != nil, !hidesKeys, !isGateway {
             warnings.append("every local user can read hot keys on the admin port without a login: set admin.hide-keys")
@@ -119,6 +124,18 @@ extension NodeSettings {
             \(Self.socketPathBytesMax): choose a shorter path
             """
         )
+    }
+
+    private func checkDisk(_ list: inout FaultList) {
+        list.check(
+            disk.directory == nil || disk.sizeBytes > 0,
+            "disk.path needs disk.size: pass the size of the tier's file, such as --disk-size 500G"
+        )
+        list.check(
+            disk.directory != nil || disk.sizeBytes == 0,
+            "disk.size needs disk.path: pass a directory on an SSD with --disk-path"
+        )
+        list.check(disk.file?.utf8.contains(0) != true, "disk.path contains a NUL byte: remove it")
     }
 
     private func checkAdmin(_ list: inout FaultList) {

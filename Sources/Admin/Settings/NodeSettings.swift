@@ -122,6 +122,8 @@ package struct NodeSettings: Hashable, Sendable {
     /// Memory for requests and replies in transit, in bytes, beyond `memoryBytes`.
     package var bufferBytes = BufferLimits.nodeBytesDefault
 
+    package var disk = DiskSettings()
+
     /// Client connections at a time; further ones are refused. 1 to 1,000,000.
     package var maxConnections = 1024
 
@@ -229,6 +231,7 @@ package struct NodeSettings: Hashable, Sendable {
         settings.tlsListen = []
         settings.unixSocket = nil
         settings.usersFile = nil
+        settings.disk = DiskSettings()
         settings.workers = 1
         (settings.memoryBytes, settings.withheldBytes) = (Self.memoryBytesMin, 0)
         settings.itemBytesMax = 1 << 20

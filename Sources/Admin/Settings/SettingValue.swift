@@ -119,6 +119,11 @@ package enum SettingValue: Hashable, Sendable {
         return value
     }
 
+    /// The same, or 0.
+    func asBytes(zeroOrIn range: ClosedRange<Int>) throws(SettingsError) -> Int {
+        words.flatMap(Units.bytes) == 0 ? 0 : try asBytes(in: range)
+    }
+
     /// A time with a unit, or a plain number of seconds.
     func asSeconds(in range: ClosedRange<Int>) throws(SettingsError) -> Int {
         guard let value = words.flatMap(Units.seconds), range.contains(value) else {

@@ -7,8 +7,10 @@ package enum SettingOrigin: Hashable, Sendable, CustomStringConvertible {
     case file(String)
     case environment(String)
     case flag(String)
-    /// A default that follows from one of memcached's options.
+    /// A default that follows from one of memcached's options, or from `disk.path`.
     case derived(from: String)
+
+    package static let disk = SettingOrigin.derived(from: "disk.path")
 
     package var description: String {
         switch self {
@@ -239,7 +241,7 @@ package struct ResolvedSettings: Sendable {
 
     /// The settings whose defaults follow from memcached's options, with their values and origins.
     package var derived: [(key: String, value: String, origin: String)] {
-        values(in: settings).filter { if case .derived = origins[$0.key] { true } else { false } }
+        values(in: settings).filter { if case .derived = origins[$0.key] { origins[$0.key] != .disk } else { false } }
     }
 
     /// Takes from newer settings what may change while a node runs.
@@ -293,6 +295,7 @@ package struct ResolvedSettings: Sendable {
             try apply(setting, .text(flag.text), .flag(flag.flag))
         }
         notes += options.warnings
+        if let path = options.extstore { settings.disk.place(in: path.directory, fileName: path.fileName) }
         memoryFile = options.memoryFile ?? memoryFile
         (user, pidFile) = (options.user ?? user, options.pidFile ?? pidFile)
         guard let port = options.port else { return }

@@ -4,7 +4,7 @@ import ClusterCore
 /// derive from it; the flags of `henge serve` are compared with it by a test.
 package enum SettingsTable {
     /// All settings: the top level first, then section by section.
-    package static let all: [Setting] = top + client + cluster + cacheAside + store + other
+    package static let all: [Setting] = top + client + cluster + cacheAside + disk + store + other
 
     /// The setting with that key path.
     package static func setting(_ key: String) -> Setting? {
@@ -438,7 +438,7 @@ package enum SettingsTable {
             unit: "seconds",
             help: """
                 re-replication delay: how long to wait for an absent node to return before its replicas are rebuilt on \
-                other nodes
+                other nodes; 15m by default with --disk-path
                 """,
             show: { quoted("\($0.rereplicationDelaySeconds)s") },
             apply: { value, settings throws(SettingsError) in
@@ -457,8 +457,7 @@ package enum SettingsTable {
             show: { quoted($0.rebalanceBytesPerSecond == 0 ? "0" : Units.text(bytes: $0.rebalanceBytesPerSecond)) },
             apply: { value, settings throws(SettingsError) in
                 // A few bytes a second is a forgotten unit, and no rebalance would ever end.
-                let isUnlimited = (try? value.asBytes(in: 0...0)) != nil
-                settings.rebalanceBytesPerSecond = isUnlimited ? 0 : try value.asBytes(in: (1 << 20)...(1 << 40))
+                settings.rebalanceBytesPerSecond = try value.asBytes(zeroOrIn: (1 << 20)...(1 << 40))
             }
         ),
         Setting(
@@ -518,6 +517,67 @@ package enum SettingsTable {
             show: { quoted(Units.text(bytes: $0.itemBytesMax)) },
             apply: { value, settings throws(SettingsError) in
                 settings.itemBytesMax = try value.asBytes(in: 1024...(128 << 20))
+            }
+        ),
+    ]
+
+    private static let disk: [Setting] = [
+        Setting(
+            "disk.path",
+            "--disk-path",
+            .text,
+            help: """
+                directory on an SSD for the disk tier, which keeps the items that do not fit into --memory; one for \
+                each node; requires --disk-size
+                """,
+            show: { quoted($0.disk.directory ?? "") },
+            apply: { value, settings throws(SettingsError) in settings.disk.place(in: try value.asOptionalString()) }
+        ),
+        Setting(
+            "disk.size",
+            "--disk-size",
+            .bytes,
+            unit: "bytes",
+            help: "size of the disk tier's file, 65 MiB to 16 TiB; the node allocates it when it starts",
+            show: { quoted(Units.text(bytes: $0.disk.sizeBytes)) },
+            apply: { value, settings throws(SettingsError) in
+                settings.disk.sizeBytes = try value.asBytes(zeroOrIn: DiskSettings.sizeBytesRange)
+            }
+        ),
+        Setting(
+            "disk.min-item",
+            "--disk-min-item",
+            .bytes,
+            unit: "bytes",
+            help: "smallest value that moves to the disk tier; items with smaller values are evicted instead",
+            show: { quoted(Units.text(bytes: $0.disk.itemBytesMin)) },
+            apply: { value, settings throws(SettingsError) in
+                settings.disk.itemBytesMin = try value.asBytes(in: 0...(128 << 20))
+            }
+        ),
+        Setting(
+            "disk.read-timeout",
+            "--disk-read-timeout",
+            .milliseconds,
+            help: "answer a read with a miss after it has waited this long for the disk tier, 20ms to 5s",
+            show: { quoted(Units.text(milliseconds: $0.disk.readTimeoutMilliseconds)) },
+            apply: { value, settings throws(SettingsError) in
+                settings.disk.readTimeoutMilliseconds = try value.asMilliseconds(in: 20...5000)
+            }
+        ),
+        Setting(
+            "disk.write-budget",
+            "--disk-write-budget",
+            .bytes,
+            unit: "bytes",
+            help: """
+                the most data per day that the disk tier writes, such as 1TiB, to protect the SSD's endurance; beyond \
+                it, items are evicted instead; resyncs are exempt; 0 is no limit
+                """,
+            show: { quoted(Units.text(bytes: $0.disk.writeBudgetBytes)) },
+            apply: { value, settings throws(SettingsError) in
+                // A few bytes a day is a forgotten unit.
+                settings.disk.writeBudgetBytes = try value.asBytes(zeroOrIn: (1 << 20)...(1 << 50))
             }
         ),
     ]
@@ -586,7 +646,7 @@ package enum SettingsTable {
             .boolean,
             help: """
                 write all items to the data directory when the node stops, and load them at the next start; needs \
-                as much free disk space as --memory
+                as much free disk space as --memory; on by default with --disk-path
                 """,
             show: { String($0.savesOnStop) },
             apply: { value, settings throws(SettingsError) in settings.savesOnStop = try value.asBoolean() }

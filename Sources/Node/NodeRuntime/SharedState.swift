@@ -111,6 +111,9 @@ package final class SharedState: Sendable {
     /// The cluster time, by which items expire.
     package var now: Now { clock.load().now(at: SystemClock.monotonic()) }
 
+    /// Nil without a disk tier.
+    package var diskIO: DiskIOStatistics? { nil }
+
     /// How long the requests of all workers' clients have taken.
     var latencies: Latencies { workers.reduce(into: Latencies()) { $0.add($1.counters.loadLatencies()) } }
 
