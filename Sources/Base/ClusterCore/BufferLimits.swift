@@ -23,6 +23,8 @@ package struct BufferLimits: Hashable, Sendable {
     package let pendingValueBytes: Int
     /// Reads that wait for their item, beyond which further ones miss.
     package let pendingLookupBytes: Int
+    /// Records that are being read from the disk; further reads queue.
+    package let diskReadBytes: Int
     /// Idle buffers that are kept for reuse.
     package let idleBytes: Int
 
@@ -37,6 +39,7 @@ package struct BufferLimits: Hashable, Sendable {
         entryBacklogBytes = workerBytes / 4
         pendingValueBytes = workerBytes / 16
         pendingLookupBytes = workerBytes / 16
+        diskReadBytes = workerBytes / 8
         idleBytes = min(BufferPool.idleBytesMax, workerBytes / 8)
     }
 }

@@ -95,6 +95,31 @@ package struct ReplicationRules: RuleSet {
     /// The ring orders its members by id, not by when this node met them.
     package var ordersRingByID = true
 
+    // MARK: The disk tier
+
+    /// Another process's write does not wait for the disk at the primary. It is returned once its item is in memory.
+    package var returnsDiskWrites = true
+    /// The other nodes of a slice hear of an item whose record is unreadable.
+    package var reportsUnreadableItems = true
+    /// An item is not demoted while another key has its hash.
+    package var stubsHaveUniqueHashes = true
+    /// A slice's count includes its items on disk.
+    package var countsStubsInSlices = true
+    /// The disk's cleaner copies a record only if a stub points to it.
+    package var copiesOnlyLiveRecords = true
+    /// A record must have been written for the place at which it is read.
+    package var checksRecordPositions = true
+    /// A slice that was recovered from the disk has a watermark that equals no other.
+    package var spoilsRecoveredWatermarks = true
+    /// A recovered slice is emptied if the log gives the node a role in it without a resync.
+    package var emptiesRecoveredSlices = true
+    /// A recovery ignores what was written in another branch of the log, or before the node discarded its items.
+    package var recoversOwnBranchOnly = true
+    /// A primary refuses large writes while its disk is behind.
+    package var throttlesForDisk = true
+    /// A replica holds entries back while its disk is far behind.
+    package var replicasWaitForDisk = true
+
     // MARK: Cache-aside
 
     /// A refill is not stored if its key was invalidated after its miss.

@@ -50,7 +50,8 @@ extension ControlPlane {
     /// The shards continue from a checkpoint. Call it before any event.
     package mutating func inherit(_ store: KeptStore) {
         recovery.keptStore = store
-        localLog.log.predecessor = store.origin.nodeGeneration
+        // Recovered items may be stale, so the node must not resume its slices with them.
+        if !store.origin.isRecovered { localLog.log.predecessor = store.origin.nodeGeneration }
     }
 
     /// A hot restart has started this process. Call it before any event.

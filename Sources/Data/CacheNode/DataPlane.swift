@@ -1,5 +1,5 @@
 package import Accounts
-import CacheStore
+package import CacheStore
 package import ClusterCore
 package import MemcacheProtocol
 package import PeerProtocol
@@ -87,8 +87,15 @@ package struct DataPlane: ~Copyable {
     /// Requests that wait for replicas, other nodes, a primary or their item. A hot restart waits for them.
     package var requestCount: Int { router.pendingCount }
 
-    /// Executes the reads again that wait for a key; see `ItemSource.fetch`.
-    package mutating func wake(hash: UInt64, _ turn: inout Turn) { router.wake(hash: hash, &sessions.responder, &turn) }
+    /// The next record that the shell is to read for this worker's requests. It asks after each iteration, until this is nil.
+    package mutating func takeDiskRead() -> DiskRead? { router.takeDiskRead() }
+
+    /// Ends such a read, and executes the requests again that have waited for it.
+    ///
+    /// - Parameter bytes: nil if the read has failed.
+    package mutating func finishDiskRead(_ id: UInt64, _ bytes: UnsafeRawBufferPointer?, _ turn: inout Turn) {
+        router.finishDiskRead(id, bytes, &sessions.responder, &turn)
+    }
 
     /// Sessions that have new output, or input that can be taken again; the shell takes them after each turn.
     package var touched: [ClientSession] { sessions.responder.scheduler.touched }

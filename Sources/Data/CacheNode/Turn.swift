@@ -1,3 +1,4 @@
+import CacheStore
 package import ClusterCore
 package import PeerProtocol
 
@@ -75,6 +76,8 @@ package struct Turn: ~Copyable {
     package var permittedUntil = Instant.distantFuture
     /// Whether anything was answered from this node's store. The shell resets it with `permittedUntil`.
     package var usedLease = false
+    /// The record that has just been read from the disk, while the requests that have waited for it are executed again.
+    var diskRecord: DiskRecord?
     package var bytes = ByteBuffer(capacity: 4096)
     package var sends: [Send] = []
     package var completions: [Completion] = []

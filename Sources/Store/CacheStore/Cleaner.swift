@@ -3,7 +3,8 @@ import Glibc
 
 /// Finds free segments for a shard: from the pool while that has some, and otherwise by cleaning one segment after another.
 ///
-/// `chooseVictim` is the only choice of a segment, and `evict` is the only way in which an item leaves for lack of memory.
+/// `chooseVictim` is the only choice of a segment, `displace` the only way in which an item leaves memory for lack of it,
+/// and `evict` the only way in which it leaves the shard.
 /// Work is measured in *records*: each counts one, and one more for every `bytesPerRecord` of a live one.
 struct Cleaner: ~Copyable {
     /// Segments that cleaning may use and writes may not: what it moves must go somewhere.
@@ -31,6 +32,8 @@ struct Cleaner: ~Copyable {
         case compact
         /// S3-FIFO: what was read moves to the main pool, and the rest leaves.
         case evict
+        /// Its items go to the disk if they can, and stay otherwise.
+        case demote
     }
 
     /// The cleaning of one segment, which goes on over several calls.
@@ -79,6 +82,14 @@ struct Cleaner: ~Copyable {
     @inline(__always)
     func prefetchGhost(_ hash: UInt64) { Prefetch.read(ghosts.line(hash)) }
 
+    /// Returns whether an item on disk was read shortly before: within as many disk hits as a quarter of the items in memory.
+    func noteDiskHit(_ hash: UInt64, itemsInMemory: Int) -> Bool {
+        let recent = ghosts.limited(to: itemsInMemory / 4)
+        if recent.remove(~hash) { return true }
+        recent.insert(~hash)
+        return false
+    }
+
     // MARK: For writes
 
     /// A write's share of the cleaning while fewer than `lowWater` segments are free.
@@ -118,7 +129,7 @@ struct Cleaner: ~Copyable {
             return true
         }
         account.note(shortage: wouldEvict ? 1 : 0, isResync: prefersCompaction)
-        if let next { begin(next, &items) }
+        if let next { begin(next, &items, now) }
         return next != nil
     }
 
@@ -128,11 +139,30 @@ struct Cleaner: ~Copyable {
     mutating func advance(limit: Int, _ items: inout ItemTable, now: Now) {
         if items.segments.mayHaveExpired(now) {
             if victim == nil, let segment = items.segments.findExpired(now) {
-                begin(Victim(segment: segment, purpose: .expired), &items)
+                begin(Victim(segment: segment, purpose: .expired), &items, now)
             }
             if items.segments.mayHaveExpired(now) { clean(limit: limit, &items, now) }
         }
         if let segment = victim?.segment, items.segments.rows[Int(segment)].live == 0 { finish(segment, &items) }
+    }
+
+    /// Moves the items of the segments that were opened before a Unix millisecond to the disk, while that keeps up.
+    mutating func demote(openedBefore time: UInt64, _ items: inout ItemTable, now: Now) {
+        while items.disk?.pressure(now: now.instant) == DiskLog.Pressure.none {
+            if victim == nil {
+                let oldest = [items.segments.small.oldest, items.segments.main.oldest]
+                let rows = items.segments.rows
+                guard let segment = oldest.first(where: { $0 != SegmentTable.none && rows[Int($0)].openedAt < time }),
+                    makeFree(1, &items, now: now)
+                else { return }
+                // Making room may have cleaned it.
+                guard victim == nil, [items.segments.small.oldest, items.segments.main.oldest].contains(segment) else {
+                    continue
+                }
+                begin(Victim(segment: segment, purpose: .demote), &items, now)
+            }
+            _ = cleanBatch(limit: 1, sparesRead: true, &items, now)
+        }
     }
 
     /// Borrows the reserve, which a shard that continues from an image lacks.
@@ -148,6 +178,7 @@ struct Cleaner: ~Copyable {
         let (small, main) = (age(items.segments.small), age(items.segments.main))
         return MemoryReport(
             segmentCount: items.segments.count,
+            pinnedCount: items.stubs.count == 0 ? 0 : items.segments.stubs.count + items.segments.index.count,
             gapBytes: items.segments.gapBytes,
             ageMilliseconds: Self.evictsFromSmall(items.segments) ? small : main.map { min($0, small ?? .max) },
             demand: account.report()
@@ -167,7 +198,7 @@ struct Cleaner: ~Copyable {
                 guard let next = chooseVictim(&items.segments, now) else { break }
                 let openedAt = items.segments.rows[Int(next.segment)].openedAt
                 if next.purpose == .evict, evictsUntil.map({ openedAt > $0 }) ?? true { break }
-                begin(next, &items)
+                begin(next, &items, now)
             }
             left -= cleanBatch(limit: left, sparesRead: true, &items, now)
         }
@@ -197,7 +228,10 @@ struct Cleaner: ~Copyable {
         segments.main.count == 0 || segments.small.count * smallShare > segments.small.count + segments.main.count
     }
 
-    private mutating func begin(_ next: Victim, _ items: inout ItemTable) {
+    private mutating func begin(_ next: Victim, _ items: inout ItemTable, _ now: Now) {
+        if next.purpose == .evict, items.disk != nil {
+            items.open.prepareStubs(items.layout.segmentBytes / 4, &items.segments, now: now)
+        }
         victim = next
         items.segments.rows[Int(next.segment)].hasCursor = true
         if items.segments.rows[Int(next.segment)].isOpen { items.open.close(next.segment, &items.segments) }
@@ -235,7 +269,9 @@ struct Cleaner: ~Copyable {
                 visitedRecords &+= 1
                 records &+= 1
                 if record.kind == .filler { continue }
-                let hash = record.kind == .chunk ? ChunkRecord(record.raw).hash : items.hash(record.key)
+                let hash =
+                    record.kind == .chunk
+                    ? ChunkRecord(record.raw).hash : record.isStub ? Stub(record).hash : items.hash(record.key)
                 batch[count] = Work(location: location, hash: hash, bytes: bytes)
                 items.index.prefetch(hash)
                 records &+= bytes / Self.bytesPerRecord
@@ -270,14 +306,15 @@ struct Cleaner: ~Copyable {
         let (before, record) = (slot.pointee, items.record(slot.pointee))
         if items.isDead(record, work.hash, now) { return items.reap(slot, work.hash, now) }
         var frequency = Slot.frequency(before)
+        if purpose == .demote, demote(slot, work.hash, &items, now) { return }
         if purpose == .evict {
-            guard sparesRead, isRead(before) else { return evict(slot, work.hash, &items, now: now) }
+            guard sparesRead, isRead(before) else { return displace(slot, work.hash, &items, now) }
             frequency = Slot.isMain(before) ? frequency - 1 : 0
         }
         // Left in the small pool by a compaction, read items would form runs that are too long for one write to promote.
-        let pool: Slot.Kind = Slot.isMain(before) || isRead(before) ? .main : .small
+        let pool: Slot.Kind = Slot.isStub(before) ? .stub : Slot.isMain(before) || isRead(before) ? .main : .small
         guard let location = move(work, to: pool, expiry: record.expiry, &items, now) else {
-            return evict(slot, work.hash, &items, now: now)
+            return displace(slot, work.hash, &items, now)
         }
         slot.pointee = Slot.moved(before, kind: pool, frequency: frequency, location: location)
     }
@@ -298,12 +335,13 @@ struct Cleaner: ~Copyable {
         guard let slot = found else { preconditionFailure("a chunk at \(work.location) belongs to no item") }
         let head = items.record(slot.pointee)
         if items.isDead(head, work.hash, now) { return items.reap(slot, work.hash, now) }
+        if purpose == .demote, demote(slot, work.hash, &items, now) { return }
         let (isMain, isRead) = (Slot.isMain(slot.pointee), isRead(slot.pointee))
         // The head's frequency changes when the head's own segment is cleaned.
         let isLeftBehind = isMain && items.segments.rows[Int(items.segments.segment(of: work.location))].role != .main
         guard purpose != .evict || sparesRead && (isRead || isLeftBehind),
             let location = move(work, to: isMain || isRead ? .main : .small, expiry: head.expiry, &items, now)
-        else { return evict(slot, work.hash, &items, now: now) }
+        else { return displace(slot, work.hash, &items, now) }
         head.setChunkLocation(part, location)
     }
 
@@ -321,7 +359,38 @@ struct Cleaner: ~Copyable {
 
     // MARK: The exit
 
-    /// Removes a live item for lack of memory. What leaves the small pool is remembered for a while.
+    /// Moves a live item out of memory: to the disk if that takes it.
+    @inline(__always)
+    private mutating func displace(_ slot: SlotPointer, _ hash: UInt64, _ items: inout ItemTable, _ now: Now) {
+        if items.disk == nil || !demote(slot, hash, &items, now) { evict(slot, hash, &items, now: now) }
+    }
+
+    @inline(never)
+    private mutating func demote(_ slot: SlotPointer, _ hash: UInt64, _ items: inout ItemTable, _ now: Now) -> Bool {
+        if Slot.isStub(slot.pointee) { return false }
+        if items.segments.freeCount == 0, !items.open.hasRoomForStub(items.segments) {
+            _ = account.borrow(1, .urgent, for: &items)
+        }
+        return items.demote(slot, hash, prefersCompaction ? .resync : .write, now: now)
+    }
+
+    /// Evicts an item whose disk record is damaged.
+    ///
+    /// - Parameter isMissing: other nodes hear that the item is missing here, and keep theirs.
+    mutating func evict(
+        unreadable slot: SlotPointer,
+        _ hash: UInt64,
+        isMissing: Bool,
+        _ items: inout ItemTable,
+        now: Now
+    ) {
+        let isReported = items.disk?.rules.reportsUnreadableItems ?? true
+        items.counters.unreadableItems &+= 1
+        evict(slot, hash, isRecorded: isReported && !isMissing, &items, now: now)
+        if isReported, isMissing { _ = evictionLog.record(Eviction(hash: hash, version: Eviction.unknownVersion)) }
+    }
+
+    /// Removes a live item for lack of room. What leaves the small pool is remembered for a while.
     ///
     /// - Parameter isRecorded: whether other nodes are to hear of it.
     mutating func evict(

@@ -34,6 +34,13 @@ struct GhostTable {
         set[7] = hand == 6 ? 0 : UInt16(hand &+ 1)
     }
 
+    /// The same memory as a table that forgets a hash after about `count` further ones, or fewer.
+    func limited(to count: Int) -> GhostTable {
+        GhostTable(words: words, setCount: min(setCount, StoreLayout.powerOfTwo(notAbove: count / 7)))
+    }
+
+    private init(words: UnsafeMutablePointer<UInt16>, setCount: Int) { (self.words, self.setCount) = (words, setCount) }
+
     /// Whether the hash was there; it is forgotten.
     func remove(_ hash: UInt64) -> Bool {
         let (set, fingerprint) = locate(hash)

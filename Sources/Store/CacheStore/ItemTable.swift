@@ -1,6 +1,14 @@
 import ClusterCore
 import Glibc
 
+/// A shard's items on disk.
+struct StubCounts: Sendable {
+    var count = 0
+    /// Of the stubs in the segments, and of their records in the file.
+    var bytes = 0
+    var diskBytes = 0
+}
+
 /// What a shard holds: its records, the index that finds them, and the sums of both. It keeps the three consistent, and
 /// decides nothing.
 struct ItemTable: ~Copyable {
@@ -14,8 +22,13 @@ struct ItemTable: ~Copyable {
     var open: OpenSegments
     /// Only the counters of events are kept in it.
     var counters = StoreStatistics()
+    /// The count includes the items on disk, and the bytes do not.
     private(set) var itemCount = 0
     private(set) var itemBytes = 0
+    private(set) var stubs = StubCounts()
+    private(set) var disk: DiskLog?
+    /// The rule `countsStubsInSlices`.
+    var countsStubs = true
     private(set) var tombstoneCount = 0
     private(set) var tombstoneBytes = 0
     /// What each tenant has; see `StoredKey`.
@@ -42,6 +55,14 @@ struct ItemTable: ~Copyable {
             tombstoneCount += Int(row.tombstones)
         }
         for used in image?.segments ?? [] where used.row.role == .tombstones { tombstoneBytes += Int(used.row.live) }
+        stubs = image?.stubs ?? StubCounts()
+        itemBytes -= stubs.diskBytes
+        countsStubs = pool.disk?.rules.countsStubsInSlices ?? true
+        if !countsStubs { itemCount += stubs.count }
+        for segment in 0..<(pool.hasLostDisk ? segments.rowCount : 0) {
+            StubSweep.walk(UInt32(segment), &self) { $1.unlink($1.slot(ofStub: $0), Stub($1.segments.record($0)).hash) }
+        }
+        disk = pool.disk
     }
 
     deinit {
@@ -52,7 +73,7 @@ struct ItemTable: ~Copyable {
     }
 
     var image: ShardImage {
-        ShardImage(slices: rows.image, segments: segments.image, pages: index.image, shares: shares)
+        ShardImage(slices: rows.image, segments: segments.image, pages: index.image, shares: shares, stubs: stubs)
     }
 
     /// Makes a free segment of a block. Pointers to segment rows, and views of values in chunks, are invalid afterwards.
@@ -67,12 +88,30 @@ struct ItemTable: ~Copyable {
     @inline(__always)
     func record(_ slot: UInt64) -> Record { segments.record(Slot.location(slot)) }
 
-    /// The slot of a key's item or tombstone.
+    @inline(__always)
+    func stub(_ slot: UInt64) -> Stub { Stub(record(slot)) }
+
+    /// The hash of the key that a slot is for.
+    func hash(of slot: UInt64) -> UInt64 { Slot.isStub(slot) ? stub(slot).hash : hash(record(slot).key) }
+
+    /// The slot of a key's item or tombstone. A stub stands for every key with its hash, and no other slot has that hash.
     @inline(__always)
     func locate(_ hash: UInt64, _ key: UnsafeRawBufferPointer) -> SlotPointer? {
         let slice = Slice.index(of: hash)
         precondition(rows.slices.contains(slice), "slice \(slice) is not in \(rows.slices)")
-        return index.first(hash) { record($0).hasKey(key) }
+        return index.first(hash) { Slot.isStub($0) ? stub($0).hash == hash : record($0).hasKey(key) }
+    }
+
+    /// - Parameter range: where its record must be, if that matters.
+    func locateStub(_ hash: UInt64, at range: Range<Int>? = nil) -> SlotPointer? {
+        index.first(hash) { Slot.isStub($0) && stub($0).hash == hash && (range == nil || stub($0).range == range) }
+    }
+
+    func slot(ofStub location: UInt64) -> SlotPointer {
+        guard let slot = index.slot(Stub(segments.record(location)).hash, location: location) else {
+            preconditionFailure("a stub at \(location) is not in the index")
+        }
+        return slot
     }
 
     /// Whether an item is expired, or an item or tombstone flushed.
@@ -83,7 +122,13 @@ struct ItemTable: ~Copyable {
         return expiry != 0 && now.unixSeconds >= expiry && record.kind == .item
     }
 
-    /// `head` is the record's from before the read, if it is one.
+    /// An item, a tombstone or a stub.
+    func view(_ slot: UInt64, _ hash: UInt64) -> ItemView {
+        if Slot.isStub(slot) { return ItemView(stub(slot).fields, frequency: Slot.frequency(slot)) }
+        return view(record(slot), slot, hash, head: record(slot).head)
+    }
+
+    /// An item in memory or a tombstone. `head` is the record's from before the read, if it is one.
     @inline(__always)
     func view(_ record: Record, _ slot: UInt64, _ hash: UInt64, head: UInt64) -> ItemView {
         let isTombstone = record.kind == .tombstone
@@ -133,7 +178,10 @@ struct ItemTable: ~Copyable {
 
     /// Moves a record, without its chunks, to the end of a pool. The caller updates what points to it.
     mutating func move(_ old: UInt64, bytes: Int, to pool: Slot.Kind, expiry: UInt32, now: Now) -> UInt64? {
-        guard let location = append(bytes, pool: pool, expiry: expiry, now: now) else { return nil }
+        let place =
+            pool == .stub
+            ? open.appendStub(bytes, &segments, now: now) : append(bytes, pool: pool, expiry: expiry, now: now)
+        guard let location = place else { return nil }
         memcpy(segments.record(location).raw, segments.record(old).raw, bytes)
         counters.movedBytes &+= UInt64(bytes)
         segments.fill(old, bytes: bytes)
@@ -184,6 +232,9 @@ struct ItemTable: ~Copyable {
             tombstoneCount &-= 1
             tombstoneBytes &-= record.byteCount
             rows[hash: hash].pointee.tombstones &-= 1
+        } else if Slot.isStub(slot.pointee) {
+            count(Stub(record).fields, sign: -1)
+            disk?.release(Stub(record).range)
         } else {
             count(hash, record.key, items: -1, bytes: -bytes(of: record))
         }
@@ -199,10 +250,72 @@ struct ItemTable: ~Copyable {
                 counters.flushed &+= 1
             } else {
                 counters.reclaimed &+= 1
-                if !record.isFetched { counters.expiredUnfetched &+= 1 }
+                if !record.isFetched, !record.isStub { counters.expiredUnfetched &+= 1 }
             }
         }
         unlink(slot, hash)
+    }
+
+    // MARK: Stubs
+
+    /// Moves an item to the disk, and leaves a stub in its slot. False if the item stays as it is.
+    mutating func demote(_ slot: SlotPointer, _ hash: UInt64, _ cause: DiskLog.Cause, now: Now) -> Bool {
+        guard let disk, open.hasRoomForStub(segments) || segments.freeCount > 0 else { return false }
+        let (before, record) = (slot.pointee, record(slot.pointee))
+        let item = view(record, before, hash, head: record.head)
+        guard item.value.count >= disk.configuration.itemBytesMin,
+            index.first(hash, where: { $0 != before && self.hash(of: $0) == hash }) == nil
+                || !disk.rules.stubsHaveUniqueHashes,
+            case .success(let stub) = disk.append(item, cause, now: now)
+        else { return false }
+        guard let location = place(stub, now: now) else { preconditionFailure("no room for a stub, though there was") }
+        count(hash, record.key, items: -1, bytes: -bytes(of: record))
+        slot.pointee = Slot.moved(before, kind: .stub, frequency: 0, location: location)
+        release(Slot.location(before), withChunks: true)
+        counters.demotions &+= 1
+        return true
+    }
+
+    /// Puts a stub into the index, if the segments have room for it. Its record counts as live in the log already.
+    mutating func link(_ stub: Stub.Fields, now: Now) {
+        if let location = place(stub, now: now) {
+            index.insert(stub.hash, kind: .stub, frequency: 0, location: location)
+        }
+    }
+
+    /// Replaces a stub by another of the same record. False if that is longer, and there is no room.
+    mutating func replaceStub(_ slot: SlotPointer, with new: Stub.Fields, now: Now) -> Bool {
+        let (before, old) = (slot.pointee, stub(slot.pointee).fields)
+        guard new.byteCount != old.byteCount else {
+            stub(before).write(new)
+            return true
+        }
+        guard let location = place(new, now: now) else { return false }
+        count(old, sign: -1)
+        slot.pointee = Slot.moved(before, kind: .stub, frequency: Slot.frequency(before), location: location)
+        release(Slot.location(before), withChunks: false)
+        return true
+    }
+
+    private mutating func place(_ stub: Stub.Fields, now: Now) -> UInt64? {
+        guard let location = open.appendStub(stub.byteCount, &segments, now: now) else { return nil }
+        Stub(segments.record(location)).write(stub)
+        count(stub, sign: 1)
+        return location
+    }
+
+    // MARK: Sums
+
+    /// Slices and tenants count the bytes of the record on disk.
+    private mutating func count(_ stub: Stub.Fields, sign: Int) {
+        let (row, diskBytes) = (rows[hash: stub.hash], sign * stub.range.count)
+        itemCount += sign
+        stubs.count += sign
+        stubs.bytes += sign * stub.byteCount
+        stubs.diskBytes += diskBytes
+        if countsStubs { row.pointee.count &+= UInt32(truncatingIfNeeded: sign) }
+        row.pointee.bytes &+= UInt64(truncatingIfNeeded: diskBytes)
+        count(tenant: stub.tenant, items: sign, bytes: diskBytes)
     }
 
     @inline(__always)

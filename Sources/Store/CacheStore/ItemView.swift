@@ -175,6 +175,28 @@ public struct ItemView {
         self.isTombstone = isTombstone
     }
 
+    /// What a stub says of its item; see `isOnDisk`.
+    init(_ stub: Stub.Fields, frequency: UInt8) {
+        self.init(
+            key: UnsafeRawBufferPointer(start: nil, count: 0),
+            value: ItemValue(elsewhere: stub.range.count - DiskRecord.headerBytes),
+            flags: 0,
+            expiry: stub.expiry,
+            version: stub.version,
+            unique: 0,
+            hash: stub.hash,
+            head: UInt64(stub.tenant) << 32 | UInt64(Stub.bit),
+            frequency: frequency,
+            isTombstone: false
+        )
+    }
+
+    /// Only the hash, version, expiry, frequency and tenant are known. `value.count` is a bound on key and value together.
+    public var isOnDisk: Bool { UInt32(truncatingIfNeeded: head) & Stub.bit != 0 }
+
+    /// See `StoredKey`.
+    public var tenant: UInt32 { isOnDisk ? UInt32(head >> 32) : StoredKey.tenant(of: key) }
+
     // MARK: What a meta command tells beside
 
     // Inlined, as the next: every meta get looks at them.
@@ -191,10 +213,12 @@ public struct ItemView {
     /// Whether the item was read since it was stored, before this read. False of an item from elsewhere.
     public var isFetched: Bool { UInt32(truncatingIfNeeded: head) & Record.fetchedBit != 0 }
 
+    /// As `Record.lastAccess`.
+    var lastAccess: UInt32 { UInt32(truncatingIfNeeded: head &>> 32) & Record.accessMask }
+
     /// Seconds since the last access, before this read. The record keeps 24 bits of it: after 194 days it begins anew.
     public func idleSeconds(now: Now) -> UInt32 {
-        let access = UInt32(truncatingIfNeeded: head &>> 32)
-        let seconds = (now.unixSeconds &- access) & Record.accessMask
+        let seconds = (now.unixSeconds &- lastAccess) & Record.accessMask
         // Who read it last may have looked at the clock a little later.
         return seconds > Record.accessMask - Self.clockSlackSeconds ? 0 : seconds
     }

@@ -73,6 +73,9 @@ public struct Operation {
         self.creationExpiry = creationExpiry
         self.recacheExpiry = recacheExpiry
     }
+
+    /// Whether the outcome depends on more of the key's item than its existence. An item on disk must be promoted first then.
+    public var needsItem: Bool { kind != .set && (kind != .delete || !parameters.options.isEmpty) }
 }
 
 /// How an operation ended, for the client.

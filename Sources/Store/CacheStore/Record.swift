@@ -5,7 +5,7 @@ import Glibc
 /// multiple of four bytes. The first word tells what it is and how long.
 ///
 ///     bits 0–19 length of the value (filler: bytes / 4) │ 20–21 kind │ 22–23 size of the flags │ 24 unique apart
-///          25 in chunks │ 26 fetched │ 27–29 stale, won, key came encoded (`MetaFlags`) │ 30–31 spare
+///          25 in chunks │ 26 fetched │ 27–29 stale, won, key came encoded (`MetaFlags`) │ 30 a `Stub`, which differs in the rest
 ///
 ///      0 word    4 last access (24 bits of seconds), key length (8)    8 version    16 expiry    20 [flags] [unique]
 ///        key, value
@@ -80,13 +80,17 @@ struct Record {
     }
 
     @inline(__always)
-    var isChunked: Bool { word & Self.chunkedBit != 0 }
+    var isChunked: Bool { word & (Self.chunkedBit | Stub.bit) == Self.chunkedBit }
+
+    /// Of a stub, only `kind`, `byteCount`, `version` and `expiry` apply. It counts as neither chunked nor fetched.
+    @inline(__always)
+    var isStub: Bool { word & Stub.bit != 0 }
 
     @inline(__always)
     var hasUnique: Bool { word & Self.uniqueBit != 0 }
 
     @inline(__always)
-    var isFetched: Bool { word & Self.fetchedBit != 0 }
+    var isFetched: Bool { word & (Self.fetchedBit | Stub.bit) == Self.fetchedBit }
 
     @inline(__always)
     var metaFlags: MetaFlags {
@@ -160,6 +164,7 @@ struct Record {
         switch kind {
         case .filler: bodyBytes &* Self.unitBytes
         case .chunk: Self.round(ChunkRecord.headerBytes &+ bodyBytes)
+        case .item where isStub: Stub(self).byteCount
         case .item, .tombstone:
             Self.round(Self.headerBytes &+ flagBytes &+ (hasUnique ? 8 : 0) &+ keyBytes &+ bodyBytes)
         }

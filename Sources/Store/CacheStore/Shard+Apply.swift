@@ -9,6 +9,7 @@ extension Shard {
     /// kills what is stamped at or below its own version, also in the same call.
     ///
     /// An overwrite, a touch and a delete of an absent key are changes; a failed condition is none.
+    /// If the operation `needsItem`, that must not be on disk.
     public mutating func apply(
         _ operation: Operation,
         version: UInt64,
@@ -28,6 +29,9 @@ extension Shard {
         if let found = slot, items.isDead(items.record(found.pointee), operation.hash, now) {
             items.reap(found, operation.hash, now)
             slot = nil
+        }
+        if let slot, Slot.isStub(slot.pointee) {
+            precondition(!operation.needsItem, "\(operation.kind) of an item on disk")
         }
         let unique = operation.setsUnique ? operation.parameters.newUnique : itemRules.unique(at: version)
         let attempt = Attempt(version: version, unique: unique, now: now, slot: slot)

@@ -14,9 +14,8 @@ extension Shard {
     /// Visits the live items and tombstones of a hash. There is more than one only if keys collide.
     public func visit(hash wanted: UInt64, now: Now, _ body: (ItemView) -> Void) {
         _ = items.index.first(wanted) { slot in
-            let record = items.record(slot)
-            if items.hash(record.key) == wanted, !items.isDead(record, wanted, now) {
-                body(items.view(record, slot, wanted, head: record.head))
+            if items.hash(of: slot) == wanted, !items.isDead(items.record(slot), wanted, now) {
+                body(items.view(slot, wanted))
             }
             return false
         }
@@ -26,7 +25,7 @@ extension Shard {
     public mutating func remove(hash wanted: UInt64) {
         precondition(slices.contains(Slice.index(of: wanted)), "slice \(Slice.index(of: wanted)) is not in \(slices)")
         releaseLimbo()
-        while let slot = items.index.first(wanted, where: { items.hash(items.record($0).key) == wanted }) {
+        while let slot = items.index.first(wanted, where: { items.hash(of: $0) == wanted }) {
             items.unlink(slot, wanted)
         }
     }
@@ -73,7 +72,7 @@ extension Shard {
         items.index.first(eviction.hash) { slot in
             let record = items.record(slot)
             return !Slot.isTombstone(slot) && record.version == eviction.version
-                && items.hash(record.key) == eviction.hash
+                && items.hash(of: slot) == eviction.hash
         }
     }
 
@@ -82,12 +81,12 @@ extension Shard {
     private mutating func keep(_ eviction: Eviction, at slot: SlotPointer, now: Now) -> SharedEviction {
         let record = items.record(slot.pointee)
         let (bytes, expiry) = (record.byteCount, record.expiry)
-        let hasRoom = makeRoom(bytes, pool: .main, expiry: expiry, now: now)
+        let hasRoom = !record.isStub && makeRoom(bytes, pool: .main, expiry: expiry, now: now)
         // Making room may have moved or evicted the item.
         guard let slot = locate(eviction) else { return .absent }
         if Slot.frequency(slot.pointee) > 0 { slot.pointee &-= 1 &<< Slot.frequencyShift }
         let before = slot.pointee
-        guard hasRoom,
+        guard hasRoom, Slot.isInMemory(before),
             let location = items.move(Slot.location(before), bytes: bytes, to: .main, expiry: expiry, now: now)
         else { return .kept }
         slot.pointee = Slot.moved(before, kind: .main, frequency: Slot.frequency(before), location: location)

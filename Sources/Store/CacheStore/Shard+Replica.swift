@@ -59,9 +59,10 @@ extension Shard {
             expiry: item.expiry,
             metaFlags: item.metaFlags
         )
-        if !isDead, !Slot.isTombstone(slot.pointee),
-            items.record(slot.pointee).version == version,
-            alter(slot, item.hash, to: state, now: now) != nil
+        // An item in memory may be demoted while room is made for its change.
+        if !isDead, !Slot.isTombstone(slot.pointee), items.record(slot.pointee).version == version,
+            (Slot.isInMemory(slot.pointee) && alter(slot, item.hash, to: state, now: now) != nil)
+                || alterStub(item.hash, from: version, to: state, now: now)
         {
             if item.frequency > 0 { raiseFrequency(item) }
             return
@@ -74,14 +75,8 @@ extension Shard {
         guard let slot = items.locate(item.hash, item.key), Slot.frequency(slot.pointee) < item.frequency else {
             return
         }
-        let kind: Slot.Kind = Slot.isMain(slot.pointee) ? .main : .small
-        let frequency = min(item.frequency, Slot.frequencyMax)
-        slot.pointee = Slot.moved(
-            slot.pointee,
-            kind: kind,
-            frequency: frequency,
-            location: Slot.location(slot.pointee)
-        )
+        let raise = min(item.frequency, Slot.frequencyMax) - Slot.frequency(slot.pointee)
+        slot.pointee &+= UInt64(raise) &<< Slot.frequencyShift
     }
 
     /// Removes a key and leaves a tombstone of that version, also where the key is absent.

@@ -13,12 +13,29 @@ extension Shard {
     /// Frees that many segments beyond the cleaner's reserve. False if that cannot be done.
     mutating func makeFree(_ count: Int, now: Now) -> Bool {
         while !cleaner.makeFree(count, &items, now: now) {
-            guard items.index.shrinkAll(segments: &items.segments) || tombstones.dropOldestSegment(&items, now: now)
+            guard
+                items.index.shrinkAll(segments: &items.segments) || tombstones.dropOldestSegment(&items, now: now)
+                    || evictOldestStubs(now: now)
             else {
                 return false
             }
         }
         return true
+    }
+
+    mutating func makeRoomForStub(now: Now) -> Bool {
+        items.open.hasRoomForStub(items.segments) || makeFree(1, now: now)
+    }
+
+    /// The last resort. The `DiskCleaner` normally keeps the stubs to half of the memory. False if there are none.
+    private mutating func evictOldestStubs(now: Now) -> Bool {
+        let (segment, before) = (items.segments.stubs.oldest, (items.stubs.count, items.segments.freeCount))
+        guard segment != SegmentTable.none else { return false }
+        if items.segments.rows[Int(segment)].isOpen { items.open.close(segment, &items.segments) }
+        StubSweep.walk(segment, &items) { location, items in
+            cleaner.evict(items.slot(ofStub: location), Stub(items.segments.record(location)).hash, &items, now: now)
+        }
+        return before != (items.stubs.count, items.segments.freeCount)
     }
 
     /// Makes sure that the index has room for another slot of a hash. If its page cannot grow, one of its items leaves.
@@ -29,7 +46,7 @@ extension Shard {
             if !items.index.isFull(hash) { return }
         }
         guard items.index.isFull(hash), let slot = items.index.leastReadSlot(besides: hash) else { return }
-        let other = items.hash(items.record(slot.pointee).key)
+        let other = items.hash(of: slot.pointee)
         if Slot.isTombstone(slot.pointee) {
             tombstones.drop(slot, other, &items, now: now)
         } else {

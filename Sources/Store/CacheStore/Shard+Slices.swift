@@ -20,7 +20,7 @@ extension Shard {
                     if place + 4 < entries.count { prefetchRecord(entries[place + 4].slot.pointee) }
                     let record = items.record(slot.pointee)
                     if items.isDead(record, hash, now) { continue }
-                    if !visit(items.view(record, slot.pointee, hash, head: record.head)) { stoppedAt = hash }
+                    if !visit(items.view(slot.pointee, hash)) { stoppedAt = hash }
                 }
             }
             if let stoppedAt {
@@ -102,6 +102,7 @@ extension Shard {
         tombstones.advance(limit: max(1, budget / 4), &items, now: now)
         items.rows.settleAll(now: now)
         sweep(now: now, budget: budget)
+        sweepStubs(limit: budget, now: now)
         cleaner.advance(limit: budget, &items, now: now)
         // These would wait for their next item for ever.
         if items.itemCount == 0 || items.segments.freeCount == 0 { items.open.closeEmpty(&items.segments) }

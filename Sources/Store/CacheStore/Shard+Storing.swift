@@ -51,6 +51,11 @@ extension Shard {
         row.pointee.newest = max(row.pointee.newest, content.version)
         let draft = content.draft
         let bytes = draft.byteCount
+        var old = old
+        if let stub = old, Slot.isStub(stub.pointee) {
+            items.unlink(stub, content.hash)
+            old = nil
+        }
         guard bytes <= items.layout.recordBytesMax else { return writeChunks(content, over: old, now: now) }
         if let old, rewrite(old, draft, bytes, content.hash, now) {
             items.counters.totalItems &+= 1
@@ -107,7 +112,7 @@ extension Shard {
         guard let location = items.append(bytes, pool: pool, expiry: draft.expiry, now: now) else { return false }
         items.segments.record(location).write(draft, unixSeconds: now.unixSeconds)
         items.counters.totalItems &+= 1
-        guard let slot, !Slot.isTombstone(slot.pointee) else {
+        guard let slot, Slot.isInMemory(slot.pointee) else {
             if let slot { items.unlink(slot, hash) }
             items.link(hash, draft.key, pool, location, bytes)
             return true
@@ -178,7 +183,7 @@ extension Shard {
                 preconditionFailure("no room for the head of \(chunkCount) chunks, though it was made")
             }
             items.segments.record(location).write(draft, unixSeconds: now.unixSeconds)
-            // A tombstone of the key is still there.
+            // A tombstone of the key is still there, or another key with its hash has been demoted.
             if let slot = items.locate(content.hash, content.key) { items.unlink(slot, content.hash) }
             guard !items.index.isFull(content.hash) else {
                 items.release(location, withChunks: true)
@@ -228,6 +233,8 @@ extension Shard {
             let location = items.open.appendTombstone(bytes, &items.segments, now: now)
         else { return TombstoneLog.raiseFloor(of: hash, to: version, &items) }
         items.segments.record(location).write(draft, unixSeconds: 0)
+        // Making room may have demoted another key with this hash.
+        if items.stubs.count > 0, let stub = items.locateStub(hash) { items.unlink(stub, hash) }
         items.linkTombstone(hash, location, bytes)
         tombstones.enforceLimit(&items, now: now)
     }
@@ -255,7 +262,8 @@ extension Shard {
             let key = UnsafeRawBufferPointer(rebasing: copy[..<record.keyBytes])
             let pool: Slot.Kind = Slot.isMain(slot.pointee) ? .main : .small
             let bytesMax = record.byteCount + 8
-            guard makeRoom(bytesMax, pool: pool, expiry: state.expiry, now: now), let slot = items.locate(hash, key)
+            guard makeRoom(bytesMax, pool: pool, expiry: state.expiry, now: now), let slot = items.locate(hash, key),
+                Slot.isInMemory(slot.pointee)
             else {
                 return nil
             }

@@ -4,7 +4,7 @@ public import ClusterCore
 public struct TenantShare: Counts, Hashable {
     /// Live items, those that expired or were flushed but are not yet swept included.
     public var items = 0
-    /// Bytes that these items take in the segments.
+    /// Bytes that these items take in the segments or on disk.
     public var bytes = 0
 
     public init() {}
@@ -33,8 +33,7 @@ extension Shard {
         while let from = next {
             next = walk.page(from: from) { entries in
                 for (hash, slot) in entries where !Slot.isTombstone(slot.pointee) {
-                    let key = items.record(slot.pointee).key
-                    if StoredKey.tenant(of: key) != tenant { continue }
+                    if items.view(slot.pointee, hash).tenant != tenant { continue }
                     items.counters.flushed &+= 1
                     items.unlink(slot, hash)
                 }

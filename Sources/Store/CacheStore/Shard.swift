@@ -28,6 +28,8 @@ public import ClusterCore
 // of their own, that carries the version, so that a replica elsewhere can be told. Expired and flushed items are dead at
 // once for every reader; their memory comes back when a writer, a cleaning or the sweep of `advance` meets them.
 //
+// With a disk tier, items are demoted to a `DiskLog` instead of being evicted.
+//
 // Work is in steps: while little is free, each write cleans a few records. A store waits for a whole segment's cleaning
 // only where writes are so large that the steps fall behind. A large value may push out as many small items as it needs
 // room for.
@@ -49,6 +51,7 @@ public struct Shard: ~Copyable {
     var items: ItemTable
     var cleaner: Cleaner
     var tombstones: TombstoneLog
+    var stubSweep = StubSweep()
     var accesses = AccessLog()
     /// Bytes that the last operation took out and that live on in its outcome.
     var limbo: UnsafeMutableRawBufferPointer?
@@ -108,18 +111,21 @@ public struct Shard: ~Copyable {
         let (used, segmentBytes) = (items.segments.count - items.segments.freeCount, items.layout.segmentBytes)
         statistics.memoryUsedBytes = tableBytes + used * segmentBytes
         statistics.indexBytes = items.index.byteCount
+        (statistics.diskItems, statistics.diskBytes) = (items.stubs.count, items.stubs.diskBytes)
+        statistics.stubBytes = items.stubs.bytes
         statistics.deadBytes =
             (used - items.segments.index.count) * segmentBytes - items.itemBytes - items.tombstoneBytes
+            - items.stubs.bytes
         return statistics
     }
 
     // MARK: Reading
 
-    /// A plain read: expired, flushed and deleted items are misses. Counts as an access, frees nothing.
+    /// A plain read: expired, flushed and deleted items are misses, and so are those on disk. Counts as an access, frees nothing.
     public mutating func find(hash: UInt64, key: UnsafeRawBufferPointer, now: Now) -> ItemView? {
         guard let slot = items.locate(hash, key) else { return nil }
         let record = items.record(slot.pointee)
-        guard !Slot.isTombstone(slot.pointee) else { return nil }
+        guard Slot.isInMemory(slot.pointee) else { return nil }
         guard !items.isDead(record, hash, now) else {
             countDeadRead(record, hash, now)
             return nil
@@ -139,7 +145,7 @@ public struct Shard: ~Copyable {
     ) -> ItemView? {
         guard let slot = items.locate(hash, key) else { return nil }
         let record = items.record(slot.pointee)
-        guard !Slot.isTombstone(slot.pointee) else { return nil }
+        guard Slot.isInMemory(slot.pointee) else { return nil }
         guard !items.isDead(record, hash, now) else {
             countDeadRead(record, hash, now)
             return nil
@@ -153,7 +159,7 @@ public struct Shard: ~Copyable {
     public func peek(hash: UInt64, key: UnsafeRawBufferPointer, now: Now) -> ItemView? {
         guard let slot = items.locate(hash, key) else { return nil }
         let record = items.record(slot.pointee)
-        return items.isDead(record, hash, now) ? nil : items.view(record, slot.pointee, hash, head: record.head)
+        return items.isDead(record, hash, now) ? nil : items.view(slot.pointee, hash)
     }
 
     // MARK: Helpers

@@ -13,7 +13,7 @@ public struct SliceRow: BitwiseCopyable, Sendable {
     public var flushAt: UInt64 = 0
     /// When the delayed flush is due. It is earlier than `flushAt` if the slice's versions are ahead of the clock.
     public internal(set) var flushDeadline: UInt64 = 0
-    /// Bytes that live items take in the segments.
+    /// Bytes that live items take in the segments or on disk.
     public internal(set) var bytes: UInt64 = 0
     /// Live items; expired and flushed ones count until they are swept.
     public internal(set) var count: UInt32 = 0

@@ -19,6 +19,8 @@ public struct StoreConfiguration: Sendable, Hashable {
     /// How many reads an item needs in the small queue to be promoted to the main one, 1 to 3. More resists scans
     /// better and adapts more slowly.
     public var promotionHits: UInt8
+    /// Nil without a disk tier. Its buffer counts towards `memoryBytes`.
+    public var disk: DiskConfiguration?
 
     /// `tombstoneBytesMax` nil means 2 % of the memory.
     public init(
@@ -50,11 +52,11 @@ public struct StoreConfiguration: Sendable, Hashable {
         max(1, memoryBytes / shardCount / Self.ghostShare / GhostTable.setBytes) * GhostTable.setBytes
     }
 
-    /// The memory that is not in the arena: ghosts, pages, and the rows of slices and segments.
+    /// The memory that is not in the arena: ghosts, pages, the rows of slices and segments, and the disk's buffer.
     func tableBytes(_ layout: StoreLayout, sliceCount: Int) -> Int {
         let segmentRowBytes = MemoryLayout<SegmentRow>.stride + MemoryLayout<UnsafeRawPointer>.stride
         return memoryBytes / Self.ghostShare + memoryBytes / Self.pageShare + sliceCount * MemoryLayout<SliceRow>.stride
-            + memoryBytes / layout.segmentBytes * segmentRowBytes
+            + memoryBytes / layout.segmentBytes * segmentRowBytes + (disk?.memoryBytes ?? 0)
     }
 
     /// The blocks that fit into the memory.

@@ -4,8 +4,12 @@ public import ClusterCore
 public struct StoreStatistics: Counts, Hashable {
     /// Live items, those that expired or were flushed but are not yet swept included.
     public var items = 0
-    /// Bytes that these items take in the segments.
+    /// Bytes that these items take in the segments, without stubs.
     public var bytes = 0
+    /// Those of the items that are on disk, the bytes of their records there, and of their stubs in the segments.
+    public var diskItems = 0
+    public var diskBytes = 0
+    public var stubBytes = 0
     /// Bytes of everything that is in use: segments, index, rows, ghosts.
     public var memoryUsedBytes = 0
     /// Bytes of the index that pages have.
@@ -41,6 +45,15 @@ public struct StoreStatistics: Counts, Hashable {
     /// Tombstones that a cap dropped early, each raising the floor of its slice.
     public var floorRaises: UInt64 = 0
 
+    /// Items that went to the disk, and that returned to memory.
+    public var demotions: UInt64 = 0
+    public var promotions: UInt64 = 0
+    /// Reads that were answered from a disk record.
+    public var diskHits: UInt64 = 0
+    /// Those of `evictions` that were on disk, and those of them whose record was damaged.
+    public var diskEvictions: UInt64 = 0
+    public var unreadableItems: UInt64 = 0
+
     /// Bytes of items that cleaning has moved.
     public var movedBytes: UInt64 = 0
     /// Bytes of segments that were cleaned for other shards, or because the memory was reduced.
@@ -59,7 +72,7 @@ public struct StoreStatistics: Counts, Hashable {
 
     mutating func countEviction(of record: Record, now: Now) {
         evictions &+= 1
-        if !record.isFetched { evictedUnfetched &+= 1 }
+        if record.isStub { diskEvictions &+= 1 } else if !record.isFetched { evictedUnfetched &+= 1 }
         // A version begins with the time of its write, by a clock that may be ahead of this one.
         let age = now.unixMilliseconds - min(now.unixMilliseconds, record.version >> 16)
         evictedAges.replace(with: evictedAges &+ 1, where: Self.evictedAgeBounds .>= age)

@@ -2,19 +2,54 @@ import CacheStore
 import ClusterCore
 import PeerProtocol
 
-/// Answers a `PullRequest` on the primary. Both methods append items, and return what `ResyncPart.append` needs.
-enum PartWriter {
+/// Answers a `PullRequest` on the primary.
+struct PartWriter {
+    /// What `ResyncPart.append` needs.
     typealias Result = (removals: [UInt64], next: UInt64)
 
+    /// What an item on disk counts for at least, since each takes a read.
+    private static let recordBytesMin = 256
+
+    let request: PullRequest
+    let slice: Int
+    /// The sorted hashes of the keys that have changed; nil to compare the replica's inventory.
+    let changed: [UInt64]?
+    let now: Now
+
+    /// The items on disk that the part will have.
+    func diskItems(in store: borrowing Shard) -> [DiskItem] {
+        var items: [DiskItem] = []
+        _ = walk(store) { item in
+            if item.isOnDisk, let found = store.diskItem(hash: item.hash, now: now) { items.append(found) }
+            return max(item.value.count, item.isOnDisk ? Self.recordBytesMin : 0) + item.key.count
+        }
+        return items
+    }
+
+    /// Appends the part's items. It ends before the first one on disk whose record is lacking.
+    func append(from store: borrowing Shard, records: DiskBatch?, to buffer: inout ByteBuffer) -> Result {
+        walk(store) { item in
+            let start = buffer.count
+            if !item.isOnDisk {
+                item.append(to: &buffer)
+            } else if let found = records?[item.hash].flatMap({ store.item(in: $0, now: now) }) {
+                found.append(to: &buffer)
+            } else if records?.isAbandoned != true {
+                return nil
+            }
+            // What a hung disk does not supply is left out, as if the replica had evicted it.
+            return buffer.count - start
+        }
+    }
+
+    /// - Parameter send: takes an item that the replica lacks, and returns its bytes; nil to end the part before it.
+    private func walk(_ store: borrowing Shard, _ send: (ItemView) -> Int?) -> Result {
+        if let changed { replace(changed, store, send) } else { compare(store, send) }
+    }
+
     /// Compares the requested range with the replica's inventory, and sends only the differences.
-    static func compare(
-        _ request: PullRequest,
-        of slice: Int,
-        in store: borrowing Shard,
-        now: Now,
-        to buffer: inout ByteBuffer
-    ) -> Result {
-        let (bytesEnd, limit) = (buffer.count + Int(request.bytesMax), request.cursors.upperBound)
+    private func compare(_ store: borrowing Shard, _ send: (ItemView) -> Int?) -> Result {
+        var (bytesLeft, limit) = (Int(request.bytesMax), request.cursors.upperBound)
         var known = request.inventory[...]
         var removals: [UInt64] = []
         let stop = store.scan(slice: slice, from: request.cursors.lowerBound, now: now) { item in
@@ -24,29 +59,31 @@ enum PartWriter {
             let same = known.prefix { $0.hash == item.hash }
             known = known.dropFirst(same.count)
             if same.count == 1, same.first?.version == item.version, !item.isTombstone { return true }
+            guard let bytes = send(item) else {
+                limit = PullRequest.cursor(of: item.hash)
+                return false
+            }
             if !same.isEmpty { removals.append(item.hash) }
-            item.append(to: &buffer)
-            return buffer.count < bytesEnd
+            bytesLeft -= bytes
+            return bytesLeft > 0
         }
         let next = min(stop ?? limit, limit)
         removals += known.prefix { PullRequest.cursor(of: $0.hash) < next }.map(\.hash)
         return (removals, next)
     }
 
-    /// Replaces the keys with these hashes, which are sorted, by what the primary has now.
-    static func replace(
-        _ hashes: [UInt64],
-        _ request: PullRequest,
-        in store: borrowing Shard,
-        now: Now,
-        to buffer: inout ByteBuffer
-    ) -> Result {
-        let bytesEnd = buffer.count + Int(request.bytesMax)
+    /// Replaces the keys with these hashes by what the primary has now.
+    private func replace(_ hashes: [UInt64], _ store: borrowing Shard, _ send: (ItemView) -> Int?) -> Result {
+        var bytesLeft = Int(request.bytesMax)
         var removals: [UInt64] = []
         for hash in hashes where request.cursors.contains(PullRequest.cursor(of: hash)) {
-            if buffer.count + 8 * removals.count >= bytesEnd { return (removals, PullRequest.cursor(of: hash)) }
+            var isSent = bytesLeft > 0
+            store.visit(hash: hash, now: now) { item in
+                if isSent, let bytes = send(item) { bytesLeft -= bytes } else { isSent = false }
+            }
+            guard isSent else { return (removals, PullRequest.cursor(of: hash)) }
             removals.append(hash)
-            store.visit(hash: hash, now: now) { $0.append(to: &buffer) }
+            bytesLeft -= MemoryLayout<UInt64>.size
         }
         return (removals, request.cursors.upperBound)
     }

@@ -1,4 +1,5 @@
-/// The entries that the replicas in a shard hold back because an earlier entry of the stream is missing.
+/// The entries that the replicas in a shard hold back because an earlier entry of the stream is missing, or because
+/// the disk is behind.
 ///
 /// The primary's workers send on different connections, so the entries of one stream can overtake each other.
 struct ReorderBuffer {

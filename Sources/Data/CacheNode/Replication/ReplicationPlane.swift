@@ -1,4 +1,4 @@
-import CacheStore
+package import CacheStore
 package import ClusterCore
 import PeerProtocol
 import SliceTable
@@ -32,6 +32,8 @@ package struct ReplicationPlane: ~Copyable {
     private var pacer: ResyncPacer
     private var latency = LatencyWatch()
     private var summary = ShardSummary()
+    /// Nil without a disk tier, and after the checkpoint.
+    private var diskWork: DiskWork?
     /// The shard that asks for parts first next time.
     private var firstShard = 0
 
@@ -53,6 +55,7 @@ package struct ReplicationPlane: ~Copyable {
         self.configuration = configuration
         ring = topology
         pacer = ResyncPacer(windowBytes: configuration.resyncWindowBytes)
+        diskWork = shards.makeDiskWork()
         // When kept items were written is unknown, so the first sample gives them the latest possible index.
         if configuration.clusterRules.checkpointCountsAsWritten { writes.advance(to: shards.restoredIndex) }
         shards.withEach {
@@ -101,7 +104,7 @@ package struct ReplicationPlane: ~Copyable {
             isStopping = true
             shards.withEach { $0.stop() }
         case .checkpoint:
-            hasCheckpoint = true
+            (hasCheckpoint, diskWork) = (true, nil)
             let origin = StoreCheckpoint.Origin(
                 nodeGeneration: nodeGeneration,
                 branch: applied.branch,
@@ -110,7 +113,9 @@ package struct ReplicationPlane: ~Copyable {
             )
             let checkpoint = shards.checkpoint(origin, &turn)
             turn.signals.append(.checkpoint(checkpoint))
-        case .forgetSlices: shards.withEach { $0.forgetSlices(&turn) }
+        case .forgetSlices:
+            shards.disk?.disown()
+            shards.withEach { $0.forgetSlices(&turn) }
         case .forgetWrites:
             sampleWrites()
             writes.reset()
@@ -139,15 +144,19 @@ package struct ReplicationPlane: ~Copyable {
     private mutating func follow(_ table: SliceTable, _ changed: [Int]?, logNumber: Int, _ turn: inout Turn) {
         sampleWrites()
         writes.advance(to: table.appliedIndex)
+        // Until all shards have the table, the store has items of two branches.
+        if table.branches.branchID != applied.branch { shards.disk?.setLabel(nil) }
         applied = (table.appliedIndex, table.branches.branchID)
         tableCount += 1
         let own = table.slot(of: nodeGeneration)
         var rest = (changed ?? Array(0..<Slice.count))[...]
         // The primaries of slices of which this node was a replica.
         var left: Set<NodeSlot> = []
+        // Emptying a slice takes as long as it has items, and with a disk it has tens of times as many.
+        let slicesPerStep = shards.disk == nil ? ShardPlane.slicesPerStep : ShardPlane.slicesPerStep / 16
         while let first = rest.first {
             let index = shards.index(of: first)
-            let slices = rest.prefix(ShardPlane.slicesPerStep).prefix { shards.index(of: $0) == index }
+            let slices = rest.prefix(slicesPerStep).prefix { shards.index(of: $0) == index }
             rest = rest.dropFirst(slices.count)
             let boundary = rest.first.flatMap { shards.index(of: $0) == index ? $0 : nil }
             shards.step(index) { shard in
@@ -164,6 +173,7 @@ package struct ReplicationPlane: ~Copyable {
                 }
             }
         }
+        if own != nil { shards.disk?.setLabel(DiskLabel(branch: applied.branch, appliedIndex: applied.index)) }
         // They need not wait until this node's read permit has expired.
         for primary in left.sorted() { reportApplied(to: primary, askedAt: nil, &turn) }
     }
@@ -222,7 +232,9 @@ package struct ReplicationPlane: ~Copyable {
     /// Takes the time of the workers' last event-loop iteration.
     package mutating func noteWorkers(activeAt instant: Instant) { workersActiveAt = max(workersActiveAt, instant) }
 
-    package var nextDeadline: Instant {
+    package var nextDeadline: Instant { min(nextTick, diskWork?.nextDeadline ?? .distantFuture) }
+
+    private var nextTick: Instant {
         let interval = isBusy ? Self.busyMilliseconds : isIdle ? Self.idleMilliseconds : Self.activeMilliseconds
         return tickedAt.advanced(byMilliseconds: interval)
     }
@@ -232,11 +244,20 @@ package struct ReplicationPlane: ~Copyable {
     /// - Parameter latencies: of all client requests so far; evaluated a few times a second.
     package mutating func advance(latencies: () -> Latencies, _ turn: inout Turn) {
         let now = turn.now.instant
-        if nextDeadline <= now {
+        if nextTick <= now {
             if due.latency <= now { note(latencies(), now: now) }
             tick(&turn)
         }
+        diskWork?.advance(shards, &turn)
         moveSlices(&turn)
+    }
+
+    /// As `DataPlane.takeDiskRead`, for background work.
+    package mutating func takeDiskRead() -> DiskRead? { diskWork?.takeRead() }
+
+    /// `advance` uses the bytes.
+    package mutating func finishDiskRead(_ id: UInt64, _ bytes: UnsafeRawBufferPointer?, _ turn: inout Turn) {
+        diskWork?.finishRead(id, bytes)
     }
 
     private mutating func note(_ latencies: Latencies, now: Instant) {
@@ -306,6 +327,7 @@ package struct ReplicationPlane: ~Copyable {
         isBusy = true
         var allowance = pacer.allowance(requestedBytes: requestedBytes, now: now)
         if !configuration.rules.resyncsWithinWindow { allowance = .max }
+        if let disk = shards.disk, disk.pressure(now: now) != .none { allowance = 0 }
         let first = firstShard
         for offset in 0..<shards.count {
             let index = (first + offset) % shards.count

@@ -22,6 +22,7 @@ struct ResyncSender {
     mutating func noteSent(sequence: UInt64) { awaiting = sequence }
 
     /// Encodes the next items, until the batch has `bytesMax` or more. For an item that the replica has, it sends the hash.
+    /// Nothing is demoted at this version; items that are on disk from an earlier cluster are left out.
     mutating func nextBatch(
         of slice: Int,
         in store: borrowing Shard,
@@ -33,7 +34,7 @@ struct ResyncSender {
             if inventory[item.hash] == item.version, !item.isTombstone {
                 batch.append(1)
                 batch.appendInteger(item.hash)
-            } else {
+            } else if !item.isOnDisk {
                 batch.append(0)
                 item.append(to: &batch)
             }

@@ -106,7 +106,9 @@ extension ShardPlane {
     }
 
     /// Sends an item again to the replica that has evicted it.
-    private mutating func restore(_ hash: UInt64, at peer: PeerNumber, _ turn: inout Turn) {
+    ///
+    /// - Parameter records: nil unless it has waited for them.
+    mutating func restore(_ hash: UInt64, at peer: PeerNumber, records: DiskBatch? = nil, _ turn: inout Turn) {
         let (slice, now) = (Slice.index(of: hash), turn.now)
         let local = slice - slices.lowerBound
         guard !turn.isCongested(peer, limit: AccessReports.backlogBytesMax),
@@ -115,11 +117,16 @@ extension ShardPlane {
             counters.evictionsDropped += 1
             return
         }
+        let loaded = records?[hash].flatMap { store.item(in: $0, now: now) }
+        if loaded == nil, let item = store.diskItem(hash: hash, now: now) {
+            if records != nil || !request([item], for: .restore(at: peer)) { counters.evictionsDropped += 1 }
+            return
+        }
         counters.evictionsOverruled += 1
         emit(slice, stream: stream, kind: .snapshot, &turn) { buffer in
             store.visit(hash: hash, now: now) { item in
                 buffer.append(0)
-                item.append(to: &buffer)
+                (loaded ?? item).append(to: &buffer)
             }
         }
     }

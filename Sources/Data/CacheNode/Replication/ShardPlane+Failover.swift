@@ -67,10 +67,14 @@ extension ShardPlane {
         if check.round == 0 { check.round = rounds.next }
         let read = KeyRead(frame, hash: hash, slice: slice)
         switch lookUp(read, as: .failover(round: check.round), mayUsePermit: false, &turn, use: { item, _ in item }) {
-        case .hit(let item): return .done(frame.outcome(ofHit: item, now: now))
+        case .hit(let item):
+            // A stub does not show the meta flags.
+            guard frame.verb == .get || item.metaFlags.isDisjoint(with: [.stale, .won]) else { return .unavailable }
+            return .done(frame.outcome(ofHit: item, now: now))
         case .miss: return .done(.miss)
         case .pending: return .awaitsItem
         case .elsewhere:
+            if found?.isOnDisk == true, rounds.isConfirmed(check.round) { return .unavailable }
             if let round = beginRound(now: now.instant) {
                 turn.signals.append(.wantsReadRound(ReadRound(firstSlice: slices.lowerBound, number: round)))
             }

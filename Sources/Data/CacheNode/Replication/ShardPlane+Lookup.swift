@@ -26,6 +26,12 @@ struct KeyRead {
         options = frame.parameters.options
         isRetry = frame.ageMilliseconds > 0
     }
+
+    /// Whether a client is to be told to recompute the value, or may have been told.
+    @inline(__always)
+    func needsPrimaryWrite(_ item: ItemView) -> Bool {
+        verb == .metaGet && (item.awaitsWinner || (isRetry && item.metaFlags.contains(.won)))
+    }
 }
 
 /// What entitles a node to answer a read. Each case also needs the node's lease.
@@ -44,8 +50,17 @@ enum Lookup<Hit> {
     case miss
     /// This node may not answer, or the read has to name who recomputes the value, which is a write.
     case elsewhere
-    /// The read has to wait for the `ItemSource`, and then be executed again from the start.
+    /// The read has to wait for the item's disk record, and then be executed again from the start.
     case pending
+}
+
+/// Where `ShardPlane.list` has ended.
+enum ListingEnd {
+    case notServed
+    case complete
+    case stopped(before: UInt64)
+    /// The next item's record has to be read first; see `readAhead`.
+    case awaitsDisk(before: UInt64)
 }
 
 extension ShardPlane {
@@ -70,30 +85,31 @@ extension ShardPlane {
             case .primary: services.level(local) != .none
             case .failover(let round): rounds.isConfirmed(round) || !configuration.rules.failoverReadsNeedQuorum
             }
-        guard hasAuthority, turn.context.mayServe else {
-            switch mayUsePermit() ? findAsReplica(read, &turn) : .elsewhere {
-            case .hit(let item): return .hit(use(item, true))
-            case .miss: return .miss
-            case .elsewhere: return .elsewhere
-            case .pending: return .pending
+        let isPermitted = !hasAuthority || !turn.context.mayServe
+        if isPermitted {
+            guard mayUsePermit() else { return .elsewhere }
+        } else {
+            turn.usedLease = true
+            if read.verb == .get {
+                if let item = store.find(hash: read.hash, key: read.key, now: turn.now) {
+                    return .hit(use(item, false))
+                }
+            } else if read.verb == .metaGet {
+                let leavesNoTrace = read.options.contains(.leavesNoTrace)
+                if let item = store.look(hash: read.hash, key: read.key, leavesNoTrace: leavesNoTrace, now: turn.now) {
+                    return read.needsPrimaryWrite(item) ? .elsewhere : .hit(use(item, false))
+                }
+            } else if let item = peekItem(hash: read.hash, key: read.key, now: turn.now), !item.isOnDisk {
+                return .hit(use(item, false))
             }
+            guard hasDisk else { return .miss }
         }
-        turn.usedLease = true
-        if hasItemSource, isPending(hash: read.hash, key: read.key) { return .pending }
-        if read.verb == .get {
-            guard let item = store.find(hash: read.hash, key: read.key, now: turn.now) else { return .miss }
-            return .hit(use(item, false))
+        switch isPermitted ? findAsReplica(read, &turn) : findOnDisk(read, turn) {
+        case .hit(let item): return .hit(use(item, isPermitted))
+        case .miss: return .miss
+        case .elsewhere: return .elsewhere
+        case .pending: return .pending
         }
-        if read.verb == .metaGet {
-            let leavesNoTrace = read.options.contains(.leavesNoTrace)
-            guard let item = store.look(hash: read.hash, key: read.key, leavesNoTrace: leavesNoTrace, now: turn.now)
-            else { return .miss }
-            // A client is to be told to recompute the value, or may have been told.
-            if item.awaitsWinner || (read.isRetry && item.metaFlags.contains(.won)) { return .elsewhere }
-            return .hit(use(item, false))
-        }
-        guard let item = peekItem(hash: read.hash, key: read.key, now: turn.now) else { return .miss }
-        return .hit(use(item, false))
     }
 
     /// The item or the tombstone of a key, whether or not it may be served. It does not count as an access.
@@ -107,25 +123,38 @@ extension ShardPlane {
         store.peek(hash: hash, key: key, now: now).flatMap { $0.isTombstone ? nil : $0 }
     }
 
-    /// The length of a key's value, for budgets and statistics; nil if it has none here.
+    /// The length of a key's value, for budgets and statistics; nil if it has none here. On disk it may be a little less.
     func valueBytes(hash: UInt64, key: UnsafeRawBufferPointer, now: Now) -> Int? {
-        peekItem(hash: hash, key: key, now: now)?.value.count
+        peekItem(hash: hash, key: key, now: now).map { max(0, $0.value.count - ($0.isOnDisk ? key.count : 0)) }
     }
 
-    /// Visits a slice's items and tombstones from `position` on, until `visit` returns false; see `Shard.scan`.
+    /// Appends a `ListedItem` for each of a tenant's items in a slice, from `position` on; see `Shard.scan`.
     ///
-    /// - Parameter next: set to where the listing continues, or to nil at the end of the slice.
-    /// - Returns: false, without a visit, if this node does not serve the slice.
-    func list(
+    /// - Parameter goesOn: gets the buffer's length after each item or tombstone that was looked at.
+    mutating func list(
         _ slice: Int,
         from position: UInt64,
-        next: inout UInt64?,
+        tenant: UInt32,
+        to buffer: inout ByteBuffer,
         _ context: Context,
-        _ visit: (ItemView) -> Bool
-    ) -> Bool {
-        guard serves(slice), context.mayServe else { return false }
-        next = store.scan(slice: slice, from: position, now: context.now, visit)
-        return true
+        goesOn: (Int) -> Bool
+    ) -> ListingEnd {
+        guard serves(slice), context.mayServe else { return .notServed }
+        var (records, lacking) = (withDiskJobs { exchange(&$0.listed, with: ListedRecords()) }, nil as UInt64?)
+        let next = store.scan(slice: slice, from: position, now: context.now) { item in
+            guard !item.isTombstone, item.tenant == tenant else { return goesOn(buffer.count) }
+            if !item.isOnDisk {
+                ListedItem(item, now: context.now).append(to: &buffer)
+            } else if let bytes = records.take(item) {
+                buffer.append(bytes)
+            } else {
+                lacking = PullRequest.cursor(of: item.hash)
+                return false
+            }
+            return goesOn(buffer.count)
+        }
+        withDiskJobs { $0.listed = records }
+        return lacking.map { .awaitsDisk(before: $0) } ?? next.map { .stopped(before: $0) } ?? .complete
     }
 
     func itemCount(of slice: Int) -> Int { Int(store.row(slice).pointee.count) }

@@ -9,7 +9,14 @@ import SliceTable
 extension ShardPlane {
     // MARK: - The primary's side
 
-    mutating func answer(_ request: PullRequest, _ slice: Int, stream index: Int, _ turn: inout Turn) {
+    /// - Parameter records: nil unless the request has waited for them.
+    mutating func answer(
+        _ request: PullRequest,
+        _ slice: Int,
+        stream index: Int,
+        records: DiskBatch? = nil,
+        _ turn: inout Turn
+    ) {
         let state = states + (slice - slices.lowerBound)
         guard state.pointee.streams.acceptPull(at: index), request.bytesMax > 0 else { return }
         var request = request
@@ -18,17 +25,21 @@ extension ShardPlane {
             changes.hashes(since: $0, until: state.pointee.keeper.watermark, state.pointee.changes)
         }
         let method: ResyncPart.Method = request.base == nil ? .inventory : hashes == nil ? .unavailable : .changedKeys
-        let (now, start) = (turn.now, turn.bytes.count)
+        let writer = PartWriter(request: request, slice: slice, changed: hashes, now: turn.now)
+        if records == nil, method != .unavailable, store.hasItemsOnDisk {
+            let (items, stream) = (writer.diskItems(in: store), state.pointee.streams.all[index])
+            if !items.isEmpty {
+                self.request(items, for: .pull(slice: slice, stream: stream.id, from: stream.peer, request))
+                return
+            }
+        }
+        let start = turn.bytes.count
         var result: PartWriter.Result = ([], 0)
         // An empty replica gets all that it asks for, so growing the buffer by steps would copy the part again.
         if request.base == nil, request.inventory.isEmpty { _ = turn.bytes.reserve(Int(request.bytesMax) / 8 * 9) }
         emit(slice, stream: index, kind: .part, &turn) { buffer in
             ResyncPart.append(method, isCongested: areClientsSlow, to: &buffer) { buffer in
-                if let hashes {
-                    result = PartWriter.replace(hashes, request, in: store, now: now, to: &buffer)
-                } else if method == .inventory {
-                    result = PartWriter.compare(request, of: slice, in: store, now: now, to: &buffer)
-                }
+                if method != .unavailable { result = writer.append(from: store, records: records, to: &buffer) }
                 return result
             }
         }

@@ -24,9 +24,16 @@ extension ShardPlane {
             turn.context.mayUsePermits, let permit = reading.permit(read.slice - slices.lowerBound, now: now.instant),
             store.row(read.slice).pointee.flushAt == 0
         else { return .elsewhere }
-        if hasItemSource, isPending(hash: read.hash, key: read.key) { return .pending }
         let leavesNoTrace = read.options.contains(.leavesNoTrace)
-        guard let item = store.look(hash: read.hash, key: read.key, leavesNoTrace: leavesNoTrace, now: now),
+        var found = store.look(hash: read.hash, key: read.key, leavesNoTrace: leavesNoTrace, now: now)
+        if found == nil, hasDisk {
+            switch findOnDisk(read, turn) {
+            case .hit(let item): found = item
+            case .pending: return .pending
+            case .miss, .elsewhere: break
+            }
+        }
+        guard let item = found,
             permit.pointee.covers(version: item.version, expiry: item.expiry, now: now.instant)
                 || !configuration.rules.replicasReadSettled
         else { return .elsewhere }

@@ -14,7 +14,7 @@ package enum Execution {
     case missed(ReplyHead)
     /// Taken effect here; the answer follows as a completion when the replicas have it.
     case pending
-    /// A read whose lookup is pending. Nothing took effect, and it has to be executed again.
+    /// Its item is on disk. Nothing took effect, and it has to be executed again.
     case awaitsItem
     /// This node does not serve the slice now, or has no room for the request; it may know who serves it. Nothing took effect.
     case elsewhere(PeerNumber)
@@ -81,6 +81,7 @@ extension ShardPlane {
             counters.throttledRequests += 1
             return .elsewhere(.none)
         }
+        if hasDisk, let wait = prepareDisk(for: frame, hash: hash, turn) { return wait }
         if frame.ageMilliseconds > 0, let reply = recall(frame, slice, hash: hash, now) {
             reanswer(slice, reply, origin, &turn)
             return .pending

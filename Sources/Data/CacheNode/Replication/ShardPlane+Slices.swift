@@ -14,6 +14,7 @@ extension ShardPlane {
         guard view != state.pointee.view else { return }
         let hasServed = state.pointee.servingEpoch > 0
         noteLostReaders(slice, view, now: turn.now.instant)
+        if state.pointee.isRecovered { adoptRecovered(view, state) }
         let isEmptied = state.pointee.keeper.apply(view)
         state.pointee.view = view
         invalidateCensus()

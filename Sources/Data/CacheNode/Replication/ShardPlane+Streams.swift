@@ -141,6 +141,11 @@ extension ShardPlane {
             refuse(slice, entry.stream, target, &turn)
             return
         }
+        if hasDisk, entry.kind == .dismiss {
+            // The entries before it may be held back for longer than the connection lasts.
+            var reader = ByteReader(entry.payload)
+            state.pointee.keeper.noteDismissal(try reader.integer())
+        }
         let applied = state.pointee.source?.applied ?? 0
         if entry.sequence > applied + 1 {
             if !reordering.hold(entry.sequence, body: body, in: &state.pointee.source) {
@@ -151,32 +156,62 @@ extension ShardPlane {
             return
         }
         if entry.sequence == applied + 1 {
-            guard try apply(entry, &turn) else {
+            if hasDisk, holdForDisk(entry, body: body, isResumed: false, now: turn.now.instant) { return }
+            var isInOrder = try apply(entry, &turn)
+            if isInOrder, reordering.count > 0 { isInOrder = try applyHeld(slice, entry.stream, &turn) }
+            guard isInOrder else {
                 refuseMismatch(slice, entry.stream, target, &turn)
                 return
             }
-            while let early = reordering.takeNext(of: entry.stream, from: &state.pointee.source) {
-                let result = early.withUnsafeBytes { raw -> Result<Bool, MalformedBytes> in
-                    do throws(MalformedBytes) {
-                        return .success(try apply(try EntryFrame(raw), &turn))
-                    } catch {
-                        return .failure(error)
-                    }
-                }
-                guard try result.get() else {
-                    refuseMismatch(slice, entry.stream, target, &turn)
-                    return
-                }
-            }
         }
-        guard state.pointee.source?.id == entry.stream, let sequence = state.pointee.source?.applied else { return }
+        // Who asked has been told already.
+        acknowledge(slice, entry.stream, to: target, isUrgent: entry.requester == nil, &turn)
+    }
+
+    /// Goes on with a stream whose next entry was held back for the disk.
+    mutating func resumeStream(of slice: Int, _ turn: inout Turn) {
+        let state = states + (slice - slices.lowerBound)
+        guard let stream = state.pointee.source?.id, let peer = state.pointee.source?.peer,
+            state.pointee.follows(stream, of: peer, peers.nodeGeneration(of: peer))
+        else { return }
+        guard (try? applyHeld(slice, stream, &turn)) == true else {
+            return refuseMismatch(slice, stream, .peer(peer), &turn)
+        }
+        acknowledge(slice, stream, to: .peer(peer), isUrgent: true, &turn)
+    }
+
+    /// Applies the entries that have come before their turn, as far as they follow each other. False as for `apply`.
+    @inline(never)
+    private mutating func applyHeld(_ slice: Int, _ stream: UInt64, _ turn: inout Turn) throws(MalformedBytes) -> Bool {
+        while let held = reordering.takeNext(of: stream, from: &states[slice - slices.lowerBound].source) {
+            let isApplied: Bool? = try ByteReader.read(held) { reader throws(MalformedBytes) -> Bool? in
+                let entry = try EntryFrame(reader.bytes)
+                if hasDisk, holdForDisk(entry, body: reader.bytes, isResumed: true, now: turn.now.instant) {
+                    return nil
+                }
+                return try apply(entry, &turn)
+            }
+            guard isApplied == true else { return isApplied == nil }
+        }
+        return true
+    }
+
+    @inline(__always)
+    private mutating func acknowledge(
+        _ slice: Int,
+        _ stream: UInt64,
+        to target: Turn.Target,
+        isUrgent: Bool,
+        _ turn: inout Turn
+    ) {
+        let state = states + (slice - slices.lowerBound)
+        guard state.pointee.source?.id == stream, let sequence = state.pointee.source?.applied else { return }
         let isComplete = state.pointee.source?.resync == nil
         // The next pull says all that an acknowledgement would.
         if !isComplete, state.pointee.source?.resync?.progress != nil { return }
         let position = isComplete ? state.pointee.keeper.watermark.position : nil
-        // Who asked has been told already.
-        turn.send(to: target, isUrgent: entry.requester == nil) {
-            AcknowledgementFrame(slice: slice, stream: entry.stream, sequence: sequence, position: position)
+        turn.send(to: target, isUrgent: isUrgent) {
+            AcknowledgementFrame(slice: slice, stream: stream, sequence: sequence, position: position)
                 .append(to: &$0)
         }
         if isComplete, !missing.isEmpty { reportMissing(of: slice, to: target, &turn) }

@@ -80,9 +80,9 @@ package struct ShardPlane: ~Copyable {
     /// Nil while cache-aside is off.
     private(set) var refills: RefillGuard?
     package var counters = Counters()
-    private var itemSource: (any ItemSource)?
-    /// Whether there is one. Reading this counts no references.
-    private(set) var hasItemSource = false
+    /// Whether the store has a disk tier. Reading this counts no references.
+    let hasDisk: Bool
+    private(set) var diskJobs = DiskJobs()
 
     package struct Counters: Counts {
         /// Slices that this node handed off to another, began to serve, and gave up.
@@ -103,6 +103,9 @@ package struct ShardPlane: ~Copyable {
         package var lostWrites: UInt64 = 0
         /// Attempts that were refused because too many bytes waited for replicas.
         package var throttledRequests: UInt64 = 0
+        /// Attempts that were refused, and times that a stream's entry was held back, because the disk was behind.
+        package var diskThrottledRequests: UInt64 = 0
+        package var diskHeldEntries: UInt64 = 0
         /// Reads that this node answered as a replica of the slice.
         package var replicaReads: UInt64 = 0
         /// Reads that a replica was told of; one for each replica.
@@ -129,6 +132,7 @@ package struct ShardPlane: ~Copyable {
         let memoryBytes = store.configuration.memoryBytes / (Slice.count / slices.count)
         self.slices = slices
         self.configuration = configuration
+        hasDisk = store.disk != nil
         self.store = store
         services = SliceServices(slices: slices.count)
         accesses = AccessReports(slices: slices)
@@ -192,6 +196,7 @@ package struct ShardPlane: ~Copyable {
     package mutating func adopt(_ version: ClusterVersion) {
         isPastFirstVersion = version > .first
         passesRecentWrites = version >= .third
+        store.disk?.setEnabled(version >= .third)
         if !pullsResyncs { missing = MissingItems() }
         resyncs.totalMax = pullsResyncs ? configuration.pulledResyncsMax : configuration.pushedResyncsMax
         store.recordsEvictions = sharesEvictions
@@ -240,18 +245,8 @@ package struct ShardPlane: ~Copyable {
         refills == nil ? nil : body(&refills!)
     }
 
-    /// Lets a source make reads wait from now on.
-    package mutating func attach(_ source: any ItemSource) { (itemSource, hasItemSource) = (source, true) }
-
-    @inline(never)
-    func isPending(hash: UInt64, key: UnsafeRawBufferPointer) -> Bool {
-        itemSource?.isPending(hash: hash, key: key) ?? false
-    }
-
-    /// See `ItemSource.fetch`.
-    func fetch(hash: UInt64, key: UnsafeRawBufferPointer, for worker: UInt16) {
-        itemSource?.fetch(hash: hash, key: key, for: worker)
-    }
+    @discardableResult
+    mutating func withDiskJobs<Result>(_ body: (inout DiskJobs) -> Result) -> Result { body(&diskJobs) }
 
     /// Whether a flush of the slice is done without any work; see `LastFlushes`.
     mutating func isFlushedEverywhere(_ slice: Int) -> Bool {
@@ -371,6 +366,7 @@ package struct ShardPlane: ~Copyable {
         accesses.send(from: &store, states, peers, &counters, &turn)
         sendEvictions(&turn)
         expirePulls(now: now)
+        if hasDisk { diskJobs.listed.expire(now: now) }
         refills?.expire(now: turn.context.monotonicMilliseconds)
         // As much a second, however often it comes.
         let turns = Int(clamping: now.milliseconds(since: min(advancedAt, now)) / 10)

@@ -1,5 +1,6 @@
 package import CacheStore
 package import ClusterCore
+import SliceTable
 
 /// The seam to the shell's locks, one for each shard. Only the `PoolLock` and those of `OpenMisses` are taken under them. A node on one thread has none.
 package protocol ShardLocks: AnyObject, Sendable {
@@ -16,6 +17,8 @@ package protocol ShardLocks: AnyObject, Sendable {
 package final class ShardTable: @unchecked Sendable {
     package let count: Int
     let reads: ReadPlace
+    /// Nil without a disk tier.
+    package let disk: DiskLog?
     /// A slice's number shifted by this is its shard's.
     private let sliceShift: Int
     private let memory: UnsafeMutableRawPointer
@@ -37,10 +40,11 @@ package final class ShardTable: @unchecked Sendable {
         store: StoreConfiguration,
         memory source: any MemorySource = HeapMemory(),
         kept: (checkpoint: StoreCheckpoint, now: Instant)? = nil,
+        disk: DiskLog? = nil,
         configuration: ReplicationConfiguration,
         locks: (any ShardLocks)?
     ) {
-        self.init(unfilled: count, store: store, configuration: configuration, locks: locks)
+        self.init(unfilled: count, store: store, configuration: configuration, locks: locks, disk: disk)
         fill(from: source) { kept }
     }
 
@@ -50,7 +54,8 @@ package final class ShardTable: @unchecked Sendable {
         store: StoreConfiguration,
         configuration: ReplicationConfiguration,
         locks: (any ShardLocks)?,
-        poolLock: (any PoolLock)? = nil
+        poolLock: (any PoolLock)? = nil,
+        disk: DiskLog? = nil
     ) {
         precondition(count > 0 && count & (count - 1) == 0 && count <= Slice.count, "\(count) shards")
         self.count = count
@@ -60,6 +65,7 @@ package final class ShardTable: @unchecked Sendable {
         sliceShift = (Slice.count / count).trailingZeroBitCount
         self.locks = locks
         self.poolLock = poolLock
+        self.disk = disk
         memory = .allocate(byteCount: count * Self.strideBytes, alignment: Self.lineBytes)
     }
 
@@ -76,14 +82,25 @@ package final class ShardTable: @unchecked Sendable {
         let kept = whenLocked()
         restoredIndex = kept?.checkpoint.origin.appliedIndex ?? 0
         let (size, image) = (Slice.count / count, kept?.checkpoint.image)
-        let pool = SegmentPool(store, shardCount: count, memory: source, image: image, lock: poolLock)
+        let pool = SegmentPool(store, shardCount: count, memory: source, image: image, lock: poolLock, disk: disk)
         self.pool = pool
         for index in 0..<count {
             let store = Shard(slices: (index * size)..<((index + 1) * size), number: index, of: pool, image: image)
             (memory + index * Self.strideBytes).bindMemory(to: ShardPlane.self, capacity: 1)
                 .initialize(to: ShardPlane(store: store, configuration: configuration))
         }
-        if let kept { restore(kept.checkpoint.parts, now: kept.now) }
+        guard let (checkpoint, now) = kept else { return }
+        let origin = checkpoint.origin
+        if !origin.isRecovered { restore(checkpoint.parts, now: now) }
+        for slice in 0..<Slice.count {
+            let shard = shard(index(of: slice))
+            if origin.isRecovered {
+                shard.pointee.markRecovered(slice, by: origin.nodeGeneration)
+            } else if pool.hasLostDisk, disk != nil {
+                // With an equal watermark, no resync would bring the lost items back.
+                shard.pointee.states[slice - index(of: slice) * size].keeper.stopCounting(as: origin.nodeGeneration)
+            }
+        }
     }
 
     /// There are more or fewer parts than shards if the items were copied into a new store.
@@ -123,6 +140,12 @@ package final class ShardTable: @unchecked Sendable {
     func balanceMemory(now: Now) -> Bool {
         guard let pool else { return false }
         return MemoryBalancer(pool).balance(now: now) { index, body in step(index) { body(&$0.store) } }
+    }
+
+    /// Nil without a disk. Only for the thread that has called `fill`.
+    func makeDiskWork() -> DiskWork? {
+        guard let disk, let pool, let cleaner = DiskCleaner(pool) else { return nil }
+        return DiskWork(disk, cleaner: cleaner)
     }
 
     /// See `SegmentPool.progress`; nil after the checkpoint. Only for the thread that has called `fill`.

@@ -40,6 +40,8 @@ struct SliceState {
     var servingSince = Instant(nanoseconds: 0)
     /// Whether answers wait until a replica that is none any more answers no reads.
     var awaitsReaders = false
+    /// Its items are from the disk after a crash, and the log has not recorded this generation yet.
+    var isRecovered = false
     /// Versions from here on came in tentative entries; `max` if the last write did not.
     private(set) var tentativeVersion = UInt64.max
 

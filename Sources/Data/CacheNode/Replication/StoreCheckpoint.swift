@@ -9,6 +9,8 @@ package struct StoreCheckpoint: Sendable {
         package var branch: UInt64
         package var appliedIndex: UInt64
         package var clusterMilliseconds: UInt64
+        /// It was made from the disk after a crash, so its items may be stale. Such a checkpoint is never stored.
+        package fileprivate(set) var isRecovered = false
 
         package init(nodeGeneration: NodeGeneration, branch: UInt64, appliedIndex: UInt64, clusterMilliseconds: UInt64)
         {
@@ -38,7 +40,7 @@ package struct StoreCheckpoint: Sendable {
 
     package let origin: Origin
     package let image: StoreImage
-    /// The state of replication, in parts of equally many slices. There was one for each shard.
+    /// The state of replication, in parts of equally many slices. There was one for each shard. None if `isRecovered`.
     let parts: [[UInt8]]
 
     init(origin: Origin, image: StoreImage, parts: [[UInt8]]) {
@@ -62,7 +64,27 @@ package struct StoreCheckpoint: Sendable {
         for part in parts { buffer.appendBlock { $0.append(part) } }
     }
 
-    /// Replicas the items into a new arena, and returns the checkpoint of that; see `StoreImage.copy`.
+    /// See `StoreImage.recover`.
+    package static func recover(
+        from log: DiskLog,
+        to memory: any MemorySource,
+        _ configuration: StoreConfiguration,
+        shardCount: Int,
+        progress: () -> Void = {}
+    ) -> StoreCheckpoint? {
+        let found = StoreImage.recover(from: log, to: memory, configuration, shardCount: shardCount, progress: progress)
+        guard let (image, owner, label) = found else { return nil }
+        var origin = Origin(
+            nodeGeneration: NodeGeneration(node: owner, generation: 0),
+            branch: label.branch,
+            appliedIndex: label.appliedIndex,
+            clusterMilliseconds: 0
+        )
+        origin.isRecovered = true
+        return StoreCheckpoint(origin: origin, image: image, parts: [])
+    }
+
+    /// Copies the items into a new arena, and returns the checkpoint of that; see `StoreImage.copy`.
     package func copy(
         from arena: some ArenaReader,
         to memory: any MemorySource,

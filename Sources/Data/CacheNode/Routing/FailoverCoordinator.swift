@@ -100,7 +100,7 @@ struct FailoverCoordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             case .ask(let next, let check): attempts.proceed(attempt, to: next, check, now: now)
             case .awaitsItem:
                 let reader = PendingLookups.Reader.failover(attempt: attempt)
-                if lookups.add(reader, hash: hash, key: frame.key, until: nil, turn.now) { continue }
+                if lookups.add(reader, hash: hash, until: nil, turn.now) { continue }
                 attempts.end(attempt)
                 requests.finish(id, ReplyView(ReplyHead(.miss)), .answered, &delegate, now)
             case .unavailable: attempts.restart(attempt, now: now)

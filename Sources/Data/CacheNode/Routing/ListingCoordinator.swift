@@ -161,23 +161,37 @@ struct ListingCoordinator<Tag>: ~Copyable {
     ) -> ReplyHead {
         var head = ReplyHead(.notPrimary, number: request.position)
         var (visits, isFull) = (0, false)
-        for slice in request.slices {
-            var next: UInt64?
-            let isServed = shards?.withShard(of: slice) { shard in
-                shard.list(slice, from: head.number, next: &next, context) { item in
-                    if !item.isTombstone, StoredKey.tenant(of: item.key) == request.tenant {
-                        ListedItem(item, now: context.now).append(to: &items)
-                    }
+        for (index, slice) in request.slices.enumerated() {
+            let end = shards?.withShard(of: slice) { shard in
+                shard.list(slice, from: head.number, tenant: request.tenant, to: &items, context) { bytes in
                     visits += 1
-                    isFull = items.count >= request.bytesMax || visits >= Self.visitsMax
+                    isFull = bytes >= request.bytesMax || visits >= Self.visitsMax
                     return !isFull
                 }
             }
-            guard isServed == true || isLocal else { break }
-            (head.status, head.number) = (.done, next ?? 0)
-            if next == nil { head.flags += 1 }
+            switch end ?? .notServed {
+            case .notServed: guard isLocal else { return head }
+            case .complete: break
+            case .stopped(let position):
+                (head.status, head.number) = (.done, position)
+                return head
+            case .awaitsDisk(let position):
+                readAhead(request.slices[index...], from: position, tenant: request.tenant, context.now)
+                // A part without progress would be asked for again at once.
+                if visits > 0 || index > 0 { (head.status, head.number) = (.done, position) }
+                return head
+            }
+            (head.status, head.number, head.flags) = (.done, 0, head.flags + 1)
             if isFull { break }
         }
         return head
+    }
+
+    private func readAhead(_ slices: ArraySlice<Int>, from position: UInt64, tenant: UInt32, _ now: Now) {
+        var allowance = ReadAhead()
+        for slice in slices where !allowance.isUsedUp {
+            let start = slice == slices.first ? position : 0
+            shards?.withShard(of: slice) { $0.readAhead(slice, from: start, tenant: tenant, &allowance, now) }
+        }
     }
 }

@@ -9,6 +9,8 @@ struct LocalShards {
     @inline(__always)
     var count: Int { table._withUnsafeGuaranteedRef { $0.count } }
 
+    var disk: DiskLog? { table._withUnsafeGuaranteedRef { $0.disk } }
+
     /// The shard that a slice is in.
     @inline(__always)
     func index(of slice: Int) -> Int { table._withUnsafeGuaranteedRef { $0.index(of: slice) } }

@@ -26,10 +26,12 @@ struct PeerRequestServer {
     private let backlogBytesMax: Int
     private let allowsFlush: Bool
     private let allowsListings: Bool
+    private let returnsDiskWrites: Bool
 
     init(worker: UInt16, shards: LocalShards?, configuration: DataPlaneConfiguration) {
         backlogBytesMax = configuration.rules.boundsLinkBacklog ? configuration.buffers.responseBacklogBytes : .max
         (allowsFlush, allowsListings) = (configuration.allowsFlush, configuration.listings != .none)
+        returnsDiskWrites = configuration.rules.returnsDiskWrites
         self.worker = worker
         self.shards = shards
     }
@@ -67,6 +69,7 @@ struct PeerRequestServer {
         case .served(let result): served = result
         case .refused: return
         case .awaitsItem:
+            guard frame.isRead else { return awaitPromotion(frame, hash: hash, for: caller, routes, &lookups, &turn) }
             if awaitItem(frame, hash: hash, for: caller, until: deadline, &lookups, &turn) { return }
             served = ServedRequest(frame, foundBytes: nil)
         }
@@ -90,13 +93,34 @@ struct PeerRequestServer {
         _ lookups: inout PendingLookups,
         _ turn: inout Turn
     ) -> Bool {
-        var bytes = ByteBuffer()
-        frame.append(to: &bytes)
-        let reader = PendingLookups.Reader.remote(caller, frame: bytes.array())
-        if lookups.add(reader, hash: hash, key: frame.key, until: deadline, turn.now) { return true }
+        if lookups.add(Self.reader(frame, caller), hash: hash, until: deadline, turn.now) { return true }
         turn.send(to: .link(caller.link)) { ResponseFrame(id: frame.id, ReplyHead(.miss)).append(to: &$0) }
         return false
     }
+
+    private static func reader(_ frame: RequestFrame, _ caller: RemoteCaller) -> PendingLookups.Reader {
+        var bytes = ByteBuffer()
+        frame.append(to: &bytes)
+        return .remote(caller, frame: bytes.array())
+    }
+
+    /// Has the item of a write brought into memory. `returnWrite` follows then.
+    @inline(never)
+    private func awaitPromotion(
+        _ frame: RequestFrame,
+        hash: UInt64,
+        for caller: RemoteCaller,
+        _ routes: borrowing RouteTable,
+        _ lookups: inout PendingLookups,
+        _ turn: inout Turn
+    ) {
+        let reader = returnsDiskWrites ? .write(caller, id: frame.id) : Self.reader(frame, caller)
+        if lookups.add(reader, hash: hash, until: nil, turn.now) { return }
+        redirect(frame.id, slice: Slice.index(of: hash), hint: .none, caller.link, routes, &turn)
+    }
+
+    /// Has the coordinator send a write again at once.
+    func returnWrite(_ id: UInt64, to caller: RemoteCaller, _ turn: inout Turn) { sendTime(as: id, caller.link, &turn) }
 
     /// Serves a read again that has waited for its item.
     @inline(never)
@@ -111,10 +135,6 @@ struct PeerRequestServer {
     ) {
         guard let frame = try? RequestFrame(UnsafeRawBufferPointer(rebasing: bytes[Frame.headerBytes...])) else {
             preconditionFailure("a waiting read cannot be read back")
-        }
-        if let found = waiter.found {
-            let origin = Origin(worker: worker, link: caller.link, id: frame.id)
-            return complete(Turn.Completion(origin: origin, reply: found), &turn)
         }
         let hash = KeyHash.hash(frame.key)
         serve(frame, hash: hash, for: caller, until: waiter.deadline, routes, &lookups, &counters, &turn)

@@ -2,11 +2,11 @@ import CacheStore
 import ClusterCore
 import PeerProtocol
 
-/// A worker's reads whose lookup is pending, by key: those of its own clients, of peers and of gateways.
+/// A worker's requests whose item is on disk, by key: those of its own clients, of peers and of gateways.
 ///
-/// A read keeps nothing that it has found. It is executed again from the start when the `ItemSource` wakes it, so it cannot
-/// outlive a delete, a flush, a handoff or a lease. At its deadline it is executed a last time, and misses if it is still
-/// pending. memcached suspends flash reads in the same way (`io_pending_t`), and foyer lets later misses join the first.
+/// A request keeps nothing that it has found. It is executed again from the start when the record has been read, so it cannot
+/// outlive a delete, a flush, a handoff or a lease. At its deadline it is executed a last time, and a read misses if it is
+/// still pending. memcached suspends flash reads in the same way (`io_pending_t`), and foyer lets later misses join the first.
 ///
 /// Reads that wait for another client's refill are kept here too; see `RefillWaits`.
 struct PendingLookups {
@@ -18,17 +18,23 @@ struct PendingLookups {
         case failover(attempt: UInt64)
         /// Another process's request, as a whole frame.
         case remote(RemoteCaller, frame: [UInt8])
+        /// Another process's write, which is returned to be sent again. Kept here, it could run after its own retry and after
+        /// later writes.
+        case write(RemoteCaller, id: UInt64)
         /// A request in `OpenRequests` that the slice's primary of that epoch is to wake.
         case refill(id: UInt64, epoch: UInt32)
 
-        fileprivate var awaitsItem: Bool { if case .refill = self { false } else { true } }
+        fileprivate var isRemote: Bool {
+            switch self {
+            case .remote, .write: true
+            case .client, .failover, .refill: false
+            }
+        }
     }
 
     struct Waiter {
         let reader: Reader
         let deadline: Instant
-        /// Only without the rule `repeatsPendingLookups`: what the first read of the key has found.
-        let found: Reply?
 
         fileprivate var bytes: Int {
             guard case .remote(_, let frame) = reader else { return PendingLookups.waiterBytes }
@@ -41,29 +47,31 @@ struct PendingLookups {
     /// The shortest time between two passes over all deadlines.
     private static let checkMilliseconds: UInt64 = 5
 
-    private let worker: UInt16
     private let shards: LocalShards?
     private let bytesMax: Int
     private let timeoutMilliseconds: UInt64
-    private let repeatsLookups: Bool
+    private var reads: RecordReads
     /// By the key's hash, oldest first; no list is empty. Keys with one hash share a wake, after which each waits anew.
     private var waiters: [UInt64: [Waiter]] = [:]
-    /// How many are `remote`.
+    /// How many are other processes'.
     private(set) var remoteCount = 0
     /// Only its counts of lookups.
     private(set) var statistics = BufferStatistics()
     /// When `takeOverdue` may have something.
-    private(set) var nextDeadline = Instant.distantFuture
+    private var checkAt = Instant.distantFuture
 
-    init(worker: UInt16, shards: LocalShards?, configuration: DataPlaneConfiguration) {
-        self.worker = worker
+    init(shards: LocalShards?, configuration: DataPlaneConfiguration) {
         self.shards = shards
         bytesMax = configuration.buffers.pendingLookupBytes
         timeoutMilliseconds = configuration.lookupMilliseconds
-        repeatsLookups = configuration.rules.repeatsPendingLookups
+        reads = RecordReads(bytesMax: configuration.buffers.diskReadBytes)
     }
 
-    /// Lets a read wait. The first one of a key starts the fetch, so the key's shard must not be locked.
+    /// When `takeOverdue` or `takeLocalRead` may have something.
+    @inline(__always)
+    var nextDeadline: Instant { reads.hasLocal ? Instant(nanoseconds: 0) : checkAt }
+
+    /// Lets a request wait. The first one of a key asks for the record, so the key's shard must not be locked.
     ///
     /// - Parameter deadline: that of a read which has waited here before; nil for a new one.
     /// - Returns: false if the read is a miss, because its deadline has passed or the budget is used up.
@@ -71,7 +79,6 @@ struct PendingLookups {
     mutating func add(
         _ reader: Reader,
         hash: UInt64,
-        key: UnsafeRawBufferPointer,
         until deadline: Instant?,
         _ now: Now
     ) -> Bool {
@@ -81,26 +88,39 @@ struct PendingLookups {
             return false
         }
         guard hasRoom() else { return false }
-        let first = waiters[hash]?.first { $0.reader.awaitsItem }
-        var found = first?.found
-        if first == nil {
-            shards?.withShard(of: Slice.index(of: hash)) { shard in
-                shard.fetch(hash: hash, key: key, for: worker)
-                guard !repeatsLookups else { return }
-                let outcome = shard.peek(hash: hash, key: key, now: now).map {
-                    $0.isTombstone ? .miss : Outcome.hit($0)
-                }
-                found = Reply(outcome?.head ?? ReplyHead(.miss), value: outcome?.value)
-            }
+        if !reads.contains(hash) {
+            reads.add(shards?.withShard(of: Slice.index(of: hash)) { $0.diskItem(hash: hash, now: now) }, hash: hash)
         }
-        insert(Waiter(reader: reader, deadline: deadline, found: found), hash: hash)
+        insert(Waiter(reader: reader, deadline: deadline), hash: hash)
         return true
+    }
+
+    /// See `RecordReads`.
+    @inline(__always)
+    mutating func takeRead() -> DiskRead? { reads.takeRead() }
+
+    mutating func takeLocalRead() -> (hash: UInt64, bytes: [UInt8]?)? {
+        guard reads.hasLocal, let disk = shards?.disk else { return nil }
+        return reads.takeLocal(from: disk)
+    }
+
+    /// Ends the read of a record, and returns the record if it is intact. `take` must follow.
+    mutating func finishRead(_ hash: UInt64, _ bytes: UnsafeRawBufferPointer?, _ now: Now) -> DiskRecord? {
+        guard let item = reads.finish(hash) else { return nil }
+        guard let record = bytes.flatMap({ DiskRecord(item, verifying: $0) }) else {
+            shards?.withShard(of: Slice.index(of: hash)) { $0.discard(unreadable: item, now: now) }
+            return nil
+        }
+        if waiters[hash]?.contains(where: { if case .write = $0.reader { true } else { false } }) == true {
+            shards?.withShard(of: Slice.index(of: hash)) { $0.promote(record, now: now) }
+        }
+        return record
     }
 
     /// Lets a read wait for a refill; false if the budget is used up.
     mutating func addRefillWait(id: UInt64, epoch: UInt32, hash: UInt64, until deadline: Instant) -> Bool {
         guard hasRoom() else { return false }
-        insert(Waiter(reader: .refill(id: id, epoch: epoch), deadline: deadline, found: nil), hash: hash)
+        insert(Waiter(reader: .refill(id: id, epoch: epoch), deadline: deadline), hash: hash)
         return true
     }
 
@@ -112,10 +132,10 @@ struct PendingLookups {
 
     private mutating func insert(_ waiter: Waiter, hash: UInt64) {
         waiters[hash, default: []].append(waiter)
-        if case .remote = waiter.reader { remoteCount += 1 }
+        if waiter.reader.isRemote { remoteCount += 1 }
         statistics.pendingLookupBytes += waiter.bytes
         statistics.lookupWaits += 1
-        nextDeadline = min(nextDeadline, waiter.deadline)
+        checkAt = min(checkAt, waiter.deadline)
     }
 
     /// Removes the reads of a key, which are to be executed again.
@@ -133,12 +153,13 @@ struct PendingLookups {
 
     /// The same for the reads whose deadline has passed. Those that have joined them later wait on.
     mutating func takeOverdue(now: Instant) -> [Waiter] {
+        guard checkAt <= now else { return [] }
         var (hashes, earliest) = ([UInt64](), Instant.distantFuture)
         for (hash, list) in waiters {
             if list.contains(where: { $0.deadline <= now }) { hashes.append(hash) }
             for waiter in list where waiter.deadline > now { earliest = min(earliest, waiter.deadline) }
         }
-        nextDeadline = max(earliest, now.advanced(byMilliseconds: Self.checkMilliseconds))
+        checkAt = max(earliest, now.advanced(byMilliseconds: Self.checkMilliseconds))
         var overdue: [Waiter] = []
         for hash in hashes.sorted() {
             let list = waiters[hash] ?? []
@@ -146,15 +167,16 @@ struct PendingLookups {
             overdue += list.filter { $0.deadline <= now }
             waiters[hash] = left.isEmpty ? nil : left
         }
+        reads.removeQueued { [waiters] in waiters[$0] == nil }
         return release(overdue)
     }
 
     private mutating func release(_ list: [Waiter]) -> [Waiter] {
         for waiter in list {
-            if case .remote = waiter.reader { remoteCount -= 1 }
+            if waiter.reader.isRemote { remoteCount -= 1 }
             statistics.pendingLookupBytes -= waiter.bytes
         }
-        if waiters.isEmpty { nextDeadline = .distantFuture }
+        if waiters.isEmpty { checkAt = .distantFuture }
         return list
     }
 }

@@ -13,7 +13,7 @@ enum RequestState {
     case queued
     /// A read that waits until its caller has room for the value. It does not time out.
     case deferred
-    /// A read that waits for its item in `PendingLookups`.
+    /// It waits for its item's record in `PendingLookups`.
     case awaitingItem
     /// A read that waits there for another client's refill.
     case awaitingRefill

@@ -10,8 +10,8 @@ import PeerProtocol
 //
 // A request that leaves the call stack lives in `OpenRequests` until it is answered. Being wrong about who is the
 // primary of a slice costs a hop: the asked node says who does. While nobody serves a slice (a handoff, a crash that
-// is not yet certain) requests are parked. Plain reads also try the replicas then (`FailoverCoordinator`). A read whose
-// item is not ready, or is being refilled (`RefillWaits`), waits in `PendingLookups` and is executed again.
+// is not yet certain) requests are parked. Plain reads also try the replicas then (`FailoverCoordinator`). A request whose
+// item is on disk, or is being refilled (`RefillWaits`), waits in `PendingLookups` and is executed again.
 
 /// A worker's routing. It works without a local store, too: then every request is forwarded.
 struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
@@ -59,7 +59,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         routes = RouteTable(topology, reads: table?.reads ?? configuration.gatewayReads)
         requests = OpenRequests(configuration, firstUse: firstUse)
         forwarder = Forwarder(worker: worker, rules: configuration.rules, topology: topology)
-        lookups = PendingLookups(worker: worker, shards: shards, configuration: configuration)
+        lookups = PendingLookups(shards: shards, configuration: configuration)
         refills = RefillWaits(shards: shards)
         failover = FailoverCoordinator(shards: shards, rules: configuration.rules)
         sweeps = Sweeps(worker: worker, shards: shards, timeoutMilliseconds: configuration.requestMilliseconds)
@@ -313,7 +313,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     // MARK: - Pending lookups
 
-    /// Lets a new read wait for its item, or answers it with a miss.
+    /// Lets a new request wait for its item.
     @inline(never)
     private mutating func awaitItem(
         _ entry: Submitted,
@@ -321,18 +321,49 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ delegate: inout Delegate,
         _ now: Now
     ) {
-        let id = requests.nextIdentifier
-        guard lookups.add(.client(id: id), hash: entry.pointee.hash, key: entry.pointee.frame.key, until: nil, now)
-        else {
-            return delegate.answer(ReplyView(ReplyHead(.miss)), entry, of: caller)
-        }
-        let added = requests.add(entry, caller, isForwarded: true, routes, &delegate, now.instant)
-        precondition(added == id, "request \(added) waits as \(id)")
-        requests[id]?.pointee.awaitItem()
+        let id = requests.add(entry, caller, isForwarded: true, routes, &delegate, now.instant)
+        if let request = requests[id] { awaitItem(id, request, hash: entry.pointee.hash, until: nil, &delegate, now) }
     }
 
-    /// Executes the reads of a key again; see `ItemSource.fetch`.
-    mutating func wake(hash: UInt64, _ delegate: inout Delegate, _ turn: inout Turn) {
+    /// A read that may not wait misses. A write is tried again until its own deadline.
+    private mutating func awaitItem(
+        _ id: UInt64,
+        _ request: Pending,
+        hash: UInt64,
+        until deadline: Instant?,
+        _ delegate: inout Delegate,
+        _ now: Now
+    ) {
+        if lookups.add(.client(id: id), hash: hash, until: deadline, now) { return request.pointee.awaitItem() }
+        guard request.pointee.isRead else { return requests.park(id, &counters, now.instant) }
+        request.pointee.executeHere()
+        requests.finish(id, ReplyView(ReplyHead(.miss)), .answered, &delegate, now.instant)
+    }
+
+    @inline(__always)
+    mutating func takeDiskRead() -> DiskRead? { lookups.takeRead() }
+
+    /// See `DataPlane.finishDiskRead`.
+    mutating func finishDiskRead(
+        _ hash: UInt64,
+        _ bytes: UnsafeRawBufferPointer?,
+        _ delegate: inout Delegate,
+        _ turn: inout Turn
+    ) {
+        turn.diskRecord = lookups.finishRead(hash, bytes, turn.now)
+        wake(hash: hash, &delegate, &turn)
+        turn.diskRecord = nil
+    }
+
+    private mutating func advanceLookups(_ delegate: inout Delegate, _ turn: inout Turn) {
+        while let (hash, bytes) = lookups.takeLocalRead() {
+            (bytes ?? []).withUnsafeBytes { finishDiskRead(hash, $0, &delegate, &turn) }
+        }
+        executeAgain(lookups.takeOverdue(now: turn.now.instant), &delegate, &turn)
+    }
+
+    /// Executes the requests that wait for a key again.
+    private mutating func wake(hash: UInt64, _ delegate: inout Delegate, _ turn: inout Turn) {
         executeAgain(lookups.take(hash: hash), &delegate, &turn)
     }
 
@@ -346,16 +377,13 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             switch waiter.reader {
             case .client(let id):
                 guard let request = requests[id], case .awaitingItem = request.pointee.state else { continue }
-                if let found = waiter.found {
-                    found.withValue { requests.finish(id, ReplyView(found.head, value: $0), .answered, &delegate, now) }
-                } else {
-                    dispatch(id, request, to: routes.own, lookupDeadline: waiter.deadline, &delegate, &turn)
-                }
+                dispatch(id, request, to: routes.own, lookupDeadline: waiter.deadline, &delegate, &turn)
             case .refill(let id, _):
                 guard let request = requests[id], case .awaitingRefill = request.pointee.state else { continue }
                 request.pointee.endWait(isTimeout: waiter.deadline <= now, now)
                 dispatch(id, request, to: routes.primary(of: request.pointee.slice), &delegate, &turn)
             case .failover(let attempt): failover.wake(attempt, routes, now: now)
+            case .write(let caller, let id): server.returnWrite(id, to: caller, &turn)
             case .remote(let caller, let frame):
                 frame.withUnsafeBytes {
                     server.serve(waiter, frame: $0, for: caller, routes, &lookups, &counters, &turn)
@@ -503,11 +531,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             request.pointee.executeHere()
         case .awaitsItem:
             shards.unlock(index)
-            if lookups.add(.client(id: id), hash: hash, key: frame.key, until: lookupDeadline, turn.now) {
-                return request.pointee.awaitItem()
-            }
-            request.pointee.executeHere()
-            requests.finish(id, ReplyView(ReplyHead(.miss)), .answered, &delegate, turn.now.instant)
+            awaitItem(id, request, hash: hash, until: lookupDeadline, &delegate, turn.now)
         case .elsewhere(let hint):
             shards.unlock(index)
             forward(id, to: hint, &turn)
@@ -665,7 +689,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         }
         if requests.retryAt <= now { retry(&delegate, &turn) }
         if sweeps.nextDeadline <= now { sweeps.advance(hasRoom: requests.hasRoom, routes, &delegate, &turn) }
-        if lookups.nextDeadline <= now { executeAgain(lookups.takeOverdue(now: now), &delegate, &turn) }
+        if lookups.nextDeadline <= now { advanceLookups(&delegate, &turn) }
         if requests.timeoutCheckAt <= now {
             forwarder.checkPending(&requests, &failover, routes, &counters, &delegate, now)
         }

@@ -1,7 +1,7 @@
 public import ClusterCore
 
 extension StoreImage {
-    /// Replicas the items and tombstones into a new store, for settings that the layout does not suit.
+    /// Copies the items and tombstones into a new store, for settings that the layout does not suit.
     ///
     /// If not all items fit, those are left out that would have been evicted first.
     ///
@@ -34,8 +34,8 @@ private struct StoreCopier<Arena: ArenaReader>: ~Copyable {
     private let arena: Arena
     /// The rows of the old shards, by segment number. `live` counts what is still to be read.
     private var rows: [[SegmentRow]]
-    private let pool: SegmentPool
-    private let shards: UnsafeMutablePointer<Shard>
+    private let store: StoreBuilder
+    private let hash: @Sendable (UnsafeRawBufferPointer) -> UInt64
     private let segment: UnsafeMutableRawBufferPointer
 
     init(
@@ -53,7 +53,7 @@ private struct StoreCopier<Arena: ArenaReader>: ~Copyable {
             for used in shard.segments { rows[Int(used.number)] = used.row }
             return rows
         }
-        pool = SegmentPool(configuration, shardCount: shardCount, memory: memory)
+        self.hash = hash
         segment = .allocate(byteCount: old.layout.segmentBytes, alignment: 8)
         // The new shards begin with the versions and flushes of their slices, and nothing else.
         var slices = old.shards.flatMap(\.slices)
@@ -61,24 +61,14 @@ private struct StoreCopier<Arena: ArenaReader>: ~Copyable {
             (slices[slice].count, slices[slice].tombstones, slices[slice].bytes) = (0, 0, 0)
             slices[slice].isSweepPending = false
         }
-        let ranges = (0..<shardCount).map { ($0 * Slice.count / shardCount)..<(($0 + 1) * Slice.count / shardCount) }
-        let empty = ranges.map { ShardImage(slices: Array(slices[$0]), segments: [], pages: [], shares: [:]) }
-        let image = StoreImage(of: pool, shards: empty)
-        shards = .allocate(capacity: shardCount)
-        for (number, range) in ranges.enumerated() {
-            (shards + number).initialize(to: Shard(slices: range, number: number, of: pool, image: image, hash: hash))
-        }
+        store = StoreBuilder(slices: slices, in: memory, configuration, shardCount: shardCount, hash: hash)
     }
 
-    deinit {
-        shards.deinitialize(count: pool.layout.shardCount)
-        shards.deallocate()
-        segment.deallocate()
-    }
+    deinit { segment.deallocate() }
 
-    var result: StoreImage { StoreImage(of: pool, shards: (0..<pool.layout.shardCount).map { shards[$0].image }) }
+    var result: StoreImage { store.image(disk: old.disk) }
 
-    /// The segments to replica: the tombstones, the main pools, and then the small pools. The shards take turns, oldest
+    /// The segments to copy: the tombstones, the stubs, the main pools, and then the small pools. The shards take turns, oldest
     /// first.
     func plan() -> [(shard: Int, segment: Int)] {
         func segments(_ role: SegmentRow.Role) -> [(shard: Int, segment: Int)] {
@@ -90,9 +80,10 @@ private struct StoreCopier<Arena: ArenaReader>: ~Copyable {
         func bytes(_ list: some Sequence<(shard: Int, segment: Int)>) -> Int {
             list.reduce(0) { $0 + Int(rows[$1.shard][$1.segment].live) }
         }
+        let (pool, stubs) = (store.pool, segments(.stubs))
         var (main, small) = (segments(.main)[...], segments(.small)[...])
         // Slightly more is copied than fits, and the new store evicts the rest.
-        var excess = bytes(main) + bytes(small) - pool.capacity * pool.layout.segmentBytes
+        var excess = bytes(stubs) + bytes(main) + bytes(small) - pool.capacity * pool.layout.segmentBytes
         let smallMin = pool.capacity * pool.layout.segmentBytes / 10
         var smallBytes = bytes(small)
         while excess > 0, let next = smallBytes > smallMin || main.isEmpty ? small.popFirst() : main.popFirst() {
@@ -100,7 +91,7 @@ private struct StoreCopier<Arena: ArenaReader>: ~Copyable {
             excess -= Int(row.live)
             if row.role == .small { smallBytes -= Int(row.live) }
         }
-        return segments(.tombstones) + main + small
+        return segments(.tombstones) + stubs + main + small
     }
 
     mutating func copy(_ number: Int, of shard: Int, now: Now) throws(MalformedBytes) {
@@ -114,7 +105,9 @@ private struct StoreCopier<Arena: ArenaReader>: ~Copyable {
             guard record.byteCount > 0, offset + record.byteCount <= Int(row.used) else { throw MalformedBytes() }
             offset += record.byteCount
             guard record.kind == .item || record.kind == .tombstone else { continue }
-            if record.isChunked {
+            if record.isStub {
+                store.shard(of: Stub(record).hash).pointee.insert(Stub(record).fields, now: now)
+            } else if record.isChunked {
                 let value = UnsafeMutableRawBufferPointer.allocate(byteCount: record.chunkedBytes, alignment: 8)
                 defer { value.deallocate() }
                 try readChunks(of: record, shard, into: value)
@@ -152,9 +145,8 @@ private struct StoreCopier<Arena: ArenaReader>: ~Copyable {
     }
 
     private func insert(_ record: Record, value: UnsafeRawBufferPointer, isMain: Bool, _ now: Now) {
-        let hash = shards[0].items.hash(record.key)
-        shards[Slice.index(of: hash) * pool.layout.shardCount / Slice.count]
-            .insert(record, value: value, hash: hash, pool: isMain ? .main : .small, now: now)
+        let hash = hash(record.key)
+        store.shard(of: hash).pointee.insert(record, value: value, hash: hash, pool: isMain ? .main : .small, now: now)
     }
 }
 

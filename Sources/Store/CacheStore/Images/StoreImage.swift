@@ -44,6 +44,7 @@ public struct ShardImage: Sendable {
     /// None for an empty index.
     var pages: [Page]
     var shares: [UInt32: TenantShare]
+    var stubs = StubCounts()
 
     static func readShares(_ reader: inout ByteReader) throws(MalformedBytes) -> [UInt32: TenantShare] {
         var shares: [UInt32: TenantShare] = [:]
@@ -81,7 +82,10 @@ public struct StoreImage: Sendable {
     public let memoryBytes: Int
     let capacity: Int
     let shards: [ShardImage]
+    /// What the stubs point into.
+    var disk: DiskImage?
 
+    /// Ends this process's use of the pool's disk.
     public init(of pool: SegmentPool, shards: [ShardImage]) {
         self.init(
             layout: pool.layout,
@@ -89,6 +93,7 @@ public struct StoreImage: Sendable {
             capacity: pool.capacity,
             shards: shards
         )
+        disk = pool.disk?.freeze()
     }
 
     init(layout: StoreLayout, memoryBytes: Int, capacity: Int, shards: [ShardImage]) {
@@ -111,6 +116,11 @@ public struct StoreImage: Sendable {
             )
             var segments = ByteReader(try fields.block())
             while segments.remaining > 0 { shard.segments.append(try SegmentImage(&segments)) }
+            if fields.remaining > 0 {
+                (shard.stubs.count, shard.stubs.bytes) = (try fields.integer(), try fields.integer())
+                shard.stubs.diskBytes = try fields.integer()
+            }
+            if fields.remaining > 0 { disk = try DiskImage(&fields) }
             shards.append(shard)
         }
         self.shards = shards
@@ -119,7 +129,7 @@ public struct StoreImage: Sendable {
     public func append(to buffer: inout ByteBuffer) {
         layout.append(to: &buffer)
         for number in [memoryBytes, capacity] { buffer.appendInteger(number) }
-        for shard in shards {
+        for (number, shard) in shards.enumerated() {
             buffer.appendBlock { buffer in
                 buffer.appendBlock { buffer in shard.slices.withUnsafeBytes { buffer.append($0) } }
                 buffer.appendBlock { buffer in shard.pages.withUnsafeBytes { buffer.append($0) } }
@@ -129,6 +139,12 @@ public struct StoreImage: Sendable {
                     for number in [share.items, share.bytes] { buffer.appendInteger(number) }
                 }
                 buffer.appendBlock { for segment in shard.segments { segment.append(to: &$0) } }
+                // Only a store with a disk has more. The first shard's block carries what concerns all.
+                guard let disk else { return }
+                for count in [shard.stubs.count, shard.stubs.bytes, shard.stubs.diskBytes] {
+                    buffer.appendInteger(count)
+                }
+                if number == 0 { disk.append(to: &buffer) }
             }
         }
     }

@@ -35,7 +35,7 @@ struct SliceWalk {
                 }
                 for candidate in 0..<candidates {
                     let slot = buffer[candidate].slot
-                    let hash = hash(record(slot).key)
+                    let hash = Slot.isStub(slot.pointee) ? Stub(record(slot)).hash : hash(record(slot).key)
                     guard Slice.index(of: hash) == slice, hash & (1 << Slice.placeBits - 1) >= cursor else { continue }
                     buffer[count] = (hash, slot)
                     count += 1

@@ -9,8 +9,9 @@ enum Slot {
     static let kindMask: UInt64 = 3 << kindShift
     static let frequencyMax: UInt8 = 3
 
-    /// A slot is empty only if all its bits are 0, so the raw value 0 is free for one more kind.
+    /// A slot is empty if all its bits are 0, so no stub lies at location 0.
     enum Kind: UInt64 {
+        case stub = 0
         case small = 1
         case main = 2
         case tombstone = 3
@@ -32,6 +33,13 @@ enum Slot {
 
     @inline(__always)
     static func isTombstone(_ slot: UInt64) -> Bool { slot & kindMask == kindMask }
+
+    @inline(__always)
+    static func isStub(_ slot: UInt64) -> Bool { slot & kindMask == 0 }
+
+    /// Whether it is an item of the small or the main pool.
+    @inline(__always)
+    static func isInMemory(_ slot: UInt64) -> Bool { (slot &>> kindShift &- 1) & 2 == 0 }
 
     /// The slot of the same item in another place.
     @inline(__always)

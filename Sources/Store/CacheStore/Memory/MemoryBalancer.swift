@@ -10,6 +10,8 @@ struct MemoryReport {
     }
 
     var segmentCount: Int
+    /// Those of them that hold stubs and their slots, which eviction does not free.
+    var pinnedCount = 0
     var gapBytes: Int
     /// How long ago the items that it would evict next were queued; nil if it has none.
     var ageMilliseconds: UInt64?
@@ -43,7 +45,7 @@ public struct MemoryBalancer {
     public func balance(now: Now, withShard: (Int, (inout Shard) -> Void) -> Void) -> Bool {
         var reports: [MemoryReport] = []
         for shard in 0..<pool.layout.shardCount { withShard(shard) { reports.append($0.reportMemory(now: now)) } }
-        let donors = reports.indices.filter { reports[$0].segmentCount > pool.guaranteed }
+        let donors = reports.indices.filter { surplus(reports[$0]) > 0 }
         let oldest = donors.compactMap { reports[$0].ageMilliseconds }.max() ?? 0
         let youngBelow = oldest - oldest / Self.toleranceShare
         let isYoung = reports.map { ($0.ageMilliseconds ?? 0) < youngBelow }
@@ -54,7 +56,7 @@ public struct MemoryBalancer {
         let isResync = reports.contains { $0.demand?.isResync == true }
 
         func reclaim(upTo target: Int, from shard: Int, atMost limit: Int, evictsUntil: UInt64?) {
-            var left = min(target - spare, limit, reports[shard].segmentCount - pool.guaranteed)
+            var left = min(target - spare, limit, surplus(reports[shard]))
             while left > 0, steps > 0 {
                 var freed: Int?
                 withShard(shard) {
@@ -92,6 +94,8 @@ public struct MemoryBalancer {
         return !pool.trim() || hasWorked
     }
 
+    private func surplus(_ report: MemoryReport) -> Int { report.segmentCount - report.pinnedCount - pool.guaranteed }
+
     /// The blocks that some shards will probably want before the next round.
     private func demand(_ reports: [MemoryReport], share: Int, where isIncluded: (Int) -> Bool) -> Int {
         var blocks = 0
@@ -110,6 +114,8 @@ extension Shard {
     ///
     /// - Returns: see `Cleaner.surrender`.
     mutating func surrender(_ count: Int, evictsUntil: UInt64?, prefersCompaction: Bool, now: Now) -> Int? {
+        // What the disk cannot take now would be evicted.
+        if let disk = items.disk, disk.pressure(now: now.instant) != .none { return nil }
         releaseLimbo()
         let before = exchange(&cleaner.prefersCompaction, with: prefersCompaction)
         defer { cleaner.prefersCompaction = before }

@@ -17,6 +17,9 @@ struct OpenSegments {
     private let windowsMax: Int
     private var windowCount = 0
     private(set) var tombstones = SegmentTable.none
+    private var stubs = SegmentTable.none
+    /// Opened before `stubs` is full, so that a demotion never lacks a free segment.
+    private var nextStubs = SegmentTable.none
 
     /// - Parameter segmentCount: the usual size of the shard.
     init(segmentCount: Int) {
@@ -123,11 +126,39 @@ struct OpenSegments {
         return segments.append(bytes, to: tombstones)
     }
 
+    /// Whether `appendStub` needs no free segment.
+    func hasRoomForStub(_ segments: SegmentTable) -> Bool {
+        nextStubs != SegmentTable.none || segments.hasRoom(stubs, Stub.bytesMax)
+    }
+
+    /// Makes sure of room for so many bytes of stubs, if a segment is free.
+    mutating func prepareStubs(_ bytes: Int, _ segments: inout SegmentTable, now: Now) {
+        guard nextStubs == SegmentTable.none, !segments.hasRoom(stubs, bytes) else { return }
+        nextStubs = segments.open(.stubs, isExpiring: false, now: now) ?? SegmentTable.none
+    }
+
+    /// Takes bytes for a stub. Nil if there is no room.
+    mutating func appendStub(_ bytes: Int, _ segments: inout SegmentTable, now: Now) -> UInt64? {
+        if !segments.hasRoom(stubs, bytes) {
+            prepareStubs(bytes, &segments, now: now)
+            guard nextStubs != SegmentTable.none else { return nil }
+            if stubs != SegmentTable.none { close(stubs, &segments) }
+            stubs = exchange(&nextStubs, with: SegmentTable.none)
+            // See `Slot.Kind`.
+            if stubs == 0 { segments.fill(segments.append(Record.unitBytes, to: stubs), bytes: Record.unitBytes) }
+        }
+        return segments.append(bytes, to: stubs)
+    }
+
     /// Closes a segment, which frees it if nothing lives in it.
     mutating func close(_ segment: UInt32, _ segments: inout SegmentTable) {
         let open = open(segments.rows[Int(segment)].role == .main ? .main : .small)
         if segment == tombstones {
             tombstones = SegmentTable.none
+        } else if segment == stubs {
+            stubs = SegmentTable.none
+        } else if segment == nextStubs {
+            nextStubs = SegmentTable.none
         } else if let index = open.pointee.windows.index(of: segment) {
             open.pointee.windows.remove(index)
             windowCount -= 1
@@ -140,6 +171,8 @@ struct OpenSegments {
 
     /// Frees the open segments of items in which nothing lives.
     mutating func closeEmpty(_ segments: inout SegmentTable) {
+        closeIfEmpty(stubs, &segments)
+        if stubs == SegmentTable.none { closeIfEmpty(nextStubs, &segments) }
         for pool in 0..<2 {
             closeIfEmpty(pools[pool].lasting, &segments)
             for index in (0..<pools[pool].windows.count).reversed() {

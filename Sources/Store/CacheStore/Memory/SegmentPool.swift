@@ -30,6 +30,10 @@ public final class SegmentPool: @unchecked Sendable {
     let guaranteed: Int
     /// Each shard's part of the tables that count towards the memory limit.
     let tableBytes: Int
+    /// Where the shards demote their items to.
+    let disk: DiskLog?
+    /// Whether the stubs of the image point to no file, so that the shards discard them.
+    public let hasLostDisk: Bool
 
     private let source: any MemorySource
     private let arena: UnsafeMutableRawBufferPointer
@@ -63,7 +67,8 @@ public final class SegmentPool: @unchecked Sendable {
         sliceCount: Int = Slice.count,
         memory: any MemorySource = HeapMemory(),
         image: StoreImage? = nil,
-        lock: (any PoolLock)? = nil
+        lock: (any PoolLock)? = nil,
+        disk: DiskLog? = nil
     ) {
         do throws(StoreConfigurationError) {
             try configuration.validate(sliceCount: sliceCount, shardCount: shardCount)
@@ -93,6 +98,8 @@ public final class SegmentPool: @unchecked Sendable {
             layout, configuration, capacity, guaranteed
         )
         (self.lent, self.lock, source) = (lent, lock, memory)
+        self.disk = disk
+        hasLostDisk = disk?.begin(from: image?.disk) != true && image?.shards.contains { $0.stubs.count > 0 } == true
         evenShare = capacity / shardCount
         tableBytes = configuration.tableBytes(layout, sliceCount: sliceCount) / shardCount
         spare = capacity - lent.reduce(0) { $0 + max($1, guaranteed) }

@@ -13,6 +13,8 @@ struct SegmentRow {
         case tombstones
         /// Extents of the index.
         case index
+        /// Of items on disk.
+        case stubs
     }
 
     /// The Unix millisecond at which it was opened.
@@ -29,7 +31,8 @@ struct SegmentRow {
     /// Neighbours in the list of the role, or of the free.
     var next = SegmentTable.none
     var previous = SegmentTable.none
-    /// The first free extent of an index segment, counted from its start; `none` at the end.
+    /// The first free extent of an index segment, counted from its start; `none` at the end. Of a segment of stubs,
+    /// the bytes that the `StubSweep` has passed; `none` before it has begun.
     var freeExtent = SegmentTable.none
     var role = Role.free
     /// Records are still appended to it.
@@ -39,7 +42,7 @@ struct SegmentRow {
     /// A cursor points into it. A segment of items is then not freed with its last record.
     var hasCursor = false
 
-    var holdsItems: Bool { role == .small || role == .main }
+    var holdsItems: Bool { role == .small || role == .main || role == .stubs }
 }
 
 /// Segments in the order in which they were opened, the oldest first.
@@ -95,6 +98,7 @@ struct SegmentTable {
     private(set) var main = SegmentList()
     private(set) var tombstones = SegmentList()
     private(set) var index = SegmentList()
+    private(set) var stubs = SegmentList()
 
     /// Segments that were opened for items that expire.
     private(set) var expiringCount = 0
@@ -210,6 +214,8 @@ struct SegmentTable {
             segment,
             SegmentRow(openedAt: now.unixMilliseconds, block: block, role: role, isOpen: true, isExpiring: isExpiring)
         )
+        // Stubs of all expiry times share a segment.
+        if role == .stubs { rows[Int(segment)].expiry = .max }
         return segment
     }
 
@@ -269,6 +275,7 @@ struct SegmentTable {
         case .main: body(&main, rows)
         case .tombstones: body(&tombstones, rows)
         case .index: body(&index, rows)
+        case .stubs: body(&stubs, rows)
         case .free: preconditionFailure("a free segment is in no list")
         }
     }
@@ -367,7 +374,7 @@ struct SegmentTable {
     var image: [SegmentImage] {
         var image: [SegmentImage] = []
         image.reserveCapacity(count - freeCount)
-        for list in [small, main, tombstones, index] {
+        for list in [small, main, tombstones, index, stubs] {
             var segment = list.oldest
             while segment != Self.none {
                 if let used = SegmentImage(number: segment, rows[Int(segment)]) { image.append(used) }

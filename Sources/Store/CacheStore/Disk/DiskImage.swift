@@ -1,0 +1,58 @@
+import ClusterCore
+
+/// What another process needs to continue a `DiskLog`. No region is open in it.
+struct DiskImage: Sendable {
+    var regionBytes: Int
+    var fileID: UInt64
+    /// That of the newest region.
+    var sequence: UInt64
+    var regions: [Region]
+    /// A checkpoint does not wait for the disk: the next process makes these writes.
+    var writes: [WriteQueue.Saved] = []
+    var budget = WriteBudget(bytesPerDay: 0)
+    /// It was made from the file's summaries. Such an image is never stored.
+    var isRecovered = false
+
+    func append(to buffer: inout ByteBuffer) {
+        for number in [regionBytes, regions.count, writes.count, budget.spentBytes] { buffer.appendInteger(number) }
+        for number in [fileID, sequence, budget.creditedAt] { buffer.appendInteger(number) }
+        for region in regions {
+            buffer.appendInteger(region.position)
+            buffer.appendInteger(region.sequence)
+            buffer.appendInteger(region.openedAt)
+            buffer.appendInteger(region.recordCount)
+            buffer.appendInteger(region.usedBytes)
+            buffer.appendInteger(region.liveBytes)
+            buffer.append(region.state.rawValue)
+        }
+        for write in writes {
+            buffer.appendInteger(write.offset)
+            buffer.appendInteger(write.summaryOf ?? -1)
+            buffer.appendBlock { $0.append(write.bytes) }
+        }
+    }
+}
+
+extension DiskImage {
+    init(_ reader: inout ByteReader) throws(MalformedBytes) {
+        regionBytes = try reader.integer()
+        let (regionCount, writeCount) = (try reader.integer(UInt64.self), try reader.integer(UInt64.self))
+        let spentBytes = try reader.integer(Int.self)
+        (fileID, sequence, regions) = (try reader.integer(), try reader.integer(), [])
+        budget = WriteBudget(bytesPerDay: 0, spentBytes: spentBytes, creditedAt: try reader.integer())
+        for _ in 0..<regionCount {
+            var region = Region()
+            (region.position, region.sequence) = (try reader.integer(), try reader.integer())
+            (region.openedAt, region.recordCount) = (try reader.integer(), try reader.integer())
+            (region.usedBytes, region.liveBytes) = (try reader.integer(), try reader.integer())
+            guard let state = Region.State(rawValue: try reader.integer()) else { throw MalformedBytes() }
+            region.state = state
+            regions.append(region)
+        }
+        for _ in 0..<writeCount {
+            let (offset, region) = (try reader.integer(Int.self), try reader.integer(Int.self))
+            let bytes = Array(try reader.block())
+            writes.append(WriteQueue.Saved(offset: offset, bytes: bytes, summaryOf: region < 0 ? nil : region))
+        }
+    }
+}

@@ -1,0 +1,51 @@
+/// What a `DiskLog` holds, and what has happened to it in this process. `StoreStatistics` counts its items.
+public struct DiskStatistics: Hashable, Sendable {
+    public enum State: Sendable {
+        /// It takes no items: the cluster is not at version 3 yet, or the process is about to end.
+        case waiting
+        case working
+        /// It has made no progress for a second. Writers are no longer throttled, and items are evicted.
+        case stalled
+        /// The same because the last write has failed.
+        case failing
+    }
+
+    public enum Start: Sendable {
+        case blank
+        /// With the items of a checkpoint.
+        case continued
+        /// With the items that the file's summaries name.
+        case recovered
+        /// A checkpoint had items on a disk, and the file did not match it.
+        case discarded
+    }
+
+    public var state = State.waiting
+    public var start = Start.blank
+    public var sizeBytes = 0
+    /// Of the regions in use, and of the records in them that have a stub.
+    public var usedBytes = 0
+    public var liveBytes = 0
+    /// Bytes that wait to be written.
+    public var bufferedBytes = 0
+    /// All that has reached the file, with summaries and padding.
+    public var writtenBytes: UInt64 = 0
+    /// Records by why they were appended: for a write, for a resync, or to free their region.
+    public var demotedBytes: UInt64 = 0
+    public var resyncBytes: UInt64 = 0
+    public var copiedBytes: UInt64 = 0
+    public var writeErrors: UInt64 = 0
+    /// Regions that the cleaner has emptied, and those whose items it gave up because their summary was unreadable.
+    public var cleanedRegions: UInt64 = 0
+    public var lostRegions: UInt64 = 0
+    /// Items that were evicted because of the write budget, because the buffer or the file had no room, or for their size.
+    public var budgetRefusals: UInt64 = 0
+    public var fullRefusals: UInt64 = 0
+    public var sizeRefusals: UInt64 = 0
+    /// Nil without a write budget.
+    public var budgetLeftBytes: Int?
+    /// The age of the oldest region in use.
+    public var oldestMilliseconds: UInt64 = 0
+
+    public init() {}
+}

@@ -1,0 +1,119 @@
+/// What is known of one region of the file.
+///
+///     free ─▶ writing ─▶ full ─▶ (lost) ─▶ dead ─▶ free
+struct Region: Sendable {
+    /// Images store the raw value.
+    enum State: UInt8 {
+        case free
+        /// Its summary has not been written yet.
+        case writing
+        case full
+        /// Its summary is unreadable, so the shards search for its stubs.
+        case lost
+        /// It has no live records. Its summary is still to be wiped, so that a recovery does not load it.
+        case dead
+    }
+
+    /// See `DiskRecord`.
+    var position: UInt64 = 0
+    /// Rises with each region that is opened.
+    var sequence: UInt64 = 0
+    /// Unix milliseconds.
+    var openedAt: UInt64 = 0
+    var recordCount: UInt32 = 0
+    /// Of all its records, and of those that have a stub.
+    var usedBytes: UInt32 = 0
+    var liveBytes: UInt32 = 0
+    var state = State.free
+}
+
+/// The regions of the file, and their transitions.
+struct RegionTable {
+    /// A region is *sparse* if less than this part of its records lives, in hundredths.
+    static let sparseBelow = 75
+
+    private(set) var rows: [Region]
+    /// The next to be used is last.
+    private var free: [Int] = []
+    private(set) var dead: [Int] = []
+    private(set) var lost: [Int] = []
+    private(set) var liveBytes = 0
+
+    init(_ rows: [Region]) {
+        self.rows = rows
+        for region in rows.indices.reversed() {
+            liveBytes += Int(rows[region].liveBytes)
+            switch rows[region].state {
+            case .free: free.append(region)
+            case .dead: dead.append(region)
+            case .lost: lost.append(region)
+            case .writing, .full: break
+            }
+            noteIfEmpty(region)
+        }
+    }
+
+    var freeCount: Int { free.count }
+
+    /// Regions that are free, or will be without further cleaning.
+    var spareCount: Int { free.count + dead.count + lost.count }
+
+    /// Nil if no region is free.
+    mutating func open(position: UInt64, sequence: UInt64, at unixMilliseconds: UInt64) -> Int? {
+        guard let region = free.popLast() else { return nil }
+        rows[region] = Region(position: position, sequence: sequence, openedAt: unixMilliseconds, state: .writing)
+        return region
+    }
+
+    mutating func addRecord(bytes: Int, to region: Int) {
+        rows[region].recordCount += 1
+        rows[region].usedBytes += UInt32(bytes)
+        rows[region].liveBytes += UInt32(bytes)
+        liveBytes += bytes
+    }
+
+    mutating func removeRecord(bytes: Int, from region: Int) {
+        rows[region].liveBytes -= UInt32(bytes)
+        liveBytes -= bytes
+        noteIfEmpty(region)
+    }
+
+    mutating func noteSummaryWritten(_ region: Int) {
+        rows[region].state = .full
+        noteIfEmpty(region)
+    }
+
+    mutating func lose(_ region: Int) {
+        rows[region].state = .lost
+        lost.append(region)
+    }
+
+    mutating func noteWiped(_ region: Int) {
+        if let index = dead.lastIndex(of: region) { dead.remove(at: index) }
+        rows[region] = Region()
+        free.append(region)
+    }
+
+    private mutating func noteIfEmpty(_ region: Int) {
+        guard rows[region].liveBytes == 0, rows[region].state == .full || rows[region].state == .lost else { return }
+        if rows[region].state == .lost { lost.removeAll { $0 == region } }
+        rows[region].state = .dead
+        dead.append(region)
+    }
+
+    // MARK: Candidates for cleaning
+
+    /// The sparse region in which least lives.
+    var sparsest: Int? {
+        let sparse = rows.indices.lazy.filter {
+            rows[$0].state == .full && Int(rows[$0].liveBytes) * 100 < Int(rows[$0].usedBytes) * Self.sparseBelow
+        }
+        return sparse.min { rows[$0].liveBytes < rows[$1].liveBytes }
+    }
+
+    var oldest: Int? { full.min { rows[$0].sequence < rows[$1].sequence } }
+
+    var newest: Int? { full.max { rows[$0].sequence < rows[$1].sequence } }
+
+    private var full: some Sequence<Int> { rows.indices.lazy.filter { rows[$0].state == .full } }
+}

@@ -1,0 +1,158 @@
+public import ClusterCore
+
+// A shard's items on disk. `find` and `look` miss them, and other views of them have `isOnDisk`. The caller reads the record
+// without the shard's lock, and comes back with it. By then the item may have changed, so the stub is looked up again.
+extension Shard {
+    public var disk: DiskLog? { items.disk }
+
+    /// The live item of a hash, if it is on disk.
+    public func diskItem(hash: UInt64, now: Now) -> DiskItem? {
+        liveStub(hash, now).flatMap { items.disk?.item(items.stub($0.pointee).fields) }
+    }
+
+    public var hasItemsOnDisk: Bool { items.stubs.count > 0 }
+
+    public func isOnDisk(hash: UInt64, now: Now) -> Bool { liveStub(hash, now) != nil }
+
+    /// The item that a record was read for; nil if that has changed or left the disk since. It borrows the record's bytes.
+    public func item(in record: DiskRecord, now: Now) -> ItemView? {
+        guard let slot = liveStub(record.item.hash, now), items.record(slot.pointee).version == record.item.version
+        else { return nil }
+        return view(record, slot)
+    }
+
+    /// The same whatever has happened since, for the control of the rule `repeatsPendingLookups`.
+    package static func item(asReadIn record: DiskRecord) -> ItemView {
+        let item = record.item
+        let stub = Stub.Fields(hash: item.hash, version: item.version, expiry: 0, tenant: 0, range: item.range)
+        return record.view(stub, frequency: 0)
+    }
+
+    private func liveStub(_ hash: UInt64, _ now: Now) -> SlotPointer? {
+        guard items.stubs.count > 0, let slot = items.locateStub(hash) else { return nil }
+        return items.isDead(items.record(slot.pointee), hash, now) ? nil : slot
+    }
+
+    private func view(_ record: DiskRecord, _ slot: SlotPointer) -> ItemView {
+        record.view(items.stub(slot.pointee).fields, frequency: Slot.frequency(slot.pointee))
+    }
+
+    // MARK: Back to memory
+
+    /// Counts a read of `item(in:)`. An item that is read again soon returns to memory. Where reads are spread evenly,
+    /// promoting more would only cause writes.
+    public mutating func noteRead(of record: DiskRecord, now: Now) {
+        let hash = record.item.hash
+        guard let slot = liveStub(hash, now) else { return }
+        items.counters.diskHits &+= 1
+        raiseFrequency(slot, hash)
+        guard cleaner.noteDiskHit(hash, itemsInMemory: items.itemCount - items.stubs.count),
+            items.disk?.pressure(now: now.instant) == DiskLog.Pressure.none
+        else { return }
+        promote(record, isRead: true, now: now)
+    }
+
+    /// Moves `item(in:)` to memory, as it is. Without room for it, it is evicted.
+    public mutating func promote(_ record: DiskRecord, isRead: Bool = false, now: Now) {
+        guard let item = item(in: record, now: now), let value = item.value.whole else { return }
+        releaseLimbo()
+        let content = Content(
+            hash: item.hash,
+            key: item.key,
+            first: value,
+            flags: item.flags,
+            expiry: item.expiry,
+            version: item.version,
+            unique: item.unique,
+            metaFlags: item.metaFlags,
+            isFetched: item.isFetched,
+            pool: .main
+        )
+        let totalItems = items.counters.totalItems
+        guard write(content, over: items.locateStub(item.hash), now: now), let slot = items.locate(item.hash, item.key)
+        else {
+            items.counters.evictions &+= 1
+            return
+        }
+        (items.counters.totalItems, items.counters.promotions) = (totalItems, items.counters.promotions &+ 1)
+        if !isRead { items.record(slot.pointee).noteAccess(item.lastAccess, isRead: false) }
+    }
+
+    // MARK: Changes without the record
+
+    /// Evicts an item whose record is damaged, unless its stub has changed since.
+    ///
+    /// - Parameter isMissing: see `Cleaner.evict(unreadable:)`.
+    public mutating func discard(unreadable item: DiskItem, isMissing: Bool, now: Now) {
+        guard let slot = items.locateStub(item.hash, at: item.range) else { return }
+        releaseLimbo()
+        cleaner.evict(unreadable: slot, item.hash, isMissing: isMissing, &items, now: now)
+    }
+
+    /// Gives an item on disk that has `version` another state. False, and it may be gone, if there is no room for that.
+    mutating func alterStub(_ hash: UInt64, from version: UInt64, to state: ItemState, now: Now) -> Bool {
+        guard let before = items.locateStub(hash) else { return false }
+        if items.stub(before.pointee).alteration == nil, !makeRoomForStub(now: now) { return false }
+        guard let slot = items.locateStub(hash), items.record(slot.pointee).version == version else { return false }
+        var stub = items.stub(slot.pointee).fields
+        (stub.version, stub.expiry) = (state.version, state.expiry)
+        stub.alteration = Stub.Alteration(unique: state.unique, metaFlags: state.metaFlags)
+        return items.replaceStub(slot, with: stub, now: now)
+    }
+
+    /// Adds the stub of another store or of a summary, in place of an earlier one with its hash.
+    mutating func insert(_ stub: Stub.Fields, now: Now) {
+        if let old = items.locateStub(stub.hash) { items.unlink(old, stub.hash) }
+        makeRoomInIndex(stub.hash, now: now)
+        if makeRoomForStub(now: now), !items.index.isFull(stub.hash) { items.link(stub, now: now) }
+    }
+
+    // MARK: For the `DiskCleaner`
+
+    /// Returns the item of a summary's entry if it is to be copied. Otherwise it is gone afterwards.
+    ///
+    /// - Parameter frequencyMin: items that were read less often are evicted.
+    mutating func review(_ entry: Stub.Fields, keepsFrom frequencyMin: UInt8, now: Now) -> DiskItem? {
+        guard let disk = items.disk else { return nil }
+        guard let slot = items.locateStub(entry.hash, at: entry.range) else {
+            return disk.rules.copiesOnlyLiveRecords ? nil : disk.item(entry)
+        }
+        releaseLimbo()
+        if items.isDead(items.record(slot.pointee), entry.hash, now) {
+            items.reap(slot, entry.hash, now)
+        } else if Slot.frequency(slot.pointee) < frequencyMin {
+            cleaner.evict(slot, entry.hash, &items, now: now)
+        } else {
+            return disk.item(items.stub(slot.pointee).fields)
+        }
+        return nil
+    }
+
+    /// Appends a record to the log again, if its stub still points to it. Returns false if that has to be tried later.
+    ///
+    /// - Parameter isAged: the item is kept because it was read, so it loses one read.
+    mutating func rewrite(_ record: DiskRecord, isAged: Bool, now: Now) -> Bool {
+        guard let disk = items.disk else { return true }
+        guard let slot = items.locateStub(record.item.hash, at: record.item.range) else {
+            if !disk.rules.copiesOnlyLiveRecords { _ = put(Self.item(asReadIn: record), now: now) }
+            return true
+        }
+        switch disk.append(view(record, slot), .copy, now: now) {
+        case .success(let copy):
+            var stub = items.stub(slot.pointee).fields
+            disk.release(exchange(&stub.range, with: copy.range))
+            items.stub(slot.pointee).write(stub)
+            if isAged, Slot.frequency(slot.pointee) > 0 { slot.pointee &-= 1 &<< Slot.frequencyShift }
+        case .failure(.busy): return false
+        case .failure(.other): cleaner.evict(slot, record.item.hash, &items, now: now)
+        }
+        return true
+    }
+
+    mutating func sweepStubs(limit: Int, now: Now) { stubSweep.advance(limit: limit, &items, &cleaner, now: now) }
+
+    mutating func demoteItems(olderThan milliseconds: UInt64, now: Now) {
+        releaseLimbo()
+        cleaner.demote(openedBefore: now.unixMilliseconds - min(now.unixMilliseconds, milliseconds), &items, now: now)
+    }
+}
