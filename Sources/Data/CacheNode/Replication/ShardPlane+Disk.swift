@@ -145,10 +145,12 @@ extension ShardPlane {
     // MARK: - After a crash
 
     /// The slice's items are from the disk, and may be stale. No resync may skip the comparison with the primary's.
-    mutating func markRecovered(_ slice: Int, by nodeGeneration: NodeGeneration) {
+    mutating func markRecovered(_ slice: Int) {
         let state = states + (slice - slices.lowerBound)
         state.pointee.isRecovered = true
-        if configuration.rules.spoilsRecoveredWatermarks { state.pointee.keeper.stopCounting(as: nodeGeneration) }
+        guard configuration.rules.spoilsRecoveredWatermarks else { return }
+        // No primary is at this position, so the resync does not ask for the changed keys first.
+        state.pointee.keeper = SliceKeeper(watermark: StreamWatermark(position: .max >> 1, sum: 0), emptyEpoch: 0)
     }
 
     /// Keeps recovered items through the empty starts that the log has recorded so far, because a resync must confirm them

@@ -95,7 +95,7 @@ package final class ShardTable: @unchecked Sendable {
         for slice in 0..<Slice.count {
             let shard = shard(index(of: slice))
             if origin.isRecovered {
-                shard.pointee.markRecovered(slice, by: origin.nodeGeneration)
+                shard.pointee.markRecovered(slice)
             } else if pool.hasLostDisk, disk != nil {
                 // With an equal watermark, no resync would bring the lost items back.
                 shard.pointee.states[slice - index(of: slice) * size].keeper.stopCounting(as: origin.nodeGeneration)
