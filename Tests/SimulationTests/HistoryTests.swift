@@ -35,7 +35,7 @@ import Testing
     ) {
         var failures: [String] = []
         history.onFailure = { failures.append($0) }
-        history.mayNodesDiffer = { hasEvicted }
+        history.mayNodesDiffer = { _ in hasEvicted }
         let number = write(1, from: 1, to: 10)
         history.noteAbsence(of: "r1", Command(kind: isRefusal ? .touch(1) : .get([1]), invoked: 20), at: 30)
         func read(at time: UInt64) {

@@ -42,6 +42,8 @@ import Testing
         ("colour=3; run 3", "there is no option 'colour'"),
         ("aside=own; run 3", "'aside=own': aside is dedicated, pooled, shared or mixed"),
         ("nodes=3; race lateSet", "'race lateSet' needs the option aside"),
+        ("nodes=3; restoreDisk n1", "'restoreDisk n1' needs the option disk"),
+        ("diskRegion=20000; run 3", "'diskRegion=20000': diskRegion takes a multiple of 4096"),
         ("partition n1 n2", "'partition n1 n2' lacks a second group of nodes"),
     ])
     func `what is no schedule is refused, and the refusal says why`(_ text: String, _ reason: String) {
@@ -65,7 +67,7 @@ import Testing
         let wanted: Set = [
             "wipe", "restore", "clone", "cloneApart", "replaceMachine", "slowDisk", "setClock", "slewClock", "freeze",
             "install", "finalize", "holdUpgrade", "setReplicas", "setPartition", "stopGateways", "hotRestartGateways",
-            "delayFeeds",
+            "delayFeeds", "breakDisk", "restoreDisk", "copyDisk", "restart", "saveOnStop",
         ]
         #expect(wanted.subtracting(verbs) == [])
     }
@@ -75,6 +77,19 @@ import Testing
         #expect((80...120).contains(drawn.count { $0.load.aside != nil }))
         for scenario in drawn {
             #expect(try Schedule(Schedule(scenario, seed: 1).text).scenario.load.aside == scenario.load.aside)
+        }
+    }
+
+    @Test func `about two random schedules in five have the disk tier, and keep its options as text`() throws {
+        let drawn = (1...500).map { Scenario.random(seed: $0) }.filter { $0.load.disk != nil }
+        #expect((170...230).contains(drawn.count))
+        let faults = drawn.map {
+            $0.steps.compactMap { if case .breakDisk(let fault, _, _) = $0 { fault } else { nil } }
+        }
+        #expect((70...130).contains(faults.count { !$0.isEmpty }))
+        #expect(Set(faults.joined()) == Set(DiskFault.allCases))
+        for scenario in drawn {
+            #expect(try Schedule(Schedule(scenario, seed: 1).text).scenario.load == scenario.load)
         }
     }
 
@@ -93,6 +108,8 @@ import Testing
     @Test func `every rule that can be switched off has a scenario, and its scenario can be run`() throws {
         for control in ReplicationControl.all { _ = try Schedule(control.scheduleText) }
         #expect(Set(ReplicationControl.all.map(\.name)).count == ReplicationControl.all.count)
-        #expect(Set(ReplicationControl.all.map(\.rules)).count == ReplicationControl.all.count)
+        // This rule has a second control, with an unreadable disk record.
+        let firsts = ReplicationControl.all.filter { $0.name != "replicatesUnreadableRefusals" }
+        #expect(Set(firsts.map(\.rules)).count == firsts.count)
     }
 }

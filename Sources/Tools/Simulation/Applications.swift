@@ -207,7 +207,7 @@ final class Applications {
     /// Whether nothing but a refill has held up reads. Small buffers defer them, and end their waits.
     private func isPrompt(since time: UInt64) -> Bool {
         let others = world.options.load
-        return world.isCalm(since: time) && others.bufferBytes == nil && others.sourceMillisecondsMax <= 20
+        return world.isCalm(since: time) && others.bufferBytes == nil && (others.disk?.delayMillisecondsMax ?? 0) <= 20
     }
 
     /// A refill whose miss was dropped from a full table, or whose item was evicted, is repeated.

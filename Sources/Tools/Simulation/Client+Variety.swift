@@ -25,26 +25,31 @@ extension World {
         case 0:
             let seconds = [1, 3, 40].randomElement(using: &client.random) ?? 1
             let (number, text) = write(key, seconds: seconds)
-            return (command(.set(key, write: number)), "set r\(key) 0 \(seconds) \(text.utf8.count)\r\n\(text)\r\n")
+            return (
+                command(.set(key, write: number)),
+                "set \(registers[key]) 0 \(seconds) \(text.utf8.count)\r\n\(text)\r\n"
+            )
         case 1:
             history.prolong(key, at: time)
             let touch = Command(kind: .touch(key), invoked: time, prolonged: key)
-            return (touch, "touch r\(key) \(Self.longLifeSeconds)\r\n")
+            return (touch, "touch \(registers[key]) \(Self.longLifeSeconds)\r\n")
         case 2:
             history.prolong(key, at: time)
             let get = Command(kind: .get([key]), invoked: time, prolonged: key)
-            return (get, "gat \(Self.longLifeSeconds) r\(key)\r\n")
+            return (get, "gat \(Self.longLifeSeconds) \(registers[key])\r\n")
         case 3:
             let (number, text) = write(key)
-            return (command(.add(key, write: number)), "add r\(key) 0 0 \(text.utf8.count)\r\n\(text)\r\n")
+            return (command(.add(key, write: number)), "add \(registers[key]) 0 0 \(text.utf8.count)\r\n\(text)\r\n")
         case 4:
             let (number, text) = write(key)
-            return (command(.replace(key, write: number)), "replace r\(key) 0 0 \(text.utf8.count)\r\n\(text)\r\n")
+            return (
+                command(.replace(key, write: number)), "replace \(registers[key]) 0 0 \(text.utf8.count)\r\n\(text)\r\n"
+            )
         case 5:
             // Nobody hears of the first one; the answer to the second shows that it left none.
             let text = write(key).text
             let get = Command(kind: .get([key]), invoked: time, quietKey: key)
-            return (get, "set r\(key) 0 0 \(text.utf8.count) noreply\r\n\(text)\r\nget r\(key)\r\n")
+            return (get, "set \(registers[key]) 0 0 \(text.utf8.count) noreply\r\n\(text)\r\nget \(registers[key])\r\n")
         case 6:
             let ticket = history.beginIncrement(reversed, at: time)
             return (command(.increment(reversed, ticket: ticket)), "decr c\(reversed) 1\r\n")

@@ -23,6 +23,7 @@ final class Client {
     var input: [UInt8] = []
     var output: [UInt8] = []
     var inFlight: [Command] = []
+    var lastAnswer: Answer?
     var sentAt: UInt64 = 0
     var heardAt: UInt64 = 0
     /// Whether this is only what a client has left in a connection that it closed.
@@ -260,34 +261,36 @@ extension World {
         }
         if client.index < options.load.readers || areWritesStopped {
             let key = Int.random(in: 0..<options.load.registerKeys, using: &client.random)
-            return (command(.get([key])), "get r\(key)\r\n")
+            return (command(.get([key])), "get \(registers[key])\r\n")
         }
         if options.load.isVaried, Int.random(in: 0..<4, using: &client.random) == 0 { return nextVariety(client) }
         let key = Int.random(in: 0..<options.load.registerKeys, using: &client.random)
         switch Int.random(in: 0..<100, using: &client.random) {
-        case 0..<36: return (command(.get([key])), "get r\(key)\r\n")
+        case 0..<36: return (command(.get([key])), "get \(registers[key])\r\n")
         case 36..<42:
             let keys = (0..<Int.random(in: 2...6, using: &client.random)).map { _ in
                 Int.random(in: 0..<options.load.registerKeys, using: &client.random)
             }
-            return (command(.get(keys)), "get " + keys.map { "r\($0)" }.joined(separator: " ") + "\r\n")
+            return (command(.get(keys)), "get " + keys.map { registers[$0] }.joined(separator: " ") + "\r\n")
         case 42..<68:
             let padding = padding(client)
             let isLarge = padding.utf8.count > options.load.valueBytesMax
             let write = history.beginWrite(key, isDelete: false, at: time, isLarge: isLarge)
             let text = "\(key)#\(write)" + padding
-            return (command(.set(key, write: write)), "set r\(key) 0 0 \(text.utf8.count)\r\n\(text)\r\n")
+            return (command(.set(key, write: write)), "set \(registers[key]) 0 0 \(text.utf8.count)\r\n\(text)\r\n")
         case 68..<74:
             let write = history.beginWrite(key, isDelete: true, at: time)
-            return (command(.delete(key, write: write)), "delete r\(key)\r\n")
-        case 74..<79: return (command(.gets(key)), "gets r\(key)\r\n")
+            return (command(.delete(key, write: write)), "delete \(registers[key])\r\n")
+        case 74..<79: return (command(.gets(key)), "gets \(registers[key])\r\n")
         case 79..<84:
-            guard let unique = client.uniques.popLast() else { return (command(.gets(key)), "gets r\(key)\r\n") }
+            guard let unique = client.uniques.popLast() else {
+                return (command(.gets(key)), "gets \(registers[key])\r\n")
+            }
             let write = history.beginWrite(unique.key, isDelete: false, at: time)
             let text = "\(unique.key)#\(write)"
             return (
                 command(.compareAndSet(unique.key, write: write, expected: unique.write, seen: unique.seen)),
-                "cas r\(unique.key) 0 0 \(text.utf8.count) \(unique.unique)\r\n\(text)\r\n"
+                "cas \(registers[unique.key]) 0 0 \(text.utf8.count) \(unique.unique)\r\n\(text)\r\n"
             )
         case 84..<92:
             let counter = Int.random(in: 0..<Self.counterKeys, using: &client.random)
@@ -395,6 +398,7 @@ extension World {
         while let form = client.inFlight.first?.answerForm, let (answer, count) = Answer.parse(client.output, form) {
             client.output.removeFirst(count)
             let command = client.inFlight.removeFirst()
+            client.lastAnswer = answer
             judge(command, answer, client)
         }
         if client.isIdle, !client.output.isEmpty {
@@ -412,7 +416,7 @@ extension World {
         history.forgivenUntil = isSafe ? 0 : monitor.impaired.isEmpty ? calmSince : .max
         // Whom a fault has hurt promises nobody a time.
         let hurt = monitor.impaired.subtracting(monitor.doubted)
-        if command.isWrite, !hurt.contains(client.process?.node.index ?? -1) {
+        if command.isWrite, !hurt.contains(client.process?.node.index ?? -1), !hasDiskTrouble(since: command.invoked) {
             monitor.longestWriteMilliseconds = max(
                 monitor.longestWriteMilliseconds,
                 (time - command.invoked) / 1_000_000
@@ -491,14 +495,14 @@ extension World {
         case .race(let race): judge(race: race, answer, command)
         case .metaGet(let key):
             guard case .meta(_, let text) = answer else { return }
-            read(key, text.map { [Answer.Value(key: "r\(key)", text: $0, unique: 0)] } ?? [], command, client)
+            read(key, text.map { [Answer.Value(key: registers[key], text: $0, unique: 0)] } ?? [], command, client)
         case .flushAll(let write):
             history.endFlush(write, isDone: answer.line == "OK", at: time)
         }
     }
 
     private func read(_ key: Int, _ values: [Answer.Value], _ command: Command, _ client: Client) {
-        let value = values.first { $0.key == "r\(key)" }
+        let value = values.first { $0.key == registers[key] }
         if let write = value.flatMap({ History.writeNumber($0.text) }),
             client.inFlight.contains(where: { $0.storedValue?.number == write })
         {
@@ -531,15 +535,19 @@ extension World {
         noteAbsence(of: key, command)
         // Where both sides of a split serve, what one has reaches the other only with the merge.
         guard isSafe || monitor.impaired.isEmpty else { return }
-        guard !isExcused, !monitor.isLossAllowed, !hasEvicted, !history.mayBeRemoved(key) else { return }
+        guard !isExcused, !monitor.isLossAllowed, !mayBeEvicted(key), !history.mayBeRemoved(key), !watchTiers() else {
+            return
+        }
         monitor.misses += 1
         log("MISS of \(key) after \((time - command.invoked) / 1_000_000) ms")
         guard monitor.misses <= 3 else { return }
         log("    to \(command.kind)")
+        var name = key
         if key.hasPrefix("r"), let number = Int(key.dropFirst()) {
+            name = registers[number]
             for line in history.lastWrites(of: number) { log("    \(line)") }
         }
-        describe(Slice.index(of: KeyHash.hash(Array(key.utf8))), runningMembers)
+        describe(Slice.index(of: KeyHash.hash(Array(name.utf8))), runningMembers)
         fail("\(key) was acknowledged, should have survived, and is missing")
     }
 }
@@ -550,6 +558,9 @@ extension World {
         if case .add = command.kind { return }
         if !monitor.isLossAllowed { history.noteAbsence(of: key, command, at: time) }
     }
+
+    /// With the disk tier, evictions excuse only earlier writes (`TierWatch`). Of keys with one hash, it keeps only one.
+    func mayBeEvicted(_ key: String) -> Bool { options.load.disk == nil ? hasEvicted : registers.collides(key) }
 
     /// Whether some node has had to make room: a replica that did may have become the primary since.
     var hasEvicted: Bool { processes.contains { $0.hadEvicted || $0.hasEvicted } }

@@ -21,6 +21,7 @@ enum Event {
         case synced(Process, Int, number: Int?)
         /// The disk has the generation in which the process goes on.
         case began(Process, generation: UInt64)
+        case disk(Process, DiskDriver.Event)
         /// A process that has become a new node starts again.
         case restart(node: Int)
         case startGateway(SimulatedNode, GatewayHandoff?)

@@ -58,8 +58,8 @@ final class History {
     }
 
     var onFailure: ((String) -> Void)?
-    /// Whether some node has evicted items or may have lost them. A replica may then have what its primary had missed.
-    var mayNodesDiffer: () -> Bool = { false }
+    /// Whether some node may have evicted or lost a key's item. A replica may then have what its primary had missed.
+    var mayNodesDiffer: (String) -> Bool = { _ in false }
     /// See `Scenario.judgesMerges`.
     var judgesMerges = false
     /// Where both sides of a split serve, one side's writes are lost at the merge: what was written up to here proves
@@ -106,7 +106,7 @@ final class History {
     private func checkReturn(of key: String, storedBy: UInt64, _ command: Command, isRefusal: Bool = true) {
         let after = max(storedBy, forgivenUntil)
         guard let absence = absences.find(key, after: after, before: command.invoked, isRefusal: isRefusal),
-            isRefusal || !mayNodesDiffer()
+            isRefusal || !mayNodesDiffer(key)
         else { return }
         fail(
             "RETURNED: \(key) has its value from before \(Self.milliseconds(storedBy)) ms, although it"

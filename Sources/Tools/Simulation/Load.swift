@@ -4,6 +4,8 @@ package import ClusterCore
 package struct Load: Hashable, Sendable {
     /// How many keys hold single values; few are fought over, many fill the memory.
     package var registerKeys = 160
+    /// So many pairs of these keys have one hash each, unless a tenant's prefix separates them.
+    package var collidingPairs = 0
     /// Expiry, touch, gat, add, replace, prepend, decr and `noreply` among the requests.
     package var isVaried = false
     /// So many of the clients only read, and so are not held up by their writes.
@@ -29,8 +31,8 @@ package struct Load: Hashable, Sendable {
     package var turnMillisecondsMax: UInt64 = 0
     /// A command reaches the replication thread up to so many milliseconds late.
     package var lagMillisecondsMax: UInt64 = 0
-    /// Lookups are pending for up to so many milliseconds (`SlowSource`). 0: none is.
-    package var sourceMillisecondsMax: UInt64 = 0
+    /// Nil: no node has the disk tier.
+    package var disk: DiskLoad?
     /// The longest that a client waits before its next request, in milliseconds.
     package var pauseMillisecondsMax: UInt64 = 20
     /// After so long without a reply a client closes its connection and carries on at any node. Nil: it waits.

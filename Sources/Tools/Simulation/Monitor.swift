@@ -15,7 +15,7 @@ struct Monitor {
     var unanswered: UInt64 = 0
     /// The answer that is being judged comes from a gateway that has reached no node, so a miss is an error.
     var isAnswerExcused = false
-    /// When a read last missed because it could not wait for the `SlowSource`. That excuses the reads in flight then.
+    /// When a read last missed because it could not wait for the disk. That excuses the reads in flight then.
     var lookupMissedAt: UInt64 = 0
     var refusals: [String] = []
     /// Nodes that were hurt since all was well last.
@@ -104,6 +104,7 @@ extension World {
         if monitor.isLossAllowed { monitor.excusedUntil = time }
         monitor.looks += 1
         guard monitor.looks.isMultiple(of: 2) else { return }
+        watchTiers()
         let serving = runningMembers.filter(isServing)
         if let problem = intruder(among: serving) { fail(problem) }
         guard isSafe else { return }
@@ -284,6 +285,7 @@ extension World {
                 && max(connection.atOpener.lastArrival, connection.atAcceptor.lastArrival) > time + 50_000_000
         }
         if isLate { return "packets are late" }
+        if hasDiskTrouble(since: time) { return "a disk is slow or fails" }
         if let gateway = endingGateway { return "\(gateway.name) is stopping or restarting" }
         var ring: UInt64?
         var held = 0

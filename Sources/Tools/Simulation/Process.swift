@@ -10,8 +10,6 @@ import Raft
 enum ThreadMessage {
     case topology(Topology)
     case complete([Turn.Completion])
-    /// From the `SlowSource`.
-    case wake(hash: UInt64)
     case signals([ReplicationSignal])
     case connection(peer: PeerNumber, worker: UInt8, isUp: Bool)
     case interruption(from: PeerNumber)
@@ -117,8 +115,8 @@ final class SimulatedThread {
 /// A worker's data plane, at a stable address.
 final class WorkerBox {
     var plane: DataPlane
-    /// Its reads that have missed because they could not wait for the `SlowSource`.
-    var lookupMissCount: UInt64 = 0
+    /// Its reads that have missed because they could not wait for the disk: for lack of time, and of memory.
+    var lookupMisses: (timeouts: UInt64, overflows: UInt64) = (0, 0)
 
     init(plane: consuming DataPlane) {
         self.plane = plane
@@ -141,6 +139,9 @@ final class Process {
     var workers: [WorkerBox] = []
     /// Nil for a node.
     var gateway: SimulatedGateway?
+    /// Nil without the disk tier.
+    var disk: DiskDriver?
+    var tierWatch = TierWatch()
     var threads: [SimulatedThread] = []
     /// The present turn of the workers, which have theirs together, in virtual time, where turns take some.
     var workersTurn: Range<UInt64> = 0..<0
@@ -272,6 +273,8 @@ final class SimulatedNode {
 
     var directory: DataDirectory
     var backup: DataDirectory?
+    /// Of the disk tier.
+    var disk: SimulatedDisk?
     var savesOnStop = false
     /// What the last process has left for the next one.
     var keptMemory: KeptMemory?

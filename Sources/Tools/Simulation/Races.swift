@@ -20,7 +20,7 @@ extension World {
         if Int.random(in: 0..<8, using: &client.random) == 0 {
             // An item that is touched at every read: its replicas hear of that without the value.
             let key = Int.random(in: 0..<options.load.registerKeys, using: &client.random)
-            return (Command(kind: .metaGet(key), invoked: time), "mg r\(key) v T0\r\n")
+            return (Command(kind: .metaGet(key), invoked: time), "mg \(registers[key]) v T0\r\n")
         }
         let round = Int(time / 1_000_000 / Self.raceMilliseconds) * Self.racesAtOnce
         let race = round + Int.random(in: 0..<Self.racesAtOnce, using: &client.random)

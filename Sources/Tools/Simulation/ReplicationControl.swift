@@ -88,7 +88,7 @@ package struct ReplicationControl: Sendable {
         self.scheduleText = scheduleText
     }
 
-    package static let all = replication + lateWrites + cacheAside + cluster
+    package static let all = replication + lateWrites + cacheAside + diskTier + cluster
 
     private static let replication: [ReplicationControl] = [
         ReplicationControl(
@@ -213,12 +213,6 @@ package struct ReplicationControl: Sendable {
             NodeRules(.without(\.writesAwaitReads)),
             breaks: .clientOrder,
             in: "nodes=3 replicas=1 clients=40 keys=4 values=2000 buffers=16384; run 1000"
-        ),
-        ReplicationControl(
-            "pendingLookupsAreRepeated",
-            NodeRules(.without(\.repeatsPendingLookups)),
-            breaks: .nothingStale,
-            in: "nodes=3 replicas=1 clients=24 keys=4 source=30; run 500"
         ),
         ReplicationControl(
             "busyReplicasAreAwaited",

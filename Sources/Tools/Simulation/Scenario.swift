@@ -148,6 +148,20 @@ package struct Scenario: Sendable {
         case race(AsideRace)
         /// Runs so many reads of `ReferenceLoad`.
         case referenceLoad(UInt64)
+
+        /// The disk tier's disks of these machines have a fault for so many milliseconds, while the next steps run.
+        case breakDisk(DiskFault, UInt64, [Int])
+        case backUpDisk(Int)
+        /// Kills the node and puts back the tier's file of its last backup, or that of another machine.
+        case restoreDisk(Int)
+        case copyDisk(from: Int, to: Int)
+        /// Further clients store so many new items as fast as they can.
+        case burst(Int, valueBytes: Int)
+        /// All those items can be read.
+        case checkBursts
+        /// The node has started from its disk alone, and has fetched less than a tenth of its bytes since.
+        case expectRecovered(Int)
+        case diskRace(DiskRace)
     }
 
     package var name: String
@@ -207,6 +221,8 @@ package struct Outcome: Sendable {
     package var misses: UInt64
     /// What the cache-aside applications did, if there were any. Stale reads include those that no promise excludes.
     package var rows: (reads: Int, staleReads: Int, queries: Int)?
+    /// What the disk tier did, if there was one.
+    package var disk: (reads: Int, writtenBytes: UInt64)?
     package var lines: [String]
     /// Frames that nodes received, as many of each kind as were asked for.
     package var samples: [[UInt8]]
@@ -267,6 +283,7 @@ extension Scenario {
             world.startAll()
             world.settle(within: 90_000)
             world.run(milliseconds: 1000)
+            world.awaitTierUse()
             world.stopWorkload()
             world.applications?.finish()
             _ = world.run(atMostMilliseconds: 13_000) { world.clients.allSatisfy(\.isIdle) }
@@ -287,6 +304,7 @@ extension Scenario {
             errors: world.monitor.errors,
             misses: world.monitor.misses,
             rows: world.applications.map { ($0.rows.reads, $0.rows.staleReads, $0.rows.queries) },
+            disk: load.disk.map { _ in (world.diskReadCount, world.diskWrittenBytes) },
             lines: world.lines,
             samples: world.samples
         )
@@ -403,6 +421,15 @@ extension Scenario {
         case .setCacheAside(let isOn): world.setCacheAside(isOn)
         case .race(let race): world.run(race)
         case .referenceLoad(let reads): world.applications.map(ReferenceLoad.init)?.run(reads: reads)
+        case .breakDisk(let fault, let milliseconds, let indices):
+            for index in indices { world.breakDisk(index, fault, milliseconds: milliseconds) }
+        case .backUpDisk(let index): world.backUpDisk(index)
+        case .restoreDisk(let index): world.restoreDisk(index)
+        case .copyDisk(let source, let index): world.copyDisk(from: source, to: index)
+        case .burst(let count, let valueBytes): world.burst(count: count, valueBytes: valueBytes)
+        case .checkBursts: world.checkBursts()
+        case .expectRecovered(let index): world.expectRecovered(index)
+        case .diskRace(let race): world.run(race)
         }
     }
 
@@ -411,7 +438,7 @@ extension Scenario {
     private static let takeoverMillisecondsMax: UInt64 = 2000
 
     /// The scenarios that are run by name.
-    package static let all = basics + recoveries + restarts + ofGateways + lookups + cacheAside
+    package static let all = basics + recoveries + restarts + ofGateways + cacheAside + diskTier
 
     /// With clients that contend for few keys, and close their connection after 100 ms without a reply.
     private static func impatient(_ scenario: Scenario) -> Scenario {
@@ -720,9 +747,9 @@ extension Scenario {
             scenario.load.hasLightNodes = true
             (scenario.load.largeOneIn, scenario.load.valueBytesMax) = (0, 12_000)
         }
-        if !isPlain, KeyHash.mix(seed ^ 0x736c_6f77).isMultiple(of: 4) { scenario.load.sourceMillisecondsMax = 20 }
         if !isPlain { scenario.drawClientHabits(seed: seed) }
         if !isPlain { scenario.load.aside = AsideLoad.drawn(seed: seed, for: scenario) }
+        if !isPlain { TierDraw.apply(to: &scenario, seed: seed, nodes: nodes) }
         return scenario
     }
 

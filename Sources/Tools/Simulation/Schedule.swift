@@ -1,4 +1,5 @@
 import CacheNode
+import CacheStore
 import ClusterCore
 
 /// A scenario with the seed of its load, as one line of text that can be kept, read and told again.
@@ -33,6 +34,9 @@ package struct Schedule: Sendable {
         if scenario.load.aside == nil, let step = scenario.steps.first(where: \.needsApplications) {
             throw ScheduleError("'\(step.text)' needs the option aside")
         }
+        if scenario.load.disk == nil, let step = scenario.steps.first(where: \.needsDisks) {
+            throw ScheduleError("'\(step.text)' needs the option disk")
+        }
     }
 
     /// The line that gives this scenario again.
@@ -51,6 +55,7 @@ package struct Schedule: Sendable {
         if scenario.clients != 8 { options.append("clients=\(scenario.clients)") }
         let (load, usual) = (scenario.load, Load())
         if load.registerKeys != usual.registerKeys { options.append("keys=\(load.registerKeys)") }
+        if load.collidingPairs != 0 { options.append("collisions=\(load.collidingPairs)") }
         if load.isVaried { options.append("varied=true") }
         if load.readers != 0 { options.append("readers=\(load.readers)") }
         if load.valueBytesMax != usual.valueBytesMax { options.append("values=\(load.valueBytesMax)") }
@@ -63,7 +68,6 @@ package struct Schedule: Sendable {
         if let rate = load.linkBytesPerSecond { options.append("bandwidth=\(rate)") }
         if load.turnMillisecondsMax != 0 { options.append("turns=\(load.turnMillisecondsMax)") }
         if load.lagMillisecondsMax != 0 { options.append("lag=\(load.lagMillisecondsMax)") }
-        if load.sourceMillisecondsMax != 0 { options.append("source=\(load.sourceMillisecondsMax)") }
         if load.pauseMillisecondsMax != usual.pauseMillisecondsMax {
             options.append("pauses=\(load.pauseMillisecondsMax)")
         }
@@ -73,6 +77,7 @@ package struct Schedule: Sendable {
         if load.hasTenants { options.append("tenants=true") }
         if load.diesWithPower { options.append("diesWithPower=true") }
         options += load.aside?.options ?? []
+        options += load.disk?.options ?? []
         if scenario.judgesMerges { options.append("merged=true") }
         if scenario.racers != 0 { options.append("racers=\(scenario.racers)") }
         options.append("seed=\(seed)")
@@ -108,6 +113,17 @@ package struct Schedule: Sendable {
             get { scenario.load.aside ?? AsideLoad() }
             set { scenario.load.aside = newValue }
         }
+        var disk: DiskLoad {
+            get { scenario.load.disk ?? DiskLoad() }
+            set { scenario.load.disk = newValue }
+        }
+        func blocks() throws(ScheduleError) -> Int {
+            let bytes = try count((16 << 10)...(4 << 20))
+            guard bytes.isMultiple(of: DiskConfiguration.blockBytes) else {
+                throw ScheduleError("'\(word)': \(parts[0]) takes a multiple of \(DiskConfiguration.blockBytes)")
+            }
+            return bytes
+        }
         switch parts[0] {
         case "nodes": scenario.nodes = try count(1...64)
         case "replicas": scenario.replicas = try count(0...7)
@@ -121,6 +137,7 @@ package struct Schedule: Sendable {
         case "gateways": scenario.gateways = try count(0...64)
         case "clients": scenario.clients = try count(0...1000)
         case "keys": scenario.load.registerKeys = try count(1...1_000_000)
+        case "collisions": scenario.load.collidingPairs = try count(0...1000)
         case "varied": scenario.load.isVaried = try flag()
         case "readers": scenario.load.readers = try count(0...1000)
         case "values": scenario.load.valueBytesMax = try count(0...1_000_000)
@@ -133,7 +150,6 @@ package struct Schedule: Sendable {
         case "bandwidth": scenario.load.linkBytesPerSecond = try count(100_000...10_000_000_000)
         case "turns": scenario.load.turnMillisecondsMax = UInt64(try count(0...1000))
         case "lag": scenario.load.lagMillisecondsMax = UInt64(try count(0...10_000))
-        case "source": scenario.load.sourceMillisecondsMax = UInt64(try count(0...2000))
         case "pauses": scenario.load.pauseMillisecondsMax = UInt64(try count(1...10_000))
         case "timeout": scenario.load.timeoutMilliseconds = try milliseconds(Load.timeoutMillisecondsRange)
         case "writeTimeout": scenario.load.writeTimeoutMilliseconds = UInt64(try count(20...5000))
@@ -150,6 +166,13 @@ package struct Schedule: Sendable {
         case "asideWindow": aside.windowMilliseconds = try milliseconds(CacheAsideSettings.windowMillisecondsRange)
         case "asideFlushes": aside.flushes = try flag()
         case "openMisses": aside.openMissesMax = try count(1...OpenMisses.countMaxDefault)
+        case "disk": disk.regionCount = try count(8...1024)
+        case "diskRegion": disk.regionBytes = try blocks()
+        case "diskBuffer": disk.bufferBytes = try blocks()
+        case "diskAfter": disk.demotesAfterMilliseconds = try milliseconds(1...100_000)
+        case "diskDelay": disk.delayMillisecondsMax = try milliseconds(0...2000)
+        case "diskBandwidth": disk.bytesPerSecond = try count(100_000...10_000_000_000)
+        case "diskMixed": disk.isMixed = try flag()
         case "racers": scenario.racers = try count(0...1000)
         case "merged": scenario.judgesMerges = try flag()
         case "partition":
@@ -235,6 +258,17 @@ struct Words {
             throw ScheduleError("'\(text)': '\(word)' is not auto, safe or available")
         }
         return policy
+    }
+
+    mutating func choice<Choice: CaseIterable & RawRepresentable<String>>(
+        _ kind: String
+    ) throws(ScheduleError) -> Choice {
+        let name = try next("a \(kind)")
+        guard let choice = Choice(rawValue: String(name)) else {
+            let names = Choice.allCases.map(\.rawValue).joined(separator: ", ")
+            throw ScheduleError("there is no \(kind) '\(name)'; there are \(names)")
+        }
+        return choice
     }
 
     /// A node by its name: `n1` is the first.

@@ -91,6 +91,14 @@ extension Scenario.Step {
         case .setCacheAside(let isOn): isOn ? "cacheAsideOn" : "cacheAsideOff"
         case .race(let race): "race \(race)"
         case .referenceLoad(let reads): "referenceLoad \(reads)"
+        case .breakDisk(let fault, let milliseconds, let nodes): "breakDisk \(fault) \(milliseconds) \(names(nodes))"
+        case .backUpDisk(let node): "backUpDisk \(name(node))"
+        case .restoreDisk(let node): "restoreDisk \(name(node))"
+        case .copyDisk(let source, let node): "copyDisk \(name(source)) \(name(node))"
+        case .burst(let count, let valueBytes): "burst \(count) \(valueBytes)"
+        case .checkBursts: "checkBursts"
+        case .expectRecovered(let node): "expectRecovered \(name(node))"
+        case .diskRace(let race): "diskRace \(race)"
         }
     }
 
@@ -186,14 +194,19 @@ extension Scenario.Step {
         case "awaitReplicas": self = .awaitReplicas(try words.replicas(), try words.number("a time"))
         case "cacheAsideOn": self = .setCacheAside(true)
         case "cacheAsideOff": self = .setCacheAside(false)
-        case "race":
-            let name = try words.next("a race")
-            guard let race = AsideRace(rawValue: String(name)) else {
-                let names = AsideRace.allCases.map(\.rawValue).joined(separator: ", ")
-                throw ScheduleError("there is no race '\(name)'; there are \(names)")
-            }
-            self = .race(race)
+        case "race": self = .race(try words.choice("race"))
         case "referenceLoad": self = .referenceLoad(UInt64(try words.number("a number of reads", in: 1...10_000_000)))
+        case "breakDisk":
+            self = .breakDisk(try words.choice("disk fault"), try words.number("a time"), try words.nodes())
+        case "backUpDisk": self = .backUpDisk(try words.node())
+        case "restoreDisk": self = .restoreDisk(try words.node())
+        case "copyDisk": self = .copyDisk(from: try words.node(), to: try words.node())
+        case "burst":
+            let count = Int(try words.number("a number of items", in: 1...1_000_000))
+            self = .burst(count, valueBytes: Int(try words.number("a number of bytes", in: 16...1_000_000)))
+        case "checkBursts": self = .checkBursts
+        case "expectRecovered": self = .expectRecovered(try words.node())
+        case "diskRace": self = .diskRace(try words.choice("race"))
         default: throw ScheduleError("there is no step '\(verb)'")
         }
     }
@@ -208,21 +221,23 @@ extension Scenario.Step {
             .compareReadItems(let node), .compareSurplus(let node),
             .finalize(let node), .holdUpgrade(let node), .resumeUpgrade(let node), .setClock(let node, _),
             .slewClock(let node, _), .install(let node, _), .restart(let node), .awaitSuccessor(let node, _),
-            .loseSavedStore(let node):
+            .loseSavedStore(let node), .backUpDisk(let node), .restoreDisk(let node), .expectRecovered(let node):
             [node]
         case .partition(let left, let right): left + right
         case .cloneApart(let nodes), .setSeeds(let nodes), .moveClients(let nodes), .slowDisk(_, let nodes),
             .setReplicas(_, let nodes), .setPartition(_, let nodes), .setFenceDelay(_, let nodes),
-            .expectFenced(let nodes), .setGatewaySeeds(let nodes):
+            .expectFenced(let nodes), .setGatewaySeeds(let nodes), .breakDisk(_, _, let nodes):
             nodes
-        case .cut(let left, let right), .reset(let left, let right), .forget(let left, let right): [left, right]
+        case .cut(let left, let right), .reset(let left, let right), .forget(let left, let right),
+            .copyDisk(let left, let right):
+            [left, right]
         case .run, .settle, .addNode, .heal, .flushAll, .flushOther, .flushLater, .loss, .lossOfAll, .slow, .late,
             .beginStrict,
             .endStrict, .beginTimes, .endTimes, .startAll, .removeClones, .allowSecondCluster, .awaitService,
             .keepLeases, .awaitVersion, .awaitReplicas, .bearLoad, .watchResync, .compareReplicas,
             .compareFrequencies, .saveOnStop, .endReadTimes, .stopWrites, .restartGateways, .pauseGateways, .visit,
             .checkVisits, .stopGateways, .hotRestartGateways, .delayFeeds, .addCluster, .setCacheAside, .race,
-            .referenceLoad:
+            .referenceLoad, .burst, .checkBursts, .diskRace:
             []
         }
     }
@@ -230,6 +245,13 @@ extension Scenario.Step {
     var needsApplications: Bool {
         switch self {
         case .setCacheAside, .race, .referenceLoad: true
+        default: false
+        }
+    }
+
+    var needsDisks: Bool {
+        switch self {
+        case .breakDisk, .backUpDisk, .restoreDisk, .copyDisk, .expectRecovered, .diskRace: true
         default: false
         }
     }

@@ -27,6 +27,7 @@ extension World {
     package func replaceMachine(_ index: Int) {
         wipe(index)
         nodes[index].backup = nil
+        nodes[index].disk = makeDisk(for: index)
         nodes[index].name += "b"
         log("\(nodes[index].name) takes over the address of \(nodes[index].host)")
     }
@@ -64,6 +65,7 @@ extension World {
         let index = addNode()
         nodes[index].directory = nodes[original].directory
         nodes[index].program = nodes[original].program
+        if let contents = nodes[original].disk?.contents { nodes[index].disk?.contents = contents }
         log("\(nodes[index].name) is a clone of \(nodes[original].name)")
         return index
     }

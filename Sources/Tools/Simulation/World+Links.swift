@@ -242,6 +242,7 @@ extension World {
         guard toOpener ? connection.atOpener.isOpen : connection.atAcceptor.isOpen else { return }
         note(connection, bytes)
         var thread = process.threads[toOpener ? connection.openerThread : connection.acceptorThread]
+        if thread.role == .replication { process.tierWatch.fetchedBytes += bytes.count }
         var isAdmitting = false
         bytes.withUnsafeBytes { raw in
             if thread.role == .worker, thread.gatewayLinks[connection.id] == nil {

@@ -65,7 +65,8 @@ extension World {
         dataPlane.buffers = replication.buffers
         dataPlane.rules = options.rules.replication
         let (kept, handoff) = (node.keptMemory.take(), node.handoff.take())
-        let (shards, arena, hasEvicted) = makeStore(node, from: kept, replication)
+        let disk = openDisk(of: node)
+        let (shards, arena, origin, hasEvicted) = makeStore(node, from: kept, disk: disk?.log, replication)
         let own = MemberRecord(
             id: node.id,
             generation: generation,
@@ -91,7 +92,7 @@ extension World {
             now: node.instant(at: time),
             randomSeed: random.next()
         )
-        if let kept { control.inherit(KeptStore(origin: kept.checkpoint.origin, validUntil: .distantFuture)) }
+        if let origin { control.inherit(KeptStore(origin: origin, validUntil: .distantFuture)) }
         if let handoff { control.inherit(handoff.routes) }
         let process = Process(
             node: node,
@@ -119,16 +120,14 @@ extension World {
             )
         }
         for worker in process.workers { worker.plane.closureProbe = closedConnections }
-        if options.load.sourceMillisecondsMax > 0 {
-            let source = SlowSource(self, process)
-            shards.withEach { $0.attach(source) }
-        }
         let roles: [SimulatedThread.Role] = [.control] + process.workers.map { _ in .worker } + [.replication]
         process.threads = roles.enumerated().map { SimulatedThread(index: $0, role: $1, rules: options.rules) }
         processes.append(process)
         node.process = process
         log("\(node.name) starts in generation \(generation)")
         monitor.isDisturbed = true
+        if let disk { startDisk(disk.driver, in: process) }
+        if hasEvicted, options.load.disk != nil { monitor.excusedUntil = time }
         adopt(handoff?.clients ?? [], process)
         for thread in process.threads { finishTurn(process, thread) }
         release()
@@ -166,6 +165,13 @@ extension World {
             nodes[index].directory.logDisk.losePower()
         }
         end(process, isOrderly: !isPowerLoss)
+        if isPowerLoss { nodes[index].disk?.losePower() }
+    }
+
+    /// A node that was to come back with its items has lost some.
+    func noteLostStore(of index: Int) {
+        monitor.stopped.remove(index)
+        hurt(index)
     }
 
     /// From now on what a node has may be lost or doubted. One that was stopped before, and is back, no longer counts as
@@ -185,6 +191,8 @@ extension World {
     /// The kernel closes what the process had open.
     func end(_ process: Process, isOrderly: Bool) {
         guard process.isAlive else { return }
+        watchTier(of: process)
+        process.disk?.end()
         process.isAlive = false
         process.isPaused = false
         process.backlog = []

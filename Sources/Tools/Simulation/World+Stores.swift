@@ -15,12 +15,13 @@ extension World {
         return options.load.hasLightNodes && index % 2 == 1 ? 20 : 1000
     }
 
-    /// - Returns: also whether items were left out, because they did not fit.
+    /// - Returns: also where the kept or recovered items are from, and whether some were left out because they did not fit.
     func makeStore(
         _ node: SimulatedNode,
         from kept: KeptMemory?,
+        disk: DiskLog?,
         _ replication: ReplicationConfiguration
-    ) -> (shards: ShardTable, arena: SimulatedArena, hasEvicted: Bool) {
+    ) -> (shards: ShardTable, arena: SimulatedArena, origin: StoreCheckpoint.Origin?, hasEvicted: Bool) {
         var store = StoreConfiguration(
             memoryBytes: options.load.memoryBytes,
             tombstoneBytesMax: options.load.tombstoneBytesMax
@@ -35,6 +36,7 @@ extension World {
             )
             if choice == Self.changingMemoryBytes.count - 1 { count /= 2 }
         }
+        if disk != nil { store.disk = options.load.disk?.configuration }
         let now = node.instant(at: time)
         var used = kept
         if let kept, options.load.hasLightNodes, !kept.checkpoint.image.layout.suits(store) {
@@ -46,16 +48,25 @@ extension World {
             memory.freeze(at: copy)
             used = KeptMemory(checkpoint: copy, contents: memory.frozen)
         }
+        if kept == nil, let disk {
+            let memory = SimulatedArena()
+            if let recovered = StoreCheckpoint.recover(from: disk, to: memory, store, shardCount: count) {
+                memory.freeze(at: recovered)
+                used = KeptMemory(checkpoint: recovered, contents: memory.frozen)
+            }
+        }
         let arena = SimulatedArena(contents: used?.contents ?? [])
         let shards = ShardTable(
             count: used?.checkpoint.image.layout.shardCount ?? count,
             store: store,
             memory: arena,
             kept: used.map { ($0.checkpoint, now) },
+            disk: disk,
             configuration: replication,
             locks: nil
         )
-        return (shards, arena, used?.checkpoint.image.itemCount != kept?.checkpoint.image.itemCount)
+        let hasEvicted = kept != nil && used?.checkpoint.image.itemCount != kept?.checkpoint.image.itemCount
+        return (shards, arena, used?.checkpoint.origin, hasEvicted)
     }
 }
 

@@ -39,6 +39,8 @@ extension World {
     }
 
     private func valueAtPrimary(_ key: String) -> String? {
+        // A store shows neither the key nor the value of an item on disk.
+        guard options.load.disk == nil else { return valueByRequest(key) }
         let bytes = Array(key.utf8)
         let hash = KeyHash.hash(bytes)
         let slice = Slice.index(of: hash)
@@ -52,5 +54,16 @@ extension World {
             if let value { return String(decoding: value, as: UTF8.self) }
         }
         return nil
+    }
+
+    private func valueByRequest(_ key: String) -> String? {
+        var value: String?
+        _ = countFailures(of: 0..<1, expecting: .values) { _ in
+            "get \(key)\r\n"
+        } isGood: { _, answer in
+            if case .values(let values) = answer { value = values.first?.text }
+            return true
+        }
+        return value
     }
 }

@@ -84,6 +84,7 @@ package final class World {
     /// Prints each line as it comes, if set.
     package var onLine: ((String) -> Void)?
     let history = History()
+    let registers: RegisterNames
     let closedConnections = ClosedConnections()
     var clients: [Client] = []
     /// Nil without `Load.aside`.
@@ -96,10 +97,13 @@ package final class World {
     var isWorkloadRunning = false
     var areWritesStopped = false
     var visitCount = 0
+    /// The size of each value that a burst has stored.
+    var burstValueBytes: [Int] = []
     var monitor = Monitor()
 
     package init(_ options: WorldOptions) {
         self.options = options
+        registers = RegisterNames(collidingPairs: options.load.collidingPairs)
         random = Xoshiro256(seed: options.seed)
         seeds = Array(0..<min(options.seedCount, options.nodes))
         monitor.replicas = options.replicas
@@ -113,7 +117,7 @@ package final class World {
         }
         applications = options.load.aside.map { Applications(self, $0) }
         history.onFailure = { [unowned self] text in fail(text) }
-        history.mayNodesDiffer = { [unowned self] in hasEvicted || monitor.isLossAllowed }
+        history.mayNodesDiffer = { [unowned self] key in hasEvicted || mayBeEvicted(key) || monitor.isLossAllowed }
         schedule(.check, after: 20_000_000)
     }
 
@@ -130,6 +134,7 @@ package final class World {
     @discardableResult
     package func addNode() -> Int {
         let node = SimulatedNode(index: nodes.count, options: options, random: &random)
+        node.disk = makeDisk(for: node.index)
         if let first = nodes.first {
             node.program = members.map(\.program).min() ?? first.program
             node.replicas = first.replicas
@@ -162,8 +167,10 @@ package final class World {
     // MARK: - Running
 
     /// Lets virtual time pass.
-    package func run(milliseconds: UInt64) {
-        let end = time + milliseconds * 1_000_000
+    package func run(milliseconds: UInt64) { run(nanoseconds: milliseconds * 1_000_000) }
+
+    func run(nanoseconds: UInt64) {
+        let end = time + nanoseconds
         while let next = queue.nextTime, next <= end { step() }
         time = end
     }
@@ -239,6 +246,10 @@ package final class World {
                 thread.rules.callSoon(now: now(process).instant)
                 finishTurn(process, thread)
             }
+        case .disk(let process, let event):
+            guard isRunning(process, kind) else { return }
+            note(6, UInt64(process.number))
+            process.disk?.handle(event, process)
         case .restart(let index): start(index)
         case .startGateway(let machine, let handoff): startGateway(on: machine, after: handoff)
         case .clientInput(let client, let life):
@@ -290,7 +301,7 @@ package final class World {
         thread.turn.context = context(process)
         // It takes time, and the default limits are out of reach.
         if options.load.bufferBytes != nil { thread.turn.backlog = backlog(process, thread) }
-        defer { if options.load.sourceMillisecondsMax > 0 { noteLookupMisses(process, thread) } }
+        defer { if process.disk != nil { noteLookupMisses(process, thread) } }
         return try body(&process.workers[thread.index - 1].plane, &thread.turn)
     }
 
@@ -353,8 +364,6 @@ package final class World {
             adopt(topology, process, thread)
         case .complete(let completions):
             for completion in completions { work(process, thread) { $0.complete(completion, &$1) } }
-        case .wake(let hash):
-            work(process, thread) { $0.wake(hash: hash, &$1) }
         case .signals(let signals):
             for signal in signals {
                 tell(process) { $0.receive(signal, &$1) }
@@ -369,7 +378,10 @@ package final class World {
             for client in process.clients where client.thread == thread.index { endWait(of: client, process) }
         case .command(let command):
             thread.turn.context = context(process, at: time)
-            if case .checkpoint = command, process.hasEvicted { process.hadEvicted = true }
+            if case .checkpoint = command {
+                if process.hasEvicted { process.hadEvicted = true }
+                watchTier(of: process)
+            }
             process.replication.carryOut(command, &thread.turn)
             for case .checkpoint(let checkpoint) in thread.turn.signals { process.arena.freeze(at: checkpoint) }
         }
@@ -422,6 +434,7 @@ package final class World {
             }
         }
         guard process.isAlive else { return }
+        if thread.role != .control { process.disk?.submitReads(of: thread, process) }
         flush(process, thread)
         schedule(process, thread)
     }

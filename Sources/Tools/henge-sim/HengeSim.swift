@@ -160,10 +160,12 @@ struct Cluster: ParsableCommand {
         let took = began.duration(to: clock.now)
         let isGood = outcome.failures.isEmpty
         let rows = outcome.rows.map { " \($0.reads) cache-aside reads, \($0.staleReads) stale, \($0.queries) queries," }
+        let disk = outcome.disk.map { " \($0.reads) disk reads, \($0.writtenBytes >> 10) KiB written," }
         print(
             "\(isGood ? "ok  " : "FAIL") seed \(seed) \(scenario.name): \(outcome.virtualMilliseconds) ms virtual,"
                 + " \(outcome.events) events, \(outcome.answers) answers, \(outcome.errors) errors,"
-                + " \(outcome.misses) misses,\(rows ?? "") trace \(String(outcome.trace, radix: 16)), took \(took)"
+                + " \(outcome.misses) misses,\(rows ?? "")\(disk ?? "")"
+                + " trace \(String(outcome.trace, radix: 16)), took \(took)"
         )
         for failure in outcome.failures { print("     \(failure)") }
         // Who reads through a pipe sees each run as it ends.

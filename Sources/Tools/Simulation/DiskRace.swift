@@ -1,0 +1,191 @@
+import CacheNode
+import CacheStore
+import ClusterControl
+import ClusterCore
+import PeerProtocol
+
+/// A scripted interleaving of requests with a disk's reads, writes and faults. It needs a calm cluster with `diskAfter`.
+///
+/// The key's primary is n2, or n1 if that is the only node. The other clients must have no use for more than 1,000 keys.
+package enum DiskRace: String, CaseIterable, Sendable {
+    /// While the disk stalls, a read of it times out, and other requests go on.
+    case stall
+    /// A read of the disk is under way while the key is overwritten, and another read follows.
+    case slowRead
+    /// A forwarded `replace` needs the disk, its client gives up, and another one sets the key.
+    case slowWrite
+    /// The primary cannot read the record for a `get` or a `replace`, and then crashes.
+    case unreadableGet, unreadableReplace
+    /// The log wraps, and the write of a key's new record is lost where an old one was.
+    case lostWrite
+    /// A key is deleted after its region was finished, and the node recovers its disk: at once, or after the others have
+    /// taken over.
+    case deleteAndCrash, deleteAndFailOver
+    /// Both sides of a split give one version to different values, and one side's node recovers its disk.
+    case forkedVersions
+}
+
+/// Runs one `DiskRace` on a new key.
+struct DiskRaceScript {
+    private static let firstKey = 1000
+    /// A request that takes longer has waited for the disk.
+    private static let promptMilliseconds: UInt64 = 50
+
+    private let world: World
+    private let load: DiskLoad
+    private let disk: SimulatedDisk
+    private let primary: Int
+    private var lastKey = firstKey
+
+    init?(_ world: World) {
+        let primary = min(1, world.nodes.count - 1)
+        guard let load = world.options.load.disk, load.demotesAfterMilliseconds != nil,
+            let disk = world.nodes[primary].disk, world.options.load.registerKeys <= Self.firstKey
+        else { return nil }
+        (self.world, self.load, self.disk, self.primary) = (world, load, disk, primary)
+    }
+
+    mutating func run(_ race: DiskRace) {
+        let (key, client) = (newKey(at: primary), ScriptedClient(world, at: 0))
+        world.log("race \(race) on r\(key)")
+        client.set(key).wait()
+        awaitDemotion()
+        finishRegion(at: primary)
+        let usual = exchange(&disk.faultOneIn, with: 1)
+        defer { disk.faultOneIn = usual }
+        switch race {
+        case .stall: stall(key, client)
+        case .slowRead:
+            world.breakDisk(primary, .stall, milliseconds: 20)
+            let early = ScriptedClient(world, at: 0).get(key)
+            world.run(milliseconds: 5)
+            client.set(key).wait()
+            client.read(key)
+            early.wait()
+        case .slowWrite:
+            world.breakDisk(primary, .stall, milliseconds: 400)
+            let early = ScriptedClient(world, at: 0).replace(key)
+            world.run(milliseconds: Load.timeoutMillisecondsRange.lowerBound)
+            early.abandon()
+            client.set(key).wait()
+            world.run(milliseconds: 400)
+            client.read(key)
+        case .unreadableGet:
+            world.breakDisk(primary, .readErrors, milliseconds: 100)
+            client.read(key)
+            world.run(milliseconds: 300)
+            failOver()
+            if client.read(key) != nil { world.fail("RETURNED: a replica has kept r\(key), which its primary lost") }
+        case .unreadableReplace:
+            world.breakDisk(primary, .readErrors, milliseconds: 100)
+            client.replace(key).wait()
+            failOver()
+            client.read(key)
+        case .lostWrite: loseWrites(key, client)
+        case .deleteAndCrash, .deleteAndFailOver:
+            client.delete(key).wait()
+            world.crash(primary)
+            if race == .deleteAndFailOver { world.run(milliseconds: 2000) }
+            recover(primary)
+            ScriptedClient(world, at: primary).read(key)
+        case .forkedVersions: fork()
+        }
+    }
+
+    // MARK: - Races
+
+    private mutating func stall(_ key: Int, _ client: ScriptedClient) {
+        let (milliseconds, began): (UInt64, UInt64) = (4000, world.time)
+        world.breakDisk(primary, .stall, milliseconds: milliseconds)
+        let (waiting, other) = (ScriptedClient(world, at: 0).get(key), newKey(at: primary))
+        expectPrompt { client.set(other).get(other).delete(other).wait() }
+        if waiting.isIdle { world.fail("a read of r\(key) has not waited for the disk") }
+        waiting.wait()
+        // More than the buffer holds.
+        world.burst(count: 8 * load.bufferBytes / 4000, valueBytes: 4000)
+        world.keepLeases(milliseconds: 1500)
+        expectPrompt { client.set(other, valueBytes: 4000).get(other).delete(key).get(key).wait() }
+        if world.time - began > milliseconds * 1_000_000 { world.fail("NEEDLESS WAIT: a stalled disk held up writes") }
+    }
+
+    /// The records of the key begin at the same offsets of few regions.
+    private func loseWrites(_ key: Int, _ client: ScriptedClient) {
+        for round in 0..<10 {
+            if round >= 5 { world.breakDisk(primary, .lostWrites, milliseconds: 1000) }
+            client.set(key, valueBytes: largeValueBytes).wait()
+            awaitDemotion()
+            client.read(key)
+        }
+    }
+
+    /// Both other nodes take over n3's slices in the same epoch. It needs `partition=available` and two replicas.
+    private mutating func fork() {
+        let key = newKey(at: 2)
+        world.crash(2)
+        world.partition([0], [1])
+        world.awaitService(within: 30_000)
+        world.run(milliseconds: 500)
+        // Each side writes when its own clock has that time.
+        var pending = world.runningMembers.map { ($0, ScriptedClient(world, at: $0.node.index)) }
+        let due = (pending.map { world.now($0.0).unixMilliseconds }.max() ?? 0) + 2
+        while !pending.isEmpty {
+            world.run(nanoseconds: 100_000)
+            for (process, client) in pending where world.now(process).unixMilliseconds >= due { client.set(key) }
+            pending.removeAll { world.now($0.0).unixMilliseconds >= due }
+        }
+        awaitDemotion()
+        finishRegion(at: 1)
+        world.crash(1)
+        let value = ScriptedClient(world, at: 0).read(key)
+        world.heal()
+        recover(1)
+        world.order(.drain, 0)
+        _ = world.run(atMostMilliseconds: 30_000) { !world.isAlive(0) }
+        if let found = ScriptedClient(world, at: 1).read(key), found != value {
+            world.fail("STALE: r\(key) has the value of the discarded side of a split")
+        }
+    }
+
+    // MARK: - Steps
+
+    /// A key whose primary is that node.
+    private mutating func newKey(at index: Int) -> Int {
+        guard let topology = world.nodes[index].process?.control.topology else { return lastKey }
+        lastKey =
+            ((lastKey + 1)...(lastKey + 1000)).first {
+                topology.primaries[Slice.index(of: KeyHash.hash(Array(world.registers[$0].utf8)))] == topology.own
+            } ?? lastKey + 1
+        return lastKey
+    }
+
+    /// A region holds two of these at most.
+    private var largeValueBytes: Int { load.regionBytes * 7 / 16 }
+
+    private func awaitDemotion() { world.run(milliseconds: (load.demotesAfterMilliseconds ?? 0) + 300) }
+
+    /// Writes so much that all earlier records are in the file, and in a summary.
+    private mutating func finishRegion(at index: Int) {
+        let client = ScriptedClient(world, at: index)
+        for _ in 0..<3 { client.set(newKey(at: index), valueBytes: largeValueBytes).wait() }
+        awaitDemotion()
+    }
+
+    private func failOver() {
+        world.crash(primary)
+        world.awaitService(within: 10_000)
+    }
+
+    private func recover(_ index: Int) {
+        world.start(index)
+        world.settle(within: 60_000)
+        _ = world.run(atMostMilliseconds: 5000) { world.nodes[index].process?.isOpen == true }
+    }
+
+    private func expectPrompt(_ body: () -> Void) {
+        let began = world.time
+        body()
+        let milliseconds = (world.time - began) / 1_000_000
+        guard milliseconds > Self.promptMilliseconds else { return }
+        world.fail("NEEDLESS WAIT: requests that need no disk took \(milliseconds) ms")
+    }
+}

@@ -1,0 +1,90 @@
+import ClusterCore
+
+// Controls of the disk tier's rules.
+
+extension ReplicationControl {
+    private static let quietDisks = "clients=0 disk=32 diskAfter=100"
+    private static let smallMemory = "clients=0 memory=2097152 disk=64 diskRegion=262144 diskBuffer=524288"
+
+    static let diskTier: [ReplicationControl] = [
+        ReplicationControl(
+            "pendingLookupsAreRepeated",
+            NodeRules(.without(\.repeatsPendingLookups)),
+            breaks: .nothingStale,
+            in: "nodes=3 replicas=1 clients=24 keys=24 disk=16 diskAfter=20 diskDelay=100; run 500"
+        ),
+        ReplicationControl(
+            "returnsDiskWrites",
+            NodeRules(.without(\.returnsDiskWrites)),
+            breaks: .nothingStale,
+            in: "nodes=3 \(quietDisks); diskRace slowWrite"
+        ),
+        ReplicationControl(
+            "reportsUnreadableItems",
+            NodeRules(.without(\.reportsUnreadableItems)),
+            breaks: .nothingReturns,
+            in: "nodes=3 \(quietDisks); diskRace unreadableGet"
+        ),
+        // The primary crashes before it has reported the unreadable item.
+        ReplicationControl(
+            "replicatesUnreadableRefusals",
+            NodeRules(.without(\.replicatesRefusals)),
+            breaks: .nothingReturns,
+            in: "nodes=3 \(quietDisks); diskRace unreadableReplace"
+        ),
+        ReplicationControl(
+            "stubsHaveUniqueHashes",
+            NodeRules(.without(\.stubsHaveUniqueHashes)),
+            breaks: .nothingStale,
+            in: "nodes=3 clients=12 keys=48 collisions=24 disk=16 diskAfter=50; run 1000"
+        ),
+        ReplicationControl(
+            "countsStubsInSlices",
+            NodeRules(.without(\.countsStubsInSlices)),
+            breaks: .nothingStale,
+            in: "nodes=3 keys=400 values=600 disk=24 diskAfter=50; crash n2; run 1500; start n2; settle 60000"
+        ),
+        ReplicationControl(
+            "copiesOnlyLiveRecords",
+            NodeRules(.without(\.copiesOnlyLiveRecords)),
+            breaks: .nothingStale,
+            in: "nodes=1 replicas=0 clients=12 values=1000 disk=16 diskAfter=50; run 2000"
+        ),
+        ReplicationControl(
+            "checksRecordPositions",
+            NodeRules(.without(\.checksRecordPositions)),
+            breaks: .nothingStale,
+            in: "nodes=1 replicas=0 \(quietDisks); diskRace lostWrite"
+        ),
+        ReplicationControl(
+            "spoilsRecoveredWatermarks",
+            NodeRules(.without(\.spoilsRecoveredWatermarks)),
+            breaks: .nothingStale,
+            in: "nodes=3 replicas=0 \(quietDisks); diskRace deleteAndFailOver"
+        ),
+        ReplicationControl(
+            "emptiesRecoveredSlices",
+            NodeRules(.without(\.emptiesRecoveredSlices)),
+            breaks: .nothingStale,
+            in: "nodes=1 replicas=0 \(quietDisks); diskRace deleteAndCrash"
+        ),
+        ReplicationControl(
+            "recoversOwnBranchOnly",
+            NodeRules(.without(\.recoversOwnBranchOnly)),
+            breaks: .nothingStale,
+            in: "nodes=3 replicas=2 partition=available \(quietDisks); diskRace forkedVersions"
+        ),
+        ReplicationControl(
+            "throttlesForDisk",
+            NodeRules(.without(\.throttlesForDisk)),
+            breaks: .nothingLost,
+            in: "nodes=1 replicas=0 \(smallMemory) diskBandwidth=2000000; burst 500 8000; checkBursts"
+        ),
+        ReplicationControl(
+            "replicasWaitForDisk",
+            NodeRules(.without(\.replicasWaitForDisk)),
+            breaks: .nothingLost,
+            in: "nodes=3 \(smallMemory); breakDisk slowWrites 3000 n2; burst 800 8000; checkBursts"
+        ),
+    ]
+}

@@ -1,0 +1,85 @@
+import CacheNode
+import CacheStore
+import ClusterCore
+
+// The disks of the disk tier: which machines have one, and their faults.
+
+extension World {
+    func makeDisk(for index: Int) -> SimulatedDisk? {
+        guard let load = options.load.disk, !load.isMixed || index.isMultiple(of: 2) else { return nil }
+        return SimulatedDisk(load, seed: KeyHash.mix(options.seed ^ 0x6469_736b) &+ UInt64(index))
+    }
+
+    /// Nil if the machine has no disk, or runs a program without the tier.
+    func openDisk(of node: SimulatedNode) -> (log: DiskLog, driver: DiskDriver)? {
+        guard let load = options.load.disk, let disk = node.disk, node.program >= .third else { return nil }
+        let driver = DiskDriver(self, disk)
+        let log = DiskLog(
+            load.configuration,
+            owner: node.id,
+            seed: disk.newSeed(),
+            host: driver,
+            rules: options.rules.replication
+        )
+        return (log, driver)
+    }
+
+    /// Starts the writer of a new process.
+    func startDisk(_ driver: DiskDriver, in process: Process) {
+        process.disk = driver
+        driver.start(in: process)
+        guard let start = diskStatistics(of: process)?.start else { return }
+        log("the disk of \(process.node.name) is \(start)")
+        // With a healthy disk this excuses nothing.
+        if start == .discarded, driver.disk.hasHadFault { noteLostStore(of: process.node.index) }
+    }
+
+    func diskStatistics(of process: Process) -> DiskStatistics? {
+        process.shards.disk?.statistics(now: process.node.instant(at: time))
+    }
+
+    /// The fault lasts so long, while later steps run.
+    func breakDisk(_ index: Int, _ fault: DiskFault, milliseconds: UInt64) {
+        guard let disk = nodes[index].disk else { return }
+        log("the disk of \(nodes[index].name) has \(fault) for \(milliseconds) ms")
+        disk.begin(fault, at: time, until: time + milliseconds * 1_000_000)
+    }
+
+    func backUpDisk(_ index: Int) {
+        if let disk = nodes[index].disk { disk.backup = disk.contents }
+    }
+
+    /// Kills the process, if it runs, and puts back the file of the last `backUpDisk`. Without one nothing happens.
+    func restoreDisk(_ index: Int) {
+        guard let backup = nodes[index].disk?.backup else { return }
+        replaceContents(of: index, by: backup)
+        log("the disk of \(nodes[index].name) is restored")
+    }
+
+    /// The same with the present file of another machine.
+    func copyDisk(from source: Int, to index: Int) {
+        guard let contents = nodes[source].disk?.contents, nodes[index].disk != nil else { return }
+        replaceContents(of: index, by: contents)
+        log("\(nodes[index].name) has a copy of the disk of \(nodes[source].name)")
+    }
+
+    private func replaceContents(of index: Int, by contents: DiskContents) {
+        crash(index)
+        nodes[index].disk?.contents = contents
+        // The file is sound, but not the one that a saved store refers to.
+        if nodes[index].keptMemory != nil { nodes[index].disk?.contents.isDamaged = true }
+    }
+
+    /// Whether a fault of some disk may have held up a request since then.
+    func hasDiskTrouble(since start: UInt64) -> Bool {
+        options.load.disk != nil
+            && nodes.contains { $0.disk.map { $0.hasTrouble(since: start) || $0.has(.slowWrites, at: start) } == true }
+    }
+
+    func run(_ race: DiskRace) {
+        guard var script = DiskRaceScript(self) else {
+            return fail("'diskRace \(race)' needs the option diskAfter, a disk at n2 and at most 1000 keys")
+        }
+        script.run(race)
+    }
+}
