@@ -29,6 +29,8 @@ package struct Inheritance: Sendable {
     package var arena: SharedArena?
     /// Nil if the arena is blank.
     package var store: Store?
+    /// Present if the configuration has a disk.
+    package var disk: DiskTier?
     /// Nil unless a hot restart has started the process.
     package var routes: KeptRoutes?
     package var connections: [KeptConnection] = []

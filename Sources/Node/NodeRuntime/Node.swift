@@ -133,11 +133,14 @@ package final class Node: Restartable {
             store: configuration.store,
             configuration: configuration.control.replication,
             locks: RuntimeLocks(count: configuration.shards),
-            poolLock: RuntimePoolLock()
+            poolLock: RuntimePoolLock(),
+            disk: inheritance.disk?.log
         )
+        inheritance.disk?.connect(replication: replicationLoop.waker)
         let shared = SharedState(
             configuration: configuration,
             shards: shards,
+            disk: inheritance.disk,
             workers: loops.map { WorkerPort(waker: $0.waker) },
             control: ControlPort(waker: controlLoop.waker),
             replication: ReplicationPort(waker: replicationLoop.waker),

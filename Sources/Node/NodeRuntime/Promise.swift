@@ -17,4 +17,10 @@ final class Promise<Value: Sendable>: Sendable {
         guard let value = value.withLock({ $0.take() }) else { preconditionFailure("a promise was awaited twice") }
         return value
     }
+
+    /// The same; nil if there is none after that time.
+    func wait(milliseconds: Int) -> Value? {
+        guard isFulfilled.wait(timeout: .now() + .milliseconds(milliseconds)) == .success else { return nil }
+        return value.withLock { $0.take() }
+    }
 }

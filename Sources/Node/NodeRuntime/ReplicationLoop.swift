@@ -15,6 +15,8 @@ final class ReplicationLoop: LinkOwner {
     private lazy var links = LinkTable(owner: self)
     private var messages: [ReplicationPort.Message] = []
     private var pages: HugePages?
+    /// Nil without a disk tier.
+    private let disk: DiskReader?
 
     init(loop: EventLoop, shared: SharedState, plane: consuming ReplicationPlane, pages: HugePages?) {
         self.pages = pages
@@ -23,6 +25,7 @@ final class ReplicationLoop: LinkOwner {
         self.plane = plane
         turn = Turn(Context(now: loop.now, leaseUntil: Instant(nanoseconds: 0)))
         let configuration = shared.configuration
+        disk = shared.disk.map { DiskReader($0, on: loop, configuration) }
         hello = Hello(
             clusterName: configuration.clusterName,
             node: configuration.own.id,
@@ -34,6 +37,7 @@ final class ReplicationLoop: LinkOwner {
 
     /// Runs until told to stop.
     func run() {
+        disk?.reportStart()
         loop.run { _ in self.advance() }
         links.flush()
         links.closeAll()
@@ -61,10 +65,16 @@ final class ReplicationLoop: LinkOwner {
         messages.removeAll(keepingCapacity: true)
         links.connect(loop.now.instant)
         noteWorkers()
+        disk?.finishReads(now: loop.now.instant) { id, bytes in
+            refreshContext()
+            plane.finishDiskRead(id, bytes, &turn)
+            deliver()
+        }
         refreshContext()
         plane.advance(latencies: { [shared] in shared.latencies }, &turn)
         deliver()
         links.flush()
+        disk?.startReads { plane.takeDiskRead() }
         pages?.advance(to: loop.now.instant)
         port.windowBytes.store(plane.resyncWindowBytes, ordering: .relaxed)
         port.backoffCount.store(plane.resyncBackoffCount, ordering: .relaxed)

@@ -44,6 +44,10 @@ package struct RuntimeConfiguration: Sendable {
     /// See `StoreConfiguration`.
     package var withheldBytes = 0
     package var itemBytesMax: Int
+    /// Nil without a disk tier.
+    package var disk: DiskConfiguration?
+    /// Whether the disk tier may use Linux AIO.
+    package var allowsAIO = true
     /// What holds at first.
     package var live: LiveSettings
     package var verbosity: Int
@@ -79,6 +83,7 @@ package struct RuntimeConfiguration: Sendable {
     package var store: StoreConfiguration {
         var store = StoreConfiguration(memoryBytes: memoryBytes, itemBytesMax: itemBytesMax)
         store.withheldBytes = withheldBytes
+        store.disk = disk
         return store
     }
 

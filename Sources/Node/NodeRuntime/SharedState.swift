@@ -13,6 +13,7 @@ package final class SharedState: Sendable {
     package let configuration: RuntimeConfiguration
     /// Nil on a gateway.
     package let shards: ShardTable?
+    package let disk: DiskTier?
     package let openMisses: OpenMisses
     package let gateways = GatewayRegister()
     let workers: [WorkerPort]
@@ -80,6 +81,7 @@ package final class SharedState: Sendable {
     init(
         configuration: RuntimeConfiguration,
         shards: ShardTable?,
+        disk: DiskTier? = nil,
         workers: [WorkerPort],
         control: ControlPort,
         replication: ReplicationPort,
@@ -92,6 +94,7 @@ package final class SharedState: Sendable {
         idleTimeoutSeconds = Atomic(configuration.live.idleTimeoutSeconds)
         self.configuration = configuration
         self.shards = shards
+        self.disk = disk
         // A gateway has no data directory that would show whether it has run before.
         let hasPredecessor = shards == nil || configuration.memory.members != nil
         openMisses = OpenMisses(
@@ -112,7 +115,7 @@ package final class SharedState: Sendable {
     package var now: Now { clock.load().now(at: SystemClock.monotonic()) }
 
     /// Nil without a disk tier.
-    package var diskIO: DiskIOStatistics? { nil }
+    package var diskIO: DiskIOStatistics? { disk?.statistics }
 
     /// How long the requests of all workers' clients have taken.
     var latencies: Latencies { workers.reduce(into: Latencies()) { $0.add($1.counters.loadLatencies()) } }

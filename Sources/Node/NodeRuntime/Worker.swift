@@ -45,6 +45,8 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     private lazy var linkTable = LinkTable(owner: self)
     /// Nil until a gateway has connected.
     private var gateways: GatewayConnections?
+    /// Nil without a disk tier.
+    private let disk: DiskReader?
     /// All open connections; each knows its place.
     private var connections: [ClientConnection] = []
     /// Connections that are closed, as long as lists may name them: some of those last into the next turn.
@@ -88,6 +90,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         self.shared = shared
         port = shared.workers[Int(index)]
         let configuration = shared.configuration
+        disk = shared.disk.map { DiskReader($0, on: loop, configuration) }
         hasLocalListener = configuration.clientPlaces.contains { if case .local = $0 { true } else { false } }
         hello = Hello(
             clusterName: configuration.clusterName,
@@ -220,6 +223,10 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         }
         // What they have read is answered in this turn: nobody looks at them again before they say more.
         executeGathered()
+        disk?.finishReads(now: began) { id, bytes in
+            plane.pointee.finishDiskRead(id, bytes, &turn.pointee)
+            queueLargeFrames()
+        }
         if plane.pointee.nextStallCheck <= began { closeStalled(began) }
         if plane.pointee.nextDeadline <= began { plane.pointee.advance(&turn.pointee) }
         if plane.pointee.hasJobs { run(plane.pointee.takeJobs()) }
@@ -256,6 +263,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         let areFramesWaiting = flushLinks(began: began, isUrgent: mustConfirm || isDraining || isPaused)
         let hasServedGateways = gateways?.hasOutput ?? false
         if hasServedGateways { gateways?.flush() }
+        disk?.startReads { plane.pointee.takeDiskRead() }
         if readBytes > 0 || writtenBytes > 0 || hasServedGateways {
             shared.counters.bytesRead.add(readBytes, ordering: .relaxed)
             shared.counters.bytesWritten.add(writtenBytes, ordering: .relaxed)

@@ -128,7 +128,7 @@ package struct DirectoryContents {
     }
 
     /// The path if it exists, or else the closest one above it that does.
-    private static func nearestExisting(_ path: String) -> String {
+    static func nearestExisting(_ path: String) -> String {
         var path = path
         while access(path, F_OK) != 0 {
             guard let slash = path.lastIndex(of: "/") else { return "." }

@@ -15,7 +15,7 @@ package struct RestartManifest: Sendable {
 
     private enum Tag: UInt8 {
         case node = 1
-        case socket, lock, store, routes, connection, tasks, flags, nodes, seed
+        case socket, lock, store, routes, connection, tasks, flags, nodes, seed, diskFile
     }
 
     /// The store's memory and its checkpoint.
@@ -39,6 +39,8 @@ package struct RestartManifest: Sendable {
     /// By the names of `Listeners`.
     package var sockets: [String: Int32] = [:]
     package var lock: Int32?
+    /// The disk tier's file, with its lock.
+    package var diskFile: Int32?
     package var store: Store?
     package var routes: KeptRoutes?
     /// Encoded `KeptConnection`s.
@@ -79,6 +81,7 @@ package struct RestartManifest: Sendable {
         }
         for (name, descriptor) in sockets { field(.socket, descriptor) { $0.appendBlock { $0.append(name) } } }
         if let lock { field(.lock, lock) }
+        if let diskFile { field(.diskFile, diskFile) }
         if let store {
             field(.store, store.arena, store.checkpoint) {
                 $0.appendInteger(store.format)
@@ -131,6 +134,7 @@ package struct RestartManifest: Sendable {
                 let socket = try descriptor()
                 sockets[try field.text()] = socket
             case .lock: lock = try descriptor()
+            case .diskFile: diskFile = try descriptor()
             case .store:
                 let (arena, checkpoint) = (try descriptor(), try descriptor())
                 store = Store(
@@ -155,7 +159,7 @@ package struct RestartManifest: Sendable {
     }
 
     package var descriptors: [Int32] {
-        Array(sockets.values) + [lock, store?.arena, store?.checkpoint].compactMap(\.self)
+        Array(sockets.values) + [lock, diskFile, store?.arena, store?.checkpoint].compactMap(\.self)
             + connections.map(\.descriptor)
     }
 }

@@ -3,6 +3,7 @@ package import CacheStore
 package import ClusterCore
 import Dispatch
 package import Logging
+package import NodeRuntime
 package import Reactor
 package import Settings
 import Synchronization
@@ -12,6 +13,8 @@ package final class StoreMemory: Sendable {
     package let layout: StoreLayout
     /// Nil if the store is in private memory, and cannot be kept.
     package let arena: SharedArena?
+    /// Nil without a disk tier.
+    package let disk: DiskTier?
     private let file: SavedStore
     /// Of the saved store, as long as its file is kept.
     private let loaded: Mutex<SavedStore.Header?>
@@ -20,7 +23,8 @@ package final class StoreMemory: Sendable {
     private let checkpoint = Mutex<StoreCheckpoint?>(nil)
     private let passed = Mutex<RestartManifest.Store?>(nil)
 
-    package init(_ opened: StoreOpener.Opened, _ settings: NodeSettings, logger: Logger) {
+    package init(_ opened: StoreOpener.Opened, disk: DiskTier? = nil, _ settings: NodeSettings, logger: Logger) {
+        self.disk = disk
         layout = opened.layout
         arena = opened.arena
         file = SavedStore(in: settings.dataDirectory)
@@ -77,6 +81,10 @@ package final class StoreMemory: Sendable {
         // It may still be removing the file that was loaded.
         fileQueue.sync {}
         let began = SystemClock.monotonic()
+        if let disk {
+            progress()
+            disk.sync()
+        }
         do throws(SystemError) {
             try file.save(checkpoint, arena, as: nodeGeneration, progress: progress)
             logger.notice(

@@ -88,9 +88,11 @@ package final class HotRestart: Sendable {
         // A node's interim process must become ready soon: it cannot pass on items that it has not checked against the log.
         if isBySystemd, memory != nil { wantsInterim = await process.restartFacts()?.isReady == true && keepsStore }
         let next = Plan(reply: reply, isBySystemd: isBySystemd, wantsInterim: wantsInterim, generation: generation)
+        await memory?.disk?.suspendAIO()
         let previous = plan.withLock { exchange(&$0, with: next) }
         if let obstacle = await process.restart(keepsStore: keepsStore, mayLoseItems: mayLoseItems) {
             plan.withLock { $0 = previous }
+            if previous == nil { memory?.disk?.resumeAIO() }
             throw CommandError(.refused, obstacle)
         }
         logRestartOnce()
@@ -149,6 +151,8 @@ package final class HotRestart: Sendable {
         manifest.isGenerationUnused = plan.generation == manifest.nodeGeneration.generation
         manifest.sockets = listeners.inUse
         manifest.lock = files?.lock
+        memory?.disk?.stopWriting()
+        manifest.diskFile = memory?.disk?.file.descriptor
         let successor = Successor(image: image, notifier: notifier, logger: logger)
         return successor.start(
             with: manifest,

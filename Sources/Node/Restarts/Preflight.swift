@@ -26,6 +26,8 @@ package struct Preflight: Sendable {
         var fixed: [String: String]
         /// `MembershipConfiguration.settings`, if the members would refuse a node with others.
         var requiredSettings: String?
+        /// `DiskFile.identity` of the file that the node has locked.
+        var diskFile: String?
     }
 
     struct Reply: Codable {
@@ -40,8 +42,8 @@ package struct Preflight: Sendable {
     package static let flag = "--preflight="
     private static let timeoutMilliseconds: UInt64 = 10_000
     private static let replyPrefix = "preflight: "
-    /// The lock, the store and its checkpoint.
-    private static let otherDescriptorCount = 3
+    /// The lock, the disk tier's file, the store and its checkpoint.
+    private static let otherDescriptorCount = 4
 
     private let program: Program
     private let listeners: Listeners
@@ -86,7 +88,8 @@ package struct Preflight: Sendable {
             shardCount: memory?.layout.shardCount ?? 0,
             sockets: Array(listeners.inUse.keys),
             fixed: fixed,
-            requiredSettings: needsEqualSettings ? clusterSettings : nil
+            requiredSettings: needsEqualSettings ? clusterSettings : nil,
+            diskFile: memory?.disk.flatMap { DiskFile.identity(of: $0.file.descriptor) }
         )
         try Self.requireRoom(for: connections, beside: request.sockets.count + Self.otherDescriptorCount)
         let result: Result<Reply, CommandError> = await withCheckedContinuation { continuation in
@@ -187,6 +190,7 @@ package struct Preflight: Sendable {
                 """
             )
         }
+        if let file = plan.diskFile, file.identity != request.diskFile { try file.requireUnused() }
         try probe(plan, beside: request.sockets)
         return Reply(
             // A node that would take a new id discards its items.

@@ -95,6 +95,7 @@ extension RuntimeConfiguration {
             keyRing: keyRing
         )
         configuration.withheldBytes = settings.withheldBytes
+        try configuration.addDisk(settings)
         configuration.backlog = settings.backlog
         configuration.prefixSeparator = String(Unicode.Scalar(settings.prefixSeparator))
         configuration.openMissesMax = settings.openMissesMax

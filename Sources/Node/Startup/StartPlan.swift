@@ -1,4 +1,5 @@
 import AdminServer
+import CacheStore
 import ClusterCore
 import Glibc
 package import HengeCommands
@@ -19,17 +20,22 @@ package struct StartPlan {
     package let configuration: RuntimeConfiguration
     /// Where the process listens.
     package let places: [Listeners.ListenAddress]
+    /// Nil without a disk tier.
+    package let diskFile: DiskFile?
 
     /// - Parameters:
     ///   - directory: nil for a gateway.
+    ///   - mayBeAnotherUser: the node may run as another user than this process.
     ///   - logger: for warnings about the settings; by default they are dropped.
     package init(
         _ resolved: ResolvedSettings,
         directory: DirectoryContents?,
+        mayBeAnotherUser: Bool = false,
         logger: Logger? = nil
     ) throws(CommandError) {
         let given = resolved.settings
         if let directory {
+            try Self.requireNoDiskFlag(ofWitness: resolved)
             let logger = logger ?? Logger(label: "henge") { _ in SwiftLogNoOpLogHandler() }
             let keyRing = try ClusterSecurity.keyRing(in: directory, given, logger)
             settings = try ClusterSecurity.settings(given.isWitness ? given.reducedToWitness : given, keyRing, logger)
@@ -41,11 +47,21 @@ package struct StartPlan {
             access = try AccessFiles(given)
             configuration = try RuntimeConfiguration.make(gateway: given, RunningSettings.live(given, resolved, access))
         }
+        diskFile = DiskFile(settings.disk, byteCount: configuration.disk?.fileBytes)
+        try diskFile?.check(mayBeAnotherUser: mayBeAnotherUser)
         places = Listeners.places(settings, configuration)
         var names: Set<String> = []
         for place in places where !names.insert(place.name).inserted {
             throw CommandError(.usage, "two listeners are set to \(place.name): change one of them")
         }
+    }
+
+    /// A witness may share a settings file with nodes that have a disk tier, but a flag is meant for this process.
+    private static func requireNoDiskFlag(ofWitness resolved: ResolvedSettings) throws(CommandError) {
+        guard resolved.settings.isWitness, resolved.settings.disk.file != nil,
+            let setting = SettingsTable.setting("disk.path"), case .flag(let flag) = resolved.origin(of: setting)
+        else { return }
+        throw CommandError(.usage, "a witness stores no items, so it has no disk tier: remove \(flag)")
     }
 
     /// The places, except sockets in a data directory that the start has yet to create.
@@ -78,6 +94,7 @@ package struct StartPlan {
     package static func check(_ resolved: ResolvedSettings) throws(CommandError) {
         let given = resolved.settings
         let directory = given.isGateway ? nil : try DirectoryContents(checking: given.dataDirectory)
-        for place in try StartPlan(resolved, directory: directory).placesToBind { try place.checkAddress() }
+        let plan = try StartPlan(resolved, directory: directory, mayBeAnotherUser: true)
+        for place in plan.placesToBind { try place.checkAddress() }
     }
 }

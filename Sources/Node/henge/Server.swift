@@ -65,6 +65,8 @@ enum Server {
         try listeners.bind(plan.placesToBind)
         let queuesClients = configuration.opensPortFirst || manifest != nil
         if !queuesClients { listeners.refuseClients(at: configuration.clientPlaces) }
+        let diskOpener = DiskOpener(configuration, logger: logger)
+        let disk = try diskOpener.open(plan.diskFile, beside: settings.dataDirectory, after: manifest)
 
         // Every check has passed that needs no other node.
         let files = try NodeFiles(directory, lock: lock, keyRing: configuration.keyRing, logger: logger)
@@ -105,11 +107,13 @@ enum Server {
             return try listeners.clusterSockets(configuration)
         }
         let opener = StoreOpener(settings, configuration.store, after: directory.lastGeneration, logger: logger)
-        let opened = opener.open(manifest) { service.extendTimeout("loading the saved store") }
-        let memory = StoreMemory(opened, settings, logger: logger)
+        var opened = opener.open(manifest) { service.extendTimeout("loading the saved store") }
+        diskOpener.recover(&opened, from: disk) { service.extendTimeout("reading the disk tier") }
+        let memory = StoreMemory(opened, disk: disk, settings, logger: logger)
         configuration.shards = opened.layout.shardCount
         var inheritance = Inheritance()
         (inheritance.arena, inheritance.store, inheritance.routes) = (opened.arena, opened.kept, manifest?.routes)
+        inheritance.disk = disk
         inheritance.connections = predecessor.connections(for: configuration, logger: logger)
         let restart = HotRestart(
             image: image,

@@ -105,6 +105,37 @@ int clinux_punch_hole(int descriptor, long offset, long count);
 // Asks for one huge page at `address`, which is aligned to 2 MiB in a shared mapping. Needs Linux 6.1. 0, or -1.
 int clinux_collapse_huge_page(void *address);
 
+// Turns O_DIRECT on or off, and turns O_NOATIME on. 0, or -1.
+int clinux_set_direct(int file, int is_direct);
+int clinux_keep_access_time(int file);
+// What the offsets and lengths of direct I/O must be multiples of; 0 if that is unknown, as before Linux 6.1.
+unsigned int clinux_direct_alignment(int file);
+// fallocate from the start of the file. Unlike posix_fallocate, it never writes the blocks instead. 0, or -1.
+int clinux_allocate(int file, long count);
+// Has ext4 read the file's extents into memory. Other file systems ignore it.
+void clinux_load_extents(int file);
+
+// The most reads that an AIO context has in flight.
+#define CLINUX_READS_MAX 128
+struct clinux_read {
+    void *bytes;
+    unsigned long count;
+    long offset;
+    unsigned long long token;
+};
+struct clinux_read_result {
+    unsigned long long token;
+    // The number of bytes, or an error number as a negative value.
+    long result;
+};
+// io_setup, which returns 0 if it fails; and io_destroy.
+unsigned long clinux_aio_create(void);
+void clinux_aio_destroy(unsigned long context);
+// io_submit with RWF_NOWAIT: how many of the first reads were taken, or -1. Each signals the eventfd when it has ended.
+int clinux_aio_submit(unsigned long context, int file, int eventfd, const struct clinux_read *reads, int count);
+// Takes up to CLINUX_READS_MAX results without waiting, usually without a system call. Only one thread may call it.
+int clinux_aio_take(unsigned long context, struct clinux_read_result *results);
+
 // The most descriptors in one message (SCM_MAX_FD).
 #define CLINUX_DESCRIPTORS_MAX 253
 // Sends descriptors on a unix socket, without waiting. 0, or -1.

@@ -1,0 +1,37 @@
+import CacheNode
+import CacheStore
+import Glibc
+import HengeCommands
+import NodeRuntime
+import Settings
+
+extension RuntimeConfiguration {
+    /// Adds the disk tier, if the settings have one.
+    mutating func addDisk(_ settings: NodeSettings) throws(CommandError) {
+        guard settings.disk.file != nil else { return }
+        let memoryBytes = settings.memoryBytes - settings.withheldBytes
+        var disk = DiskConfiguration(
+            sizeBytes: settings.disk.sizeBytes,
+            memoryBytes: memoryBytes,
+            itemBytesMax: settings.itemBytesMax
+        )
+        guard disk.memoryBytes <= memoryBytes / 2 else {
+            throw CommandError(
+                .usage,
+                """
+                disk.size \(Units.text(bytes: settings.disk.sizeBytes)) needs \(disk.memoryBytes >> 20)MiB of memory for \
+                tables and buffers, which is more than half of the store's \(memoryBytes >> 20)MiB: raise --memory, or \
+                lower disk.size
+                """
+            )
+        }
+        (disk.itemBytesMin, disk.writeBudgetBytes) = (settings.disk.itemBytesMin, settings.disk.writeBudgetBytes)
+        dataPlane.lookupMilliseconds = settings.disk.readTimeoutMilliseconds
+        // Tests use these two variables to put every item on the disk, and to do without AIO.
+        disk.demotesAfterMilliseconds = Self.variable("_HENGE_DISK_AFTER_MS").flatMap { UInt32($0) }.map { UInt64($0) }
+        allowsAIO = Self.variable("_HENGE_DISK_IO") != "threads"
+        self.disk = disk
+    }
+
+    private static func variable(_ name: String) -> String? { getenv(name).map { String(cString: $0) } }
+}
