@@ -31,7 +31,8 @@ struct RegisterNames {
             guard state & 0x8080_8080_8080_8080 == 0, bytes(state).allSatisfy({ $0 > 0x20 && $0 < 0x7f }) else {
                 continue
             }
-            return String(decoding: start + bytes(letters) + start + bytes(state), as: UTF8.self) + "pair\(key / 2)"
+            return String(decoding: start + bytes(letters) + start + bytes(state), as: UTF8.self)
+                + "collision\(key / 2)"
         }
     }
 }
