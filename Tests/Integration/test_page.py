@@ -362,6 +362,23 @@ class MadeUpPageTest(Visits):
         self.assertEqual(page.count("#nodes .name"), 100)
 
     @support.long
+    def test_page_shows_disk_tiers_only_where_there_are_some(self) -> None:
+        page, status = self.page, self.overview["status"]
+        self.assertNotIn("disk", page.text("#nodes").lower())
+        tier = {"state": "working", "items": 1234, "bytes": 120 << 30, "size": 500 << 30}
+        tiers = {"n1": {"diskTier": tier}, "n2": {"diskTier": tier | {"state": "stalled"}}, "n3": {}}
+        status["members"] = [status["members"][0] | {"name": name, "id": name} | own for name, own in tiers.items()]
+        rates = self.RATES | {"diskHits": 321, "diskWrittenBytes": 9 << 20}
+        figures = {"silent": False, "rates": rates, "connections": 1200, "uptimeSeconds": 85_000}
+        page.tell(overview=self.overview | {"nodes": [figures | {"name": name} for name in tiers]})
+        page.shows("#nodes .totals [data-id=disk]", "240 GiB of 1 TiB")
+        self.assertEqual(page.texts("td.state"), ["up", "up, disk stalled", "up"])
+        page.click("#nodes [data-do=choose][value=n2]")
+        for label, words in (("disk state", "stalled"), ("items on disk", "1,234"), ("disk writes/s", "9 MiB")):
+            page.shows(f".details [data-id='{label}']", words)
+        page.check("disk-tier")
+
+    @support.long
     def test_page_shows_gaps_and_a_moment_in_all_charts(self) -> None:
         page, start = self.page, self.NOW - 3600
         samples = [

@@ -70,6 +70,9 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
         members.first { [$0.name, $0.id.description, $0.client, $0.cluster, $0.admin].contains(name) }
     }
 
+    /// Whether any member has a disk tier.
+    package var hasDiskTier: Bool { members.contains { $0.diskTier != nil } }
+
     /// The health level; nil if the node reports none, or one that this release does not know.
     package var level: HealthReport.Level? { health.flatMap { $0.level.isKnown ? $0.level : nil } }
 
@@ -244,8 +247,9 @@ package struct MemberStatus: Codable, Hashable, Sendable {
     @Reported package var primaries: Int
     /// Slices that it stores, as primary or as replica.
     @Reported package var copies: Int
+    /// In memory and on disk.
     @Reported package var items: Int
-    /// Bytes in use.
+    /// Bytes of memory in use.
     @Reported package var bytes: Int
     /// Bytes that it may use.
     @Reported package var memory: Int
@@ -253,6 +257,8 @@ package struct MemberStatus: Codable, Hashable, Sendable {
     package var protocolVersion: Int?
     /// True where it is away since it was stopped on purpose: it is shown as `stopped, expected back`, and not as down.
     package var stopped: Bool?
+    /// Nil without a disk tier.
+    package var diskTier: DiskTierStatus?
 
     package init(
         name: String,

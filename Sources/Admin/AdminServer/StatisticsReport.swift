@@ -75,6 +75,8 @@ package struct StatisticsReport: Codable, Hashable, Sendable {
     package var cacheAside: [CacheAsideReport]?
     /// By name.
     @Reported package var peers: [Peer] = []
+    /// Nil without a disk tier.
+    package var diskTier: DiskTierCounts?
     /// Of the last seconds; nil in a node's first one.
     package var rates: Rates?
     /// Slices that this node has sent in the last seconds.
@@ -124,6 +126,9 @@ package struct Rates: Codable, Hashable, Sendable {
     package var p99: UInt64?
     /// How long ago the evicted items had been written, in the mean; nil where none were.
     package var evictedAgeSeconds: Double?
+    /// Reads that the disk tier answered, and bytes written to it; nil without one.
+    package var diskHits: Double?
+    package var diskWrittenBytes: Double?
 
     package init() {}
 
@@ -149,6 +154,11 @@ package struct Rates: Codable, Hashable, Sendable {
                 buckets[bucket] += count
             }
         }
+        if let before = old.diskTier, let after = new.diskTier {
+            (diskHits, diskWrittenBytes) = (
+                rate(before.hits, after.hits), rate(before.writtenBytes, after.writtenBytes)
+            )
+        }
         if hits + misses > 0 { hitRatio = hits / (hits + misses) }
         if evictions > 0 { evictedAgeSeconds = rate(old.evictedSeconds, new.evictedSeconds) / evictions }
         var left = buckets.reduce(0, +) * 0.99
@@ -172,6 +182,8 @@ package struct Rates: Codable, Hashable, Sendable {
             errors += part.errors
             evictions += part.evictions
             processor += part.processor
+            if let hits = part.diskHits { diskHits = (diskHits ?? 0) + hits }
+            if let bytes = part.diskWrittenBytes { diskWrittenBytes = (diskWrittenBytes ?? 0) + bytes }
         }
         hitRatio = mean(\.hitRatio, by: \.reads)
         evictedAgeSeconds = mean(\.evictedAgeSeconds, by: \.evictions)
@@ -185,6 +197,7 @@ package struct Rates: Codable, Hashable, Sendable {
         }
         hitRatio = hitRatio?.shortened
         evictedAgeSeconds = evictedAgeSeconds?.shortened
+        (diskHits, diskWrittenBytes) = (diskHits?.shortened, diskWrittenBytes?.shortened)
     }
 }
 

@@ -14,8 +14,9 @@ struct Doctor: ContextCommand {
 
             If clients are not served, it reports the cause and the remedy, as 'henge status' does.
 
-            Exits with 0 if all checks pass, and with 3 if it finds a problem. A slow disk, a missing zone and \
-            timeouts at a gateway are only warnings, and a pending upgrade is not a problem.
+            Exits with 0 if all checks pass, and with 3 if it finds a problem. A slow disk, a missing zone, \
+            timeouts at a gateway, and the state and setup of disk tiers are only warnings, and a pending upgrade is \
+            not a problem.
             """
     )
 

@@ -34,13 +34,13 @@ struct StatusText {
 
     private func table(_ members: [MemberStatus]) -> [Line] {
         var table = TextTable(
-            ["NODE", "STATE", "PRIMARY", "STORED", "ITEMS", "MEMORY"]
+            ["NODE", "STATE", "PRIMARY", "STORED", "ITEMS", "MEMORY"] + (status.hasDiskTier ? ["DISK"] : [])
                 + (isWide ? ["ADDRESS", "ADMIN", "ZONE", "WEIGHT"] : [])
         )
         for member in members {
             let numbers =
                 [member.$primaries, member.$copies, member.$items].map { $0.map(Readable.count) ?? "-" }
-                + [Self.memory(member)]
+                + [Self.memory(member)] + (status.hasDiskTier ? [Self.disk(member)] : [])
             // What one that is down told last is with others by now.
             let row =
                 [Self.name(member, in: status), Self.state(member)]
@@ -73,16 +73,21 @@ struct StatusText {
 
     /// A head and a line for each member, with whole names and plain numbers.
     static func tabSeparated(_ status: ClusterStatus) -> String {
-        var table = TextTable([
+        let head = [
             "node", "state", "primaries", "copies", "items", "bytes", "memory", "address", "admin", "zone", "weight",
-        ])
+        ]
+        let diskHead = status.hasDiskTier ? ["disk_state", "disk_items", "disk_bytes", "disk_size"] : []
+        var table = TextTable(head + diskHead)
         for member in status.members {
             let numbers = [member.$primaries, member.$copies, member.$items, member.$bytes, member.$memory].map {
                 $0?.description ?? "-"
             }
             let weight = member.$weight?.description ?? "-"
             let places = [member.client, member.admin, member.zone.isEmpty ? "-" : member.zone, weight]
-            table.add([member.name, state(member)] + numbers + places)
+            let disk = member.diskTier.map { disk in
+                [disk.state.rawValue] + [disk.$items, disk.$bytes, disk.$size].map { $0?.description ?? "-" }
+            }
+            table.add([member.name, state(member)] + numbers + places + (disk ?? diskHead.map { _ in "-" }))
         }
         return table.tabSeparated()
     }
@@ -117,7 +122,7 @@ struct StatusText {
         if member.lifecycle == .left { return .faint }
         if member.stopped == true { return .cyan }
         switch member.liveness {
-        case .alive: return member.isUp ? nil : .cyan
+        case .alive: return member.diskTier?.isImpaired == true ? .yellow : member.isUp ? nil : .cyan
         case .down: return .red
         default: return .yellow
         }
@@ -126,6 +131,13 @@ struct StatusText {
     static func memory(_ member: MemberStatus) -> String {
         guard let bytes = member.$bytes else { return "-" }
         return member.$memory.map { CompactText.memory(bytes, of: $0) } ?? Readable.bytes(bytes)
+    }
+
+    /// `12G/500G`, followed by the state unless the tier is working.
+    static func disk(_ member: MemberStatus) -> String {
+        guard let disk = member.diskTier else { return "-" }
+        let use = [disk.$bytes, disk.$size].map { $0.map(Readable.bytes) ?? "-" }.joined(separator: "/")
+        return disk.state == .working ? use : "\(use) \(disk.state)"
     }
 
     static func nodesUp(_ status: ClusterStatus) -> String {

@@ -43,6 +43,8 @@ package enum AdminRefusal: Error, Hashable, Sendable {
     case noOtherNode
     case tooFewNodes(remaining: Int, replicas: Int)
     case tooLittleMemory(name: String, storedBytes: UInt64, freeBytes: UInt64)
+    /// The same where a disk tier is involved.
+    case tooLittleSpace(name: String, storedBytes: UInt64, freeBytes: UInt64)
     case notDraining
 
     // Forget.
@@ -93,6 +95,12 @@ extension AdminRefusal: CustomStringConvertible, CustomDebugStringConvertible {
             """
             the other nodes have only \(Readable.bytes(Int(clamping: freeBytes))) free, but \(name) stores \
             \(Readable.bytes(Int(clamping: storedBytes))); add memory or a node, or pass --force
+            """
+        case .tooLittleSpace(let name, let storedBytes, let freeBytes):
+            """
+            the other nodes have only \(Readable.bytes(Int(clamping: freeBytes))) free in memory and on disk, but \
+            \(name) stores \(Readable.bytes(Int(clamping: storedBytes))); add disk space, memory or a node, or pass \
+            --force
             """
         case .notDraining: "the node is not being drained"
         case .notInCluster: "this node is not part of a cluster: send the request to a cluster member"

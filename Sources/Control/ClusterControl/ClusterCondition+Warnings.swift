@@ -4,7 +4,7 @@ extension ClusterCondition {
     /// Those that `status` and `doctor` both show.
     package var warnings: [String] {
         diskWarnings + (settingsBeingAdopted == nil ? settingsWarnings : []) + zoneWarnings + gatewayWarnings
-            + openMissWarnings
+            + openMissWarnings + diskTierWarnings
     }
 
     /// The live members whose files or settings differ from this node's. `doctor` has findings for them instead.

@@ -1,5 +1,6 @@
 import ClusterCore
 package import Membership
+import PeerProtocol
 
 // How the cluster stands, judged once: whatever shows it shows this.
 //
@@ -69,6 +70,7 @@ package struct ClusterCondition: Hashable, Sendable {
         package var hasOpenMissOverflow = false
         /// In which files and settings it differs from this node.
         var differingGroups: [CommonSettings.Group] = []
+        var diskTier: DiskTierReport?
     }
 
     /// After a stop of all nodes: the absent ones whose saved stores are waited for, and for how much longer.
@@ -110,6 +112,8 @@ package struct ClusterCondition: Hashable, Sendable {
     var awaitedSlices: AwaitedSlices?
     /// This node's deployment has asked for a zone, whether or not it got one.
     package var isZoneExpected = false
+    /// The cluster version is too low for disk tiers to take items.
+    var isBelowDiskTierVersion = false
 
     package init(members: [Member], votes: Int) {
         self.members = members

@@ -40,6 +40,7 @@ extension ControlPlane {
             member.differingGroups = differingGroups(index, record)
             member.hasGatewayTimeouts = peer.report.diagnostics?.hasGatewayTimeouts ?? false
             member.hasOpenMissOverflow = peer.report.diagnostics?.hasOpenMissOverflow ?? false
+            member.diskTier = peer.report.diskTier
             member.isStuckJoining =
                 record.lifecycle == .joining && !member.isStopping && peer.report.storedSlices == 0
                 && now.instant.milliseconds(since: peers.changedAt) >= Self.joinMilliseconds
@@ -85,6 +86,7 @@ extension ControlPlane {
                 """
             )
         }
+        condition.isBelowDiskTierVersion = isBelowDiskTierVersion
         condition.settingsBeingAdopted = settingsBeingAdopted(now: now.instant)?.text
         if condition.unserved > 0 { condition.awaitedSlices = awaitedSlices(now: now.instant) }
         condition.quorumTrouble = quorumTrouble(now: now.instant)

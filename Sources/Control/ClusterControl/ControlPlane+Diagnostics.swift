@@ -1,7 +1,7 @@
 package import ClusterCore
 import ClusterLog
 import Membership
-import PeerProtocol
+package import PeerProtocol
 import Raft
 import SliceTable
 
@@ -15,6 +15,11 @@ extension ControlPlane {
     package mutating func noteGatewayTimeouts(now: Instant) { peers.noteGatewayTimeouts(now: now) }
 
     package mutating func noteOpenMisses(areOverflowing: Bool) { peers.noteOpenMisses(areOverflowing: areOverflowing) }
+
+    package mutating func note(diskTier: DiskTierReport) { peers.note(diskTier: diskTier) }
+
+    /// Whether the cluster version is known, and too low for disk tiers to take items.
+    package var isBelowDiskTierVersion: Bool { clusterVersion < .third && leaseUntil.nanoseconds > 0 }
 
     func diagnostics(now: Instant) -> NodeDiagnostics? {
         guard let digests = commonDigests else { return nil }

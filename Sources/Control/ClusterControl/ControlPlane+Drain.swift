@@ -23,7 +23,7 @@ extension ControlPlane {
         )
         let slices = replication.summary.census.engaged
         let task = DrainTask(node: own.record.name, stamp: stamp, total: slices, left: slices)
-        drains.begin(task, bytes: own.report.bytes, now: call.now.instant)
+        drains.begin(task, bytes: own.report.storedBytes, now: call.now.instant)
         withMembership(&call) { $0.setLifecycle(.draining, now: $1, effects: &$2) }
         announceDrain(.drainStarted(slices: slices), &call)
         return .accepted

@@ -43,6 +43,7 @@ extension ControlPlane {
             report.itemBytesMax = UInt32(configuration.itemBytesMax)
             report.syncMilliseconds = UInt16(clamping: log.syncMilliseconds)
             report.diagnostics = diagnostics(now: clock.wall.instant)
+            report.diskTier = peers.diskTier
         }
         report.readsReplicas = configuration.replication.reads == .nearest
         if let drain = drains.own {

@@ -9,15 +9,19 @@ package struct DrainPlan: Sendable {
     /// A member that has slices afterwards.
     package struct Taker: Hashable, Sendable {
         package var name: String
-        /// Of its memory then; negative where it has to evict so much.
+        /// Of its memory and disk tier then; negative where it has to evict so much.
         package var freeBytes: Int
         package var memoryBytes: Int
+        /// The size of its disk tier; 0 without one.
+        package var diskBytes = 0
     }
 
     /// What is assumed of the network: a gigabit.
     package static let bytesPerSecond = 100 << 20
     /// Slices that change their owner in a second where they are empty: each is offered, resynced and recorded.
     private static let slicesPerSecond = 4000
+    /// The memory that an item on disk takes, with its share of the index.
+    private static let stubBytes = 40
 
     /// Replicas of slices that others have to resync, and their bytes.
     package var resyncCount = 0
@@ -36,13 +40,20 @@ package struct DrainPlan: Sendable {
             replicas: replicas
         )
         let places = ring.members.compactMap { owner in others.firstIndex { $0.record.id == owner.id } }
-        let sliceBytes = Int(clamping: member.report.bytes) / max(1, Int(member.report.storedSlices))
+        let sliceBytes = Int(clamping: member.report.storedBytes) / max(1, Int(member.report.storedSlices))
         for (index, place) in places.enumerated() {
             let (record, report) = (others[place].record, others[place].report)
             let resynced = max(0, ring.ownedSlices(of: index) - Int(report.storedSlices))
             let memory = Int(clamping: record.memoryBytes)
-            let free = memory - Int(clamping: report.bytes) - resynced * sliceBytes
-            takers.append(Taker(name: record.name, freeBytes: free, memoryBytes: memory))
+            let room = Self.memoryRoom(at: others[place]) + Self.diskRoom(at: others[place], for: member.report)
+            takers.append(
+                Taker(
+                    name: record.name,
+                    freeBytes: room - resynced * sliceBytes,
+                    memoryBytes: memory,
+                    diskBytes: report.diskTier?.sizeBytes ?? 0
+                )
+            )
             resyncCount += resynced
         }
         takers.sort { $0.name < $1.name }
@@ -55,6 +66,24 @@ package struct DrainPlan: Sendable {
             condition.placements.append(Set(ring.owners(of: slice).map { places[Int($0)] }))
         }
         after = condition.health
+    }
+
+    private static func memoryRoom(at taker: MemberView) -> Int {
+        let used = taker.report.bytes &+ UInt64((taker.report.diskTier?.items ?? 0) * stubBytes)
+        return Int(clamping: taker.record.memoryBytes) - Int(clamping: used)
+    }
+
+    /// How many bytes of the leaving member's items the taker's disk tier can add without evicting.
+    private static func diskRoom(at taker: MemberView, for leaving: NodeReport) -> Int {
+        let itemBytes = Int(clamping: leaving.storedBytes / max(1, leaving.items))
+        guard let disk = taker.report.diskTier, disk.state == .working, !disk.problems.contains(.failedWrites),
+            itemBytes >= disk.itemBytesMin
+        else { return 0 }
+        // Dead records are compacted away only until three quarters of the disk are live.
+        let space = max(disk.sizeBytes - disk.usedBytes, disk.sizeBytes / 4 * 3 - disk.liveBytes)
+        // Stubs and the index may take half of the memory.
+        let items = Int(clamping: taker.record.memoryBytes) / 2 / stubBytes - disk.items
+        return Int(max(0, min(Double(space), Double(items) * Double(itemBytes))))
     }
 
     /// These members, with the voters that they would choose.
@@ -91,8 +120,11 @@ package struct DrainPlan: Sendable {
         if others.isEmpty { return .noOtherNode }
         if isForced { return nil }
         if others.count <= replicas { return .tooFewNodes(remaining: others.count, replicas: replicas) }
-        let free = others.reduce(0) { $0 + $1.record.memoryBytes - min($1.record.memoryBytes, $1.report.bytes) }
-        guard free < member.report.bytes else { return nil }
-        return .tooLittleMemory(name: record.name, storedBytes: member.report.bytes, freeBytes: free)
+        let free = others.reduce(0) { $0 + UInt64(max(0, memoryRoom(at: $1)) + diskRoom(at: $1, for: member.report)) }
+        let stored = member.report.storedBytes
+        guard free < stored else { return nil }
+        return (others + [member]).contains { $0.report.diskTier != nil }
+            ? .tooLittleSpace(name: record.name, storedBytes: stored, freeBytes: free)
+            : .tooLittleMemory(name: record.name, storedBytes: stored, freeBytes: free)
     }
 }

@@ -48,6 +48,8 @@ struct PeerTable: RandomAccessCollection, Sendable {
     private(set) var gatewayTimeoutsAt: Instant?
     /// Whether this node's table of open cache-aside misses overflows.
     private(set) var hasOpenMissOverflow = false
+    /// This node's disk tier; nil without one.
+    private(set) var diskTier: DiskTierReport?
 
     init(own: MemberRecord, workers: Int, now: Instant) {
         let nodeGeneration = NodeGeneration(node: own.id, generation: own.generation)
@@ -177,6 +179,8 @@ struct PeerTable: RandomAccessCollection, Sendable {
     mutating func noteGatewayTimeouts(now: Instant) { gatewayTimeoutsAt = now }
 
     mutating func noteOpenMisses(areOverflowing: Bool) { hasOpenMissOverflow = areOverflowing }
+
+    mutating func note(diskTier: DiskTierReport) { self.diskTier = diskTier }
 
     mutating func noteStopping(_ index: Int) { peers[index].isStopping = true }
 

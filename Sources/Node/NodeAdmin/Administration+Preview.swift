@@ -64,9 +64,9 @@ extension Administration {
         }
         let plan = DrainPlan(of: member, snapshot, replicas: replicas)
         let memory = plan.takers.map { taker in
-            taker.freeBytes < 0
-                ? "\(taker.name) evicts \(Readable.bytes(-taker.freeBytes))"
-                : "\(taker.name) \(Readable.bytes(taker.freeBytes)) of \(Readable.bytes(taker.memoryBytes)) free"
+            if taker.freeBytes < 0 { return "\(taker.name) evicts \(Readable.bytes(-taker.freeBytes))" }
+            let (free, size) = (Readable.bytes(taker.freeBytes), Readable.bytes(taker.memoryBytes + taker.diskBytes))
+            return "\(taker.name) \(free) of \(size) free" + (taker.diskBytes > 0 ? " with its disk" : "")
         }
         let lines: [Preview.Line] = [
             .init(

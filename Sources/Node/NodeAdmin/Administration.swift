@@ -319,7 +319,7 @@ package final class Administration: NodeAdministration {
             },
             findings: findings
         )
-        let warnings = warnings(of: condition)
+        let warnings = warnings(of: condition) + condition.diskSetupWarnings
         if !warnings.isEmpty { report.warnings = warnings }
         return report
     }
@@ -351,6 +351,13 @@ package final class Administration: NodeAdministration {
     /// Reports overflows of the table of open misses to the log and the other members, until it is cancelled.
     package func watchOpenMisses(logger: Logger) async {
         await OpenMissWatch(shared: node.shared, logger: logger).run(node.noteOpenMisses)
+    }
+
+    /// Reports the disk tier, if there is one, to the log and the other members, until it is cancelled.
+    package func watchDiskTier(logger: Logger) async {
+        guard let file = nodeSettings.disk.file else { return }
+        let sharesDevice = BlockDevice.isShared(by: file, and: nodeSettings.dataDirectory)
+        await DiskTierWatch(node: node, sharesDeviceWithLog: sharesDevice, logger: logger).run()
     }
 
     package func statistics() async -> StatisticsReport { await recorder.statistics() }

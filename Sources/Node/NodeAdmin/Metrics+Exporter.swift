@@ -2,8 +2,8 @@ import CacheNode
 import CacheStore
 import NodeRuntime
 
-// The metrics of Prometheus' memcached exporter that only its dashboards use. Those about the LRU, extstore and the proxy
-// have no meaning here.
+// The metrics of Prometheus' memcached exporter that only its dashboards use. Those about the LRU and the proxy have no
+// meaning here, and those about extstore are with the disk tier's.
 
 extension Metrics.Page {
     mutating func addExporterMetrics(_ facts: NodeStatistics, unixSeconds: UInt32) {
@@ -43,14 +43,14 @@ extension Metrics.Page {
     /// All items are in class 1, as in `stats items`.
     private mutating func addSlabClass(_ store: StoreStatistics, _ commands: CommandCounters) {
         let slab = ("slab", "1")
-        let items = UInt64(store.items)
+        let chunks = UInt64(clamping: store.items - store.diskItems)
         let metrics: [(name: String, help: String, value: UInt64)] = [
-            ("memcached_slab_current_items", "Items stored", items),
-            ("memcached_slab_current_chunks", "Items stored", items),
-            ("memcached_slab_chunks_used", "Items stored", items),
+            ("memcached_slab_current_items", "Items stored", UInt64(store.items)),
+            ("memcached_slab_current_chunks", "Items in memory", chunks),
+            ("memcached_slab_chunks_used", "Items in memory", chunks),
             (
-                "memcached_slab_chunk_size_bytes", "Average size of an item, in bytes,",
-                UInt64(store.bytes) / max(items, 1)
+                "memcached_slab_chunk_size_bytes", "Average size of an item in memory, in bytes,",
+                UInt64(store.bytes) / max(chunks, 1)
             ),
             (
                 "memcached_slab_current_pages", "MiB of the store that are in use",

@@ -60,6 +60,7 @@ enum Metrics {
         task(snapshot.ownDrain, &page)
         gateways(shared.gateways.statistics, facts.commands, &page)
         page.add(shared.cacheAsideReports)
+        if let disk = facts.process.disk, let io = shared.diskIO { page.add(disk, io, facts.store, counters) }
         page.add(shared.openMisses.statistics(now: SystemClock.monotonic()))
         process(allowedBytes: allowedBytes, storeBytes: storeBytes, &page)
         page.family("henge_node_info", "gauge", "Always 1. The labels give the names of the cluster and of this node.")
@@ -89,7 +90,7 @@ enum Metrics {
         page.counter("memcached_uptime_seconds", "Seconds since this node started.", process.uptimeSeconds)
         page.gauge(
             "memcached_current_bytes",
-            "Bytes used by the items on this node, including replicas.",
+            "Bytes used by the items in this node's memory, including replicas.",
             UInt64(facts.store.bytes)
         )
         page.gauge(
@@ -185,7 +186,7 @@ enum Metrics {
         page.family(
             "henge_tenant_bytes",
             "gauge",
-            "Bytes used by items on this node, including replicas, by tenant. Present only with tenants."
+            "Bytes of items in memory and on disk, including replicas, by tenant. Present only with tenants."
         )
         for tenant in facts.tenants {
             page.sample("henge_tenant_bytes", [("tenant", tenant.name)], UInt64(max(0, tenant.share.bytes)))

@@ -96,6 +96,20 @@ extension MemberStatus {
             protocolVersion: Int(record.protocolVersion)
         )
         if member.isExpectedBack { stopped = true }
+        diskTier = member.report.diskTier.map(DiskTierStatus.init)
+    }
+}
+
+extension DiskTierStatus {
+    init(_ report: DiskTierReport) {
+        let state: State =
+            switch report.state {
+            case .waiting: .waiting
+            case .working: .working
+            case .stalled: .stalled
+            case .failing: .failing
+            }
+        self.init(state: state, items: report.items, bytes: report.liveBytes, size: report.sizeBytes)
     }
 }
 

@@ -147,6 +147,9 @@ final class StatisticsRecorder: Sendable {
         report.gateways = gateways
         let cacheAside = node.shared.cacheAsideReports
         if !cacheAside.isEmpty { report.cacheAside = cacheAside }
+        report.diskTier = facts.process.disk.map {
+            DiskTierCounts(hits: facts.store.diskHits, writtenBytes: $0.log.writtenBytes)
+        }
         report.peers = zip(peers, node.shared.statistics(of: peers.map(\.number))).map { peer, statistics in
             StatisticsReport.Peer(
                 name: peer.record.name,

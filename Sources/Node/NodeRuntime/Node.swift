@@ -432,11 +432,20 @@ package final class Node: Restartable {
         }
     }
 
-    /// See `SharedState.isLively`.
     /// The table of open misses has begun or ceased to overflow.
     package func noteOpenMisses(areOverflowing: Bool) {
         _ = post(.ask { plane, _ in plane.noteOpenMisses(areOverflowing: areOverflowing) })
     }
 
+    /// The other members get this with the node's next report.
+    package func note(diskTier: DiskTierReport) {
+        _ = post(.ask { plane, _ in plane.note(diskTier: diskTier) })
+    }
+
+    package func isBelowDiskTierVersion() async -> Bool {
+        await look { plane, _ in plane.isBelowDiskTierVersion } ?? false
+    }
+
+    /// See `SharedState.isLively`.
     package func isLively() async -> Bool { await shared.isLively() }
 }

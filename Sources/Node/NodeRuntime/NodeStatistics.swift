@@ -2,6 +2,7 @@ import Accounts
 package import CacheNode
 package import CacheStore
 package import ClusterCore
+import Reactor
 import Synchronization
 import TLS
 
@@ -81,6 +82,19 @@ extension SharedState {
             resyncWindowBytes: replication.windowBytes.load(ordering: .relaxed),
             resyncBackoffs: replication.backoffCount.load(ordering: .relaxed)
         )
+    }
+
+    /// Nil without a disk tier.
+    package func diskFacts() -> DiskFacts? {
+        guard let disk = shards?.disk, let io = diskIO else { return nil }
+        var facts = DiskFacts(disk.configuration, disk.statistics(now: SystemClock.monotonic()))
+        (facts.readBytes, facts.pendingReads) = (io.readBytes, io.pendingReads)
+        for worker in workers {
+            let buffers = worker.counters.loadBuffers()
+            facts.readTimeouts += buffers.lookupTimeouts
+            facts.readOverflows += buffers.lookupOverflows
+        }
+        return facts
     }
 
     private func tenants() -> [(name: String, commands: CommandCounters, share: TenantShare)] {

@@ -54,6 +54,7 @@ final class RuntimeStatistics: StatisticsSource {
             )
         }
         facts.watch = shared.watchers.statistics
+        facts.disk = shared.diskFacts()
         facts.cluster = cluster()
         return facts
     }

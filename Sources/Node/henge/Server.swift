@@ -166,6 +166,8 @@ enum Server {
             by: AdminRouter(administration: administration, gate: gate, version: Release.version, hostNames: []),
             restarts
         )
+        let diskTier = Task { [logger] in await administration.watchDiskTier(logger: logger) }
+        defer { diskTier.cancel() }
         if manifest != nil { try? await Task.sleep(for: adminDelay) }
         let history = Task { await administration.keepHistory() }
         let openMisses = Task { [logger] in await administration.watchOpenMisses(logger: logger) }

@@ -171,7 +171,9 @@ package struct NodeReport: Hashable, Sendable {
     package var settled: UInt32 = 0
     package var moving: UInt32 = 0
     package var underReplicated: UInt32 = 0
+    /// In memory and on disk.
     package var items: UInt64 = 0
+    /// In memory only.
     package var bytes: UInt64 = 0
     /// A drain: slices that it was engaged in at the start, and is still; bytes that have moved. 0 in all: none.
     package var drainTotal: UInt32 = 0
@@ -197,9 +199,16 @@ package struct NodeReport: Hashable, Sendable {
     package var itemBytesMax: UInt32 = 0
     /// Nil before protocol version 16.
     package var diagnostics: NodeDiagnostics?
+    /// Nil without a disk tier. It travels only with `settings`, and in their fixed layout only its size does.
+    package var diskTier: DiskTierReport?
+
+    /// Of its items in memory and on disk.
+    package var storedBytes: UInt64 { bytes &+ UInt64(clamping: diskTier?.liveBytes ?? 0) }
 
     /// Bytes of `blocked` that travel; what is longer is cut.
     package static let blockedBytesMax = 200
+    /// The bits of the byte that says what follows the text.
+    private static let partBits: (cacheAside: UInt8, diskTier: UInt8) = (1, 2)
 
     package init() {}
 
@@ -220,11 +229,17 @@ package struct NodeReport: Hashable, Sendable {
         buffer.appendInteger(hold.version)
         buffer.appendInteger(itemBytesMax)
         diagnostics?.appendFields(to: &buffer)
+        // Release 0.3 skips unknown fields, but refuses bytes after the text.
+        if settingsLayout == .fixed { diskTier?.appendSize(to: &buffer) }
     }
 
     func appendText(to buffer: inout ByteBuffer) {
         buffer.appendShortText(blocked.cut(toBytes: Self.blockedBytesMax))
-        if settingsLayout == .tagged, let settings, settings.cacheAside.isOn { settings.cacheAside.append(to: &buffer) }
+        guard settingsLayout == .tagged, let cacheAside = settings?.cacheAside, cacheAside.isOn || diskTier != nil
+        else { return }
+        buffer.append((cacheAside.isOn ? Self.partBits.cacheAside : 0) | (diskTier == nil ? 0 : Self.partBits.diskTier))
+        if cacheAside.isOn { cacheAside.append(to: &buffer) }
+        diskTier?.append(to: &buffer)
     }
 
     init(_ fields: inout ByteReader, text: inout ByteReader) throws(MalformedBytes) {
@@ -251,9 +266,14 @@ package struct NodeReport: Hashable, Sendable {
             hold.version = try fields.integer()
             if fields.remaining > 0 { itemBytesMax = try fields.integer() }
             if fields.remaining >= NodeDiagnostics.encodedBytes { diagnostics = try NodeDiagnostics(&fields) }
+            if layout == .fixed, fields.remaining >= 8 { diskTier = try DiskTierReport(size: &fields) }
         }
         blocked = try text.shortText()
-        if settingsLayout == .tagged, text.remaining > 0 { settings = settings?.with(try CacheAsideSettings(&text)) }
+        guard settingsLayout == .tagged, text.remaining > 0 else { return }
+        let parts = try text.integer(UInt8.self)
+        guard (1...(Self.partBits.cacheAside | Self.partBits.diskTier)).contains(parts) else { throw MalformedBytes() }
+        if parts & Self.partBits.cacheAside != 0 { settings = settings?.with(try CacheAsideSettings(&text)) }
+        if parts & Self.partBits.diskTier != 0 { diskTier = try DiskTierReport(&text) }
     }
 }
 

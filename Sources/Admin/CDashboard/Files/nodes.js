@@ -13,6 +13,7 @@ const ROWS_MAX = 10;
 let chosen;
 
 const memory = node => `${bytes(node.bytes)} of ${bytes(node.memory)}`;
+const diskUse = disk => `${bytes(disk.bytes)} of ${bytes(disk.size)}`;
 
 const nameCell = node => button('choose', nameTag(node),
   {class: 'plain', value: node.name, 'aria-expanded': `${node.name === chosen}`});
@@ -25,6 +26,8 @@ function stateCell({condition, tone, silent, isAway, ageMilliseconds}) {
 
 const whilePresent = cell => node => node.isAway ? '–' : cell(node);
 const memoryCell = node => [bar(node.bytes / (node.memory || 1), memory(node)), ' ', bytes(node.bytes)];
+const diskCell = ({diskTier}) =>
+  diskTier ? [bar(diskTier.bytes / (diskTier.size || 1), diskUse(diskTier)), ' ', bytes(diskTier.bytes)] : '–';
 
 // Narrow screens leave out `wide` and `wider` ones; a node's details have them all.
 const FIGURES = [
@@ -37,17 +40,29 @@ const FIGURES = [
   {title: 'clients', cell: node => whole(node.connections), kind: 'wider'},
   {title: 'uptime', cell: whilePresent(node => duration(node.uptimeSeconds)), kind: 'wider'},
 ];
-const COLUMNS = [{title: 'node', cell: nameCell}, {title: 'state', cell: stateCell, kind: 'state'}, ...FIGURES];
+const DISK = {title: 'disk', cell: whilePresent(diskCell), kind: 'wide left'};
+
+// The disk's column follows the memory's, if any member has a disk tier.
+const figures = () => state.overview.status.members.some(member => member.diskTier)
+  ? [...FIGURES.slice(0, 2), DISK, ...FIGURES.slice(2)] : FIGURES;
+const columns = () => [{title: 'node', cell: nameCell}, {title: 'state', cell: stateCell, kind: 'state'}, ...figures()];
 
 function actFor({name, lifecycle, isAway}) {
   if (lifecycle === 'left') return undefined;
   return actButton(isAway ? 'forget' : lifecycle === 'draining' ? 'undrain' : 'drain', name);
 }
 
-const details = node => html('tr.details', {'data-id': 'details'}, html('td', {colspan: COLUMNS.length},
+const diskDetails = ({diskTier, rates}) => !diskTier ? [] : [
+  ['disk size', bytes(diskTier.size)], ['disk state', printable(diskTier.state)],
+  ['items on disk', whole(diskTier.items)], ['disk hits/s', amount(rates?.diskHits)],
+  ['disk writes/s', bytes(rates?.diskWrittenBytes)],
+];
+
+const details = node => html('tr.details', {'data-id': 'details'}, html('td', {colspan: columns().length},
   facts('tiles', [
-    ...FIGURES.map(({title, cell}) => [title, cell(node)]),
+    ...figures().map(({title, cell}) => [title, cell(node)]),
     ['memory limit', bytes(node.memory)], ['items', whole(node.items)],
+    ...diskDetails(node),
     ['errors/s', amount(node.rates?.errors)],
     ['evictions/s', amount(node.rates?.evictions)], ['eviction age', duration(node.rates?.evictedAgeSeconds)],
     ['primary slices', whole(node.primaries)], ['stored slices', whole(node.copies)],
@@ -58,8 +73,10 @@ const details = node => html('tr.details', {'data-id': 'details'}, html('td', {c
 function totals(all) {
   const {total} = state.overview, present = all.filter(node => !node.isAway);
   const silent = present.filter(node => node.silent).length;
+  const disks = present.map(node => node.diskTier).filter(Boolean);
   return facts('totals', [
     ['memory', memory({bytes: sum(present, node => node.bytes), memory: sum(present, node => node.memory)})],
+    ['disk', disks.length > 0 && diskUse({bytes: sum(disks, disk => disk.bytes), size: sum(disks, disk => disk.size)})],
     ['items incl. replicas', amount(sum(present, node => node.items))],
     ['connections', whole(sum(present, node => node.silent ? 0 : node.connections))],
     ['cpu', total ? `${total.processor.toFixed(2)} cores` : '–'],
@@ -81,8 +98,8 @@ export function showNodes() {
     heading('Nodes', may('operate') && note('select a node for actions'),
       all.length > ROWS_MAX && more('nodes', `all ${all.length} nodes`)),
     totals(all),
-    table(COLUMNS, shown(all).map(node => [
-      row(COLUMNS, node, {'data-id': node.id, class: node.silent && 'silent'}),
+    table(columns(), shown(all).map(node => [
+      row(columns(), node, {'data-id': node.id, class: node.silent && 'silent'}),
       node.name === chosen && details(node),
     ])));
 }

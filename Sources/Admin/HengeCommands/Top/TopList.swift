@@ -30,9 +30,11 @@ struct TopList {
     private(set) var rows: [Row] = []
     /// Why there are no rows, where they could not be had.
     private(set) var trouble: String?
+    private let hasDiskTier: Bool
 
     init(_ kind: Kind, of report: TopReport, order: Order, filter: String) {
         self.kind = kind
+        hasDiskTier = report.overview.status.hasDiskTier
         do { rows = try Self.rows(kind, of: report) } catch { trouble = error.description }
         if !filter.isEmpty {
             rows.removeAll { !($0.name ?? $0.cells.joined(separator: " ")).lowercased().contains(filter.lowercased()) }
@@ -62,8 +64,9 @@ struct TopList {
         }
         switch kind {
         case .nodes:
-            let spare = ["CPU", "ERR/S", "EVICT/S", "CONNS", "ITEMS", "SLICES", "UPTIME"]
-            let head = ["NODE" + part, "STATE", "REQS/S", "HITS", "P99", "MEMORY"]
+            let rest = ["CPU", "ERR/S", "EVICT/S", "CONNS", "ITEMS", "SLICES", "UPTIME"]
+            let spare = (hasDiskTier ? ["DISK-HITS/S"] : []) + rest
+            let head = ["NODE" + part, "STATE", "REQS/S", "HITS", "P99", "MEMORY"] + (hasDiskTier ? ["DISK"] : [])
             return TextTable(head + spare, fit: .names(column: 0, spare: spare.count))
         case .tasks: return TextTable(["TASK" + part, "PROGRESS"])
         case .hotKeys: return traffic("HOT KEY")
@@ -110,18 +113,23 @@ struct TopList {
             StatusText.name(member, in: overview.status), state, CompactText.rate(requests),
             CompactText.percent(rates?.hitRatio),
             CompactText.latency(microseconds: latency), StatusText.memory(member),
+        ]
+        let disk = overview.status.hasDiskTier ? [StatusText.disk(member), CompactText.rate(rates?.diskHits)] : []
+        let rest: [String] = [
             CompactText.percent(rates?.processor), CompactText.rate(rates?.errors), CompactText.rate(rates?.evictions),
             node?.connections.map { Readable.count(Int(clamping: $0)) } ?? "-",
             member.$items.map(Readable.count) ?? "-", member.$primaries.map(Readable.count) ?? "-",
             node?.uptimeSeconds.map { CompactText.span(seconds: Int(clamping: $0)) } ?? "-",
         ]
+        let isWell = member.isUp && node?.silent != true && member.diskTier?.isImpaired != true
+        let bytes = Double(member.bytes) + Double(member.diskTier?.bytes ?? 0)
         let numbers: [Order: Double?] = [
-            .usual: member.lifecycle == .left ? nil : member.isUp && node?.silent != true ? 0 : 1,
+            .usual: member.lifecycle == .left ? nil : isWell ? 0 : 1,
             .requests: requests, .writes: rates?.writes, .misses: rates.map { $0.reads * (1 - ($0.hitRatio ?? 1)) },
-            .latency: latency, .bytes: Double(member.bytes), .cpu: rates?.processor,
+            .latency: latency, .bytes: bytes, .cpu: rates?.processor,
         ]
         return Row(
-            cells: cells,
+            cells: cells + disk + rest,
             tint: StatusText.tint(member) ?? (node?.silent == true ? .faint : nil),
             name: "\(member.name) \(StatusText.state(member))",
             numbers: numbers.compactMapValues { $0 }

@@ -95,10 +95,12 @@ struct TopView: LiveView {
         let living = status.members.filter { $0.lifecycle != .left && $0.liveness != .down }
         let memory = CompactText.memory(living.map(\.bytes).reduce(0, &+), of: living.map(\.memory).reduce(0, &+))
         let isKnown = living.allSatisfy { $0.$bytes != nil && $0.$memory != nil }
-        let facts = [
-            "cluster \(status.cluster)", StatusText.nodesUp(status), "memory \(isKnown ? memory : "-")",
-            "errors \(CompactText.rate(overview.total?.errors))/s", "via \(status.node)",
-        ]
+        var facts = ["cluster \(status.cluster)", StatusText.nodesUp(status), "memory \(isKnown ? memory : "-")"]
+        if case let disks = living.compactMap(\.diskTier), !disks.isEmpty {
+            let use = CompactText.memory(disks.map(\.bytes).reduce(0, &+), of: disks.map(\.size).reduce(0, &+))
+            facts += ["disk \(use)", "disk writes \(CompactText.bytes(overview.total?.diskWrittenBytes))/s"]
+        }
+        facts += ["errors \(CompactText.rate(overview.total?.errors))/s", "via \(status.node)"]
         let warnings = (status.warnings ?? []).prefix(Self.warningsMax).map { Line("warning: " + $0).cut(to: columns) }
         return StatusText.healthLines(status, columns: columns) + warnings + Line.facts(facts, columns: columns)
     }

@@ -237,6 +237,11 @@ struct StatisticsReporter {
             stat("evictions", store.evictions)
             stat("reclaimed", store.reclaimed)
             for name in Self.zerosOfCrawler { stat(name, 0) }
+            // The disk tier does not count by tenant.
+            if let disk = facts.disk, session.tenant == 0 {
+                for (name, value) in disk.statistics(store) { stat(name, value) }
+                writer.stat("disk_state", "\(disk.log.state)", to: &buffer)
+            }
             writer.end(to: &buffer)
         }
     }
@@ -263,6 +268,7 @@ struct StatisticsReporter {
         ]
         session.write {
             for (name, value) in pairs { writer.stat(name, value, to: &$0) }
+            if let disk = facts.disk { writer.stat("ext_item_size", UInt64(disk.configuration.itemBytesMin), to: &$0) }
             writer.end(to: &$0)
         }
     }
@@ -297,7 +303,7 @@ struct StatisticsReporter {
         }
     }
 
-    /// The one class, whose chunks are as large as items are on average.
+    /// The one class, whose chunks are the items in memory, and as large as those are on average.
     private func writeSlabs(
         _ writer: StatisticsWriter,
         _ session: ClientSession,
@@ -305,7 +311,8 @@ struct StatisticsReporter {
         _ store: StoreStatistics,
         hasClass: Bool
     ) {
-        let items = UInt64(store.items)
+        // A tenant's items and bytes both include the disk.
+        let items = UInt64(clamping: store.items - (session.tenant == 0 ? store.diskItems : 0))
         let chunkBytes = max(1, UInt64(store.bytes) / max(1, items))
         let pageBytes: UInt64 = 1 << 20
         let numbers: [(StaticString, UInt64)] = [

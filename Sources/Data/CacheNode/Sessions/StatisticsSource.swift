@@ -30,6 +30,8 @@ package struct ProcessFacts: Sendable {
     package var prefixSeparator = ":"
     /// Nil where nobody connects by TLS.
     package var tls: TLSFacts?
+    /// Nil without a disk tier.
+    package var disk: DiskFacts?
     package var verbosity: UInt64 = 0
     package var watch = WatchQueues.Statistics()
     /// Name and value of `stats cluster`, in order, without spaces.

@@ -1,0 +1,45 @@
+/// A member's disk tier.
+package struct DiskTierStatus: Codable, Hashable, Sendable {
+    package struct State: OpenEnumeration {
+        package let rawValue: String
+
+        package init(rawValue: String) { self.rawValue = rawValue }
+
+        /// It takes no items: before cluster version 3, and during a start or stop.
+        package static let waiting = State(rawValue: "waiting")
+        package static let working = State(rawValue: "working")
+        /// A write has taken over a second.
+        package static let stalled = State(rawValue: "stalled")
+        /// Writes fail.
+        package static let failing = State(rawValue: "failing")
+    }
+
+    package var state: State
+    /// Items on disk, and their bytes.
+    @Reported package var items: Int
+    @Reported package var bytes: Int
+    /// In bytes.
+    @Reported package var size: Int
+
+    package init(state: State, items: Int, bytes: Int, size: Int) {
+        self.state = state
+        self.items = items
+        self.bytes = bytes
+        self.size = size
+    }
+
+    /// Whether the node evicts items because of its disk.
+    package var isImpaired: Bool { state == .stalled || state == .failing }
+}
+
+/// What a node's disk tier has done since the node started.
+package struct DiskTierCounts: Codable, Hashable, Sendable {
+    /// Reads that were answered from the disk.
+    @Reported package var hits: UInt64
+    @Reported package var writtenBytes: UInt64
+
+    package init(hits: UInt64, writtenBytes: UInt64) {
+        self.hits = hits
+        self.writtenBytes = writtenBytes
+    }
+}
