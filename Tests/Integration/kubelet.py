@@ -69,8 +69,12 @@ class Pod:
             directory.mkdir(parents=True, exist_ok=True)
         shutil.copy(support.henge, self.root / "image/henge")
         shutil.copy(TOP / "ops/container/entrypoint", self.root / "image")
-        os.chown(self.root / "data", 0, self.ids["fsGroup"])
-        (self.root / "data").chmod(0o2775)
+        claims = {volume["name"] for volume in self.spec["volumes"] if "persistentVolumeClaim" in volume}
+        mounts = [mount["mountPath"][1:] for mount in self.container["volumeMounts"] if mount["name"] in claims]
+        for name in {"data", *mounts}:
+            (self.root / name).mkdir(exist_ok=True)
+            os.chown(self.root / name, 0, self.ids["fsGroup"])
+            (self.root / name).chmod(0o2775)
         token = self.plane.ask(f"{API}/serviceaccounts/{self.spec['serviceAccountName']}/token", "POST", {})
         (account / "token").write_text(token["status"]["token"])
         (account / "namespace").write_text("default")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import socket
 import ssl
@@ -16,7 +17,7 @@ from harness.checker import Checker
 from harness.gateways import add_key
 from kubelet import ASSIGNED_IDS, Kubelet, Pod
 from support import ClusterTest
-from test_users import PASSWORD, edit
+from test_users import PASSWORD, Talk, edit
 
 CHART = "ops/kubernetes/henge"
 # The test's pods have no memory limit of which the store could take a share.
@@ -196,6 +197,22 @@ class ChartTest(ClusterTest):
         run("kubectl apply --dry-run=server -f ops/kubernetes/henge.yaml")
 
     @support.long
+    def test_a_single_pod_with_a_disk_tier_keeps_its_items_through_a_rollout(self) -> None:
+        self.start(is_ipv6=False)
+        values = r"size=1,disk.size=200Mi,storage.size=1Gi,settings.disk\.read-timeout=4s"
+        self.plane.run(f"helm install henge {CHART} {SMALL} --set {values}")
+        self.wait_for(1)
+        self.assertIn("PersistentVolumeClaim/disk-henge-0", self.plane.identities())
+        value, keys = "v" * 50_000, [f"key:{index}" for index in range(2000)]
+        with contextlib.closing(Talk(self.kubelet.service)) as talk:
+            for key in keys:
+                talk.set(key, value)
+        self.plane.run("kubectl rollout restart statefulset henge")
+        self.wait_for(1, "restarted pod")
+        with contextlib.closing(Talk(self.kubelet.service)) as talk:
+            self.assertEqual([key for key in keys if talk.get(key) != value], [], self.kubelet.logs())
+
+    @support.long
     def test_a_node_runs_as_a_user_that_the_platform_assigns(self) -> None:
         self.start(is_ipv6=False)
         self.plane.run(f"helm install henge {CHART} {SMALL} --set size=1 --set-json podSecurityContext={{}}")
@@ -212,7 +229,15 @@ class ChartTest(ClusterTest):
             return subprocess.run(command, capture_output=True, text=True)
 
         self.assertEqual(lint().returncode, 0, lint().stdout)
-        for value in ("replicas=5", "sise=3", "memory=lots"):
+        for value in ("replicas=5", "sise=3", "memory=lots", "disk.size=500"):
             self.assertNotEqual(lint("--set", value).returncode, 0, value)
+
+        def render(values: str) -> subprocess.CompletedProcess[str]:
+            command = [PROGRAMS / "helm", "template", TOP / CHART, "--set", values]
+            return subprocess.run(command, capture_output=True, text=True)
+
+        self.assertIn("set storage.size to at least 1Gi", render("disk.size=1.5Ti").stderr)
+        for more in ("storage.size=1.1G", r"settings.store\.save-on-stop=false"):
+            self.assertIn('disk.size = "1415577MiB"', render(f"disk.size=1.5Ti,{more}").stdout)
         generated = subprocess.run([TOP / "ops/kubernetes/generate"], capture_output=True, text=True, check=True)
         self.assertEqual(generated.stdout, (TOP / "ops/kubernetes/henge.yaml").read_text())

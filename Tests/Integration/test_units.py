@@ -111,6 +111,33 @@ class UnitsTest(Units):
         self.assertEqual(talk.socket.recv(1), b"")
         self.assertIn("restart refused", self.inside("journalctl", "-u", "henge", "-o", "cat"))
 
+    @support.long
+    def test_a_disk_tier_works_in_the_sandbox_and_survives_restarts_of_the_unit(self) -> None:
+        address = self.served_at()
+        with open(self.root / "etc/henge/henge.toml", "a") as file:
+            file.write('[disk]\npath = "/mnt/ssd/henge"\nsize = "200M"\nread-timeout = "4s"\n')
+        self.inside("install", "-d", "-o", "henge", "-g", "henge", "-m", "700", "/mnt/ssd/henge")
+        refused = self.machine.run("henge", "restart")
+        self.assertIn("ReadWritePaths=", refused.stdout + refused.stderr)
+
+        drop_in = self.root / "etc/systemd/system/henge.service.d/disk.conf"
+        drop_in.parent.mkdir()
+        drop_in.write_text("[Service]\nReadWritePaths=/mnt/ssd/henge\n")
+        self.inside("systemctl", "daemon-reload")
+        value, keys = "v" * 50_000, [f"key:{index}" for index in range(2000)]
+        for number, command in enumerate(("restart", "restart", "stop")):
+            self.assertEqual(self.inside("systemctl", command, "henge"), "")
+            self.assertEqual(self.inside("systemctl", "start", "henge"), "")
+            self.assertEqual(self.machine.run("henge", "status", "--wait", "--timeout", "30s").returncode, 0)
+            talk = Talk(address)
+            self.addCleanup(talk.close)
+            for key in keys if number == 0 else ():
+                talk.set(key, value)
+            journal = self.inside("journalctl", "-u", "henge", "-o", "cat")
+            self.assertEqual([key for key in keys if talk.get(key) != value], [], journal)
+        # Only the file system may lack AIO.
+        self.assertNotIn("cannot create an AIO context", journal)
+
     def test_SIGUSR2_restarts_the_node_whoever_sends_it(self) -> None:
         talk = Talk(self.served_at())
         self.addCleanup(talk.close)

@@ -52,8 +52,15 @@ stopDelaySeconds: 5
 # The longest stop. A pod that a scale-down removes needs it to move its items.
 terminationGracePeriodSeconds: 600
 
+# The volume of the data directory.
 storage:
   size: 256Mi
+  className: ""
+# A second volume, for the disk tier. Its file takes 90% of it. A stopping pod then saves its memory in the data
+# directory, so storage.size must be at least memory.
+disk:
+  # Such as 500Gi. If empty, there is no disk tier.
+  size: ""
   className: ""
 
 disruptionBudget:

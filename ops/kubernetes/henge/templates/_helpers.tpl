@@ -69,6 +69,18 @@ values.yaml of a parent remove them.
 {{- toYaml $context }}
 {{- end }}
 
+{{/* The size of the disk tier's volume; empty without one. The values of chart 0.3 have no such key. */}}
+{{- define "henge.diskSize" -}}
+{{ get (.Values.disk | default dict) "size" }}
+{{- end }}
+
+{{/* A quantity such as 1.5Gi or 500G in whole MiB. */}}
+{{- define "henge.mebibytes" -}}
+{{- $unit := regexFind "[A-Za-z]+$" . }}
+{{- $bytes := dict "M" 1e6 "G" 1e9 "T" 1e12 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 }}
+{{- divf (mulf (trimSuffix $unit .) (get $bytes $unit)) 1048576 | floor | int64 }}
+{{- end }}
+
 {{/* The client ports by name, as JSON. */}}
 {{- define "henge.clientPorts" -}}
 {{- $ports := dict }}

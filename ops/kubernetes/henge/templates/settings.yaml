@@ -20,6 +20,16 @@
 {{- $_ := set $settings "client.tls-key" "/etc/henge/tls/tls.key" }}
 {{- if not .Values.tls.keepPlainPort }}{{ $_ := set $settings "client.listen" "none" }}{{ end }}
 {{- end }}
+{{- with include "henge.diskSize" . }}
+{{- $_ := set $settings "disk.path" "/disk" }}
+{{- /* The file system needs the rest. */}}
+{{- $_ := set $settings "disk.size" (printf "%dMiB" (div (mul (include "henge.mebibytes" .) 9) 10)) }}
+{{- if not (hasKey $.Values.settings "store.save-on-stop") }}
+{{- if lt (include "henge.mebibytes" $.Values.storage.size | int64) (include "henge.mebibytes" $.Values.memory | int64) }}
+{{- fail (printf "with disk.size, a stopping pod saves its memory in the data directory: set storage.size to at least %s, or store.save-on-stop to false in settings" $.Values.memory) }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- range $key, $value := .Values.settings }}{{ $_ := set $settings $key $value }}{{ end -}}
 apiVersion: v1
 kind: ConfigMap

@@ -1,4 +1,5 @@
 {{- $fullname := include "henge.name" . -}}
+{{- $diskSize := include "henge.diskSize" . }}
 {{- $secrets := dict "key" (.Values.key.existingSecret | default (printf "%s-key" $fullname)) }}
 {{- with .Values.users.existingSecret }}{{ $_ := set $secrets "users" . }}{{ end }}
 {{- with .Values.gateways.existingSecret }}{{ $_ := set $secrets "gateways" . }}{{ end }}
@@ -90,6 +91,14 @@ spec:
             preStop:
               exec:
                 command: [sh, /etc/henge/settings/pre-stop.sh, {{ .Values.stopDelaySeconds | quote }}]
+          {{- if $diskSize }}
+          # Before it opens this port, a node loads its saved store or reads the tier's summaries.
+          startupProbe:
+            httpGet: {path: /livez, port: metrics}
+            periodSeconds: 2
+            timeoutSeconds: 5
+            failureThreshold: 900
+          {{- end }}
           readinessProbe:
             httpGet: {path: /readyz, port: metrics}
             periodSeconds: 2
@@ -101,6 +110,9 @@ spec:
             timeoutSeconds: 5
           volumeMounts:
             - {name: data, mountPath: /data}
+            {{- if $diskSize }}
+            - {name: disk, mountPath: /disk}
+            {{- end }}
             - {name: settings, mountPath: /etc/henge/settings, readOnly: true}
             {{- range $name, $_ := $secrets }}
             - {name: {{ $name }}, mountPath: /etc/henge/{{ $name }}, readOnly: true}
@@ -128,3 +140,15 @@ spec:
         resources:
           requests:
             storage: {{ .Values.storage.size }}
+    {{- if $diskSize }}
+    - metadata:
+        name: disk
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.disk.className }}
+        storageClassName: {{ . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ $diskSize }}
+    {{- end }}
