@@ -2,7 +2,6 @@ import CacheNode
 import CacheStore
 import ClusterControl
 import ClusterCore
-import PeerProtocol
 
 /// A scripted interleaving of requests with a disk's reads, writes and faults. It needs a calm cluster with `diskAfter`.
 ///
@@ -10,18 +9,20 @@ import PeerProtocol
 package enum DiskRace: String, CaseIterable, Sendable {
     /// While the disk stalls, a read of it times out, and other requests go on.
     case stall
-    /// A read of the disk is under way while the key is overwritten, and another read follows.
+    /// A read of the disk is under way while the key is overwritten and demoted again, and another read joins it.
     case slowRead
-    /// A forwarded `replace` needs the disk, its client gives up, and another one sets the key.
+    /// A forwarded `replace` waits for the disk, while its own retry and a later write are executed.
     case slowWrite
+    /// n1 takes writes faster than the disk of its replica n2.
+    case slowReplica
     /// The primary cannot read the record for a `get` or a `replace`, and then crashes.
     case unreadableGet, unreadableReplace
     /// The log wraps, and the write of a key's new record is lost where an old one was.
     case lostWrite
-    /// A key is deleted after its region was finished, and the node recovers its disk: at once, or after the others have
-    /// taken over.
-    case deleteAndCrash, deleteAndFailOver
-    /// Both sides of a split give one version to different values, and one side's node recovers its disk.
+    /// A key is deleted after its summary was written, all its nodes crash, and the primary recovers its disk. The slice
+    /// has started empty at other nodes, or at this one.
+    case emptyStartElsewhere, emptyStartHere
+    /// Both sides of a split give one version to different values, and the losing side's node later recovers its disk.
     case forkedVersions
 }
 
@@ -46,7 +47,9 @@ struct DiskRaceScript {
     }
 
     mutating func run(_ race: DiskRace) {
-        let (key, client) = (newKey(at: primary), ScriptedClient(world, at: 0))
+        // Only a coordinator that waits for a replica's response repeats its request by itself.
+        let key = newKey(at: primary, replica: race == .slowWrite ? 2 : nil)
+        let client = ScriptedClient(world, at: race == .slowRead ? primary : 0)
         world.log("race \(race) on r\(key)")
         client.set(key).wait()
         awaitDemotion()
@@ -56,20 +59,24 @@ struct DiskRaceScript {
         switch race {
         case .stall: stall(key, client)
         case .slowRead:
-            world.breakDisk(primary, .stall, milliseconds: 20)
-            let early = ScriptedClient(world, at: 0).get(key)
+            world.breakDisk(primary, .stall, milliseconds: demotionMilliseconds + 50)
+            let early = ScriptedClient(world, at: primary).get(key)
             world.run(milliseconds: 5)
             client.set(key).wait()
+            awaitDemotion()
             client.read(key)
             early.wait()
         case .slowWrite:
+            // The coordinator repeats the write before the stall ends, and the key is in memory by then.
             world.breakDisk(primary, .stall, milliseconds: 400)
-            let early = ScriptedClient(world, at: 0).replace(key)
-            world.run(milliseconds: Load.timeoutMillisecondsRange.lowerBound)
-            early.abandon()
+            _ = client.replace(key)
+            world.run(milliseconds: 5)
+            ScriptedClient(world, at: 0).set(key).wait()
+            client.wait()
             client.set(key).wait()
             world.run(milliseconds: 400)
             client.read(key)
+        case .slowReplica: outrunReplica()
         case .unreadableGet:
             world.breakDisk(primary, .readErrors, milliseconds: 100)
             client.read(key)
@@ -82,10 +89,22 @@ struct DiskRaceScript {
             failOver()
             client.read(key)
         case .lostWrite: loseWrites(key, client)
-        case .deleteAndCrash, .deleteAndFailOver:
+        case .emptyStartElsewhere:
+            client.delete(key).wait()
+            for index in owners(of: key) { world.crash(index) }
+            world.awaitService(within: 10_000)
+            recover(primary)
+            ScriptedClient(world, at: primary).read(key)
+        case .emptyStartHere:
             client.delete(key).wait()
             world.crash(primary)
-            if race == .deleteAndFailOver { world.run(milliseconds: 2000) }
+            world.run(milliseconds: 1)
+            world.start(primary)
+            // The others give it the slice before it has read the log.
+            world.run(milliseconds: 2)
+            world.pause(primary)
+            world.run(milliseconds: 300)
+            world.resume(primary)
             recover(primary)
             ScriptedClient(world, at: primary).read(key)
         case .forkedVersions: fork()
@@ -106,6 +125,15 @@ struct DiskRaceScript {
         world.keepLeases(milliseconds: 1500)
         expectPrompt { client.set(other, valueBytes: 4000).get(other).delete(key).get(key).wait() }
         if world.time - began > milliseconds * 1_000_000 { world.fail("NEEDLESS WAIT: a stalled disk held up writes") }
+    }
+
+    private mutating func outrunReplica() {
+        world.breakDisk(primary, .slowWrites, milliseconds: 2000)
+        let (client, valueBytes) = (ScriptedClient(world, at: 0), load.regionBytes / 16)
+        let keys = (0..<(2 * world.options.load.memoryBytes / valueBytes)).map { _ in newKey(at: 0) }
+        for key in keys { client.set(key, valueBytes: valueBytes).wait() }
+        world.settle(within: 60_000)
+        for key in keys { client.read(key) }
     }
 
     /// The records of the key begin at the same offsets of few regions.
@@ -135,12 +163,24 @@ struct DiskRaceScript {
         }
         awaitDemotion()
         finishRegion(at: 1)
-        world.crash(1)
-        let value = ScriptedClient(world, at: 0).read(key)
+        // The side that has written more slices continues.
+        let winner = ScriptedClient(world, at: 0)
+        for _ in 0..<20 { winner.set(newKey(at: 0)).wait() }
+        let value = winner.read(key)
+        world.run(milliseconds: 200)
+        // The summary of n2's value is not wiped, and that of n1's value is not written.
+        world.breakDisk(1, .lostWrites, milliseconds: 60_000)
         world.heal()
+        world.settle(within: 30_000)
+        world.expectContinued(0)
+        awaitDemotion()
+        finishRegion(at: 1)
+        disk.end(.lostWrites)
+        finishRegion(at: 1)
+        world.crash(1)
         recover(1)
-        world.order(.drain, 0)
-        _ = world.run(atMostMilliseconds: 30_000) { !world.isAlive(0) }
+        world.crash(0)
+        world.awaitService(within: 30_000)
         if let found = ScriptedClient(world, at: 1).read(key), found != value {
             world.fail("STALE: r\(key) has the value of the discarded side of a split")
         }
@@ -148,20 +188,32 @@ struct DiskRaceScript {
 
     // MARK: - Steps
 
-    /// A key whose primary is that node.
-    private mutating func newKey(at index: Int) -> Int {
-        guard let topology = world.nodes[index].process?.control.topology else { return lastKey }
-        lastKey =
-            ((lastKey + 1)...(lastKey + 1000)).first {
-                topology.primaries[Slice.index(of: KeyHash.hash(Array(world.registers[$0].utf8)))] == topology.own
-            } ?? lastKey + 1
+    /// A key with that primary, and that replica if one is named.
+    private mutating func newKey(at index: Int, replica: Int? = nil) -> Int {
+        let found = ((lastKey + 1)...(lastKey + 1000)).first { key in
+            let owners = owners(of: key, seenBy: index)
+            return owners.first == index && replica.map(owners.contains) != false
+        }
+        lastKey = found ?? lastKey + 1
         return lastKey
+    }
+
+    /// The primary of a key, and then the others that the ring wants for it.
+    private func owners(of key: Int, seenBy index: Int = 0) -> [Int] {
+        guard let topology = world.nodes[index].process?.control.topology else { return [] }
+        let slice = Slice.index(of: KeyHash.hash(Array(world.registers[key].utf8)))
+        let primary = topology.primaries[slice]
+        return ([primary] + topology.desiredOwners(of: slice).filter { $0 != primary }).compactMap { number in
+            world.nodes.firstIndex { $0.id == topology.peer(number)?.nodeGeneration.node }
+        }
     }
 
     /// A region holds two of these at most.
     private var largeValueBytes: Int { load.regionBytes * 7 / 16 }
 
-    private func awaitDemotion() { world.run(milliseconds: (load.demotesAfterMilliseconds ?? 0) + 300) }
+    private var demotionMilliseconds: UInt64 { (load.demotesAfterMilliseconds ?? 0) + 200 }
+
+    private func awaitDemotion() { world.run(milliseconds: demotionMilliseconds) }
 
     /// Writes so much that all earlier records are in the file, and in a summary.
     private mutating func finishRegion(at index: Int) {

@@ -11,13 +11,13 @@ extension ReplicationControl {
             "pendingLookupsAreRepeated",
             NodeRules(.without(\.repeatsPendingLookups)),
             breaks: .nothingStale,
-            in: "nodes=3 replicas=1 clients=24 keys=24 disk=16 diskAfter=20 diskDelay=100; run 500"
+            in: "nodes=3 \(quietDisks); diskRace slowRead"
         ),
         ReplicationControl(
             "returnsDiskWrites",
             NodeRules(.without(\.returnsDiskWrites)),
             breaks: .nothingStale,
-            in: "nodes=3 \(quietDisks); diskRace slowWrite"
+            in: "nodes=3 clients=0 disk=32 diskAfter=600; diskRace slowWrite"
         ),
         ReplicationControl(
             "reportsUnreadableItems",
@@ -36,19 +36,19 @@ extension ReplicationControl {
             "stubsHaveUniqueHashes",
             NodeRules(.without(\.stubsHaveUniqueHashes)),
             breaks: .nothingStale,
-            in: "nodes=3 clients=12 keys=48 collisions=24 disk=16 diskAfter=50; run 1000"
+            in: "nodes=1 replicas=0 clients=12 keys=48 collisions=24 disk=32 diskAfter=50; run 500"
         ),
         ReplicationControl(
             "countsStubsInSlices",
             NodeRules(.without(\.countsStubsInSlices)),
             breaks: .nothingStale,
-            in: "nodes=3 keys=400 values=600 disk=24 diskAfter=50; crash n2; run 1500; start n2; settle 60000"
+            in: "nodes=1 replicas=0 \(quietDisks); diskRace emptyStartHere"
         ),
         ReplicationControl(
             "copiesOnlyLiveRecords",
             NodeRules(.without(\.copiesOnlyLiveRecords)),
             breaks: .nothingStale,
-            in: "nodes=1 replicas=0 clients=12 values=1000 disk=16 diskAfter=50; run 2000"
+            in: "nodes=1 replicas=0 clients=12 values=1000 disk=16 diskAfter=50; run 500"
         ),
         ReplicationControl(
             "checksRecordPositions",
@@ -60,13 +60,13 @@ extension ReplicationControl {
             "spoilsRecoveredWatermarks",
             NodeRules(.without(\.spoilsRecoveredWatermarks)),
             breaks: .nothingStale,
-            in: "nodes=3 replicas=0 \(quietDisks); diskRace deleteAndFailOver"
+            in: "nodes=5 seeds=5 \(quietDisks); diskRace emptyStartElsewhere"
         ),
         ReplicationControl(
             "emptiesRecoveredSlices",
             NodeRules(.without(\.emptiesRecoveredSlices)),
             breaks: .nothingStale,
-            in: "nodes=1 replicas=0 \(quietDisks); diskRace deleteAndCrash"
+            in: "nodes=3 replicas=0 \(quietDisks); diskRace emptyStartHere"
         ),
         ReplicationControl(
             "recoversOwnBranchOnly",
@@ -83,8 +83,8 @@ extension ReplicationControl {
         ReplicationControl(
             "replicasWaitForDisk",
             NodeRules(.without(\.replicasWaitForDisk)),
-            breaks: .nothingLost,
-            in: "nodes=3 \(smallMemory); breakDisk slowWrites 3000 n2; burst 800 8000; checkBursts"
+            breaks: .survival,
+            in: "nodes=2 \(smallMemory) diskAfter=100; diskRace slowReplica"
         ),
     ]
 }

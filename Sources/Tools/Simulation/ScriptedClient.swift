@@ -44,16 +44,11 @@ struct ScriptedClient {
         if case .values(let values) = get(key).wait() { values.first?.text } else { nil }
     }
 
-    /// The client gives up and closes its connection.
-    func abandon() {
-        for command in client.inFlight { world.history.abandon(command, at: world.time) }
-        world.hangUp(client)
-    }
-
     private func store(_ verb: String, _ key: Int, _ valueBytes: Int, _ kind: (Int) -> Command.Kind) -> Self {
         let write = world.history.beginWrite(key, isDelete: false, at: world.time)
         let start = "\(key)#\(write)"
-        let text = start + String(repeating: ".", count: max(0, valueBytes - start.utf8.count))
+        let dots = [UInt8](repeating: UInt8(ascii: "."), count: max(0, valueBytes - start.utf8.count))
+        let text = start + String(decoding: dots, as: UTF8.self)
         return send(kind(write), "\(verb) \(world.registers[key]) 0 0 \(text.utf8.count)\r\n\(text)\r\n")
     }
 

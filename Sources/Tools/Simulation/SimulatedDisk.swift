@@ -54,6 +54,8 @@ final class SimulatedDisk {
         if [.stall, .readErrors, .writeErrors].contains(fault) { troubleUntil = max(troubleUntil ?? 0, end) }
     }
 
+    func end(_ fault: DiskFault) { faults[fault] = nil }
+
     /// When the present stall ends; nil if there is none.
     func stallEnd(at time: UInt64) -> UInt64? { faults[.stall].flatMap { $0 > time ? $0 : nil } }
 
