@@ -22,7 +22,7 @@ package enum DiskRace: String, CaseIterable, Sendable {
     /// A key is deleted after its summary was written, all its nodes crash, and the primary recovers its disk. The slice
     /// has started empty at other nodes, or at this one.
     case emptyStartElsewhere, emptyStartHere
-    /// Both sides of a split give one version to different values, and the losing side's node later recovers its disk.
+    /// Both sides of a split give one version to different values, and one side's node later recovers its disk in the other's log.
     case forkedVersions
 }
 
@@ -67,6 +67,8 @@ struct DiskRaceScript {
             client.read(key)
             early.wait()
         case .slowWrite:
+            // After an idle time, a write's deadline is too early to allow for another client's write.
+            client.set(newKey(at: primary)).wait()
             // The coordinator repeats the write before the stall ends, and the key is in memory by then.
             world.breakDisk(primary, .stall, milliseconds: 400)
             _ = client.replace(key)
@@ -97,15 +99,7 @@ struct DiskRaceScript {
             ScriptedClient(world, at: primary).read(key)
         case .emptyStartHere:
             client.delete(key).wait()
-            world.crash(primary)
-            world.run(milliseconds: 1)
-            world.start(primary)
-            // The others give it the slice before it has read the log.
-            world.run(milliseconds: 2)
-            world.pause(primary)
-            world.run(milliseconds: 300)
-            world.resume(primary)
-            recover(primary)
+            startEmptyAtPrimary(key)
             ScriptedClient(world, at: primary).read(key)
         case .forkedVersions: fork()
         }
@@ -146,9 +140,25 @@ struct DiskRaceScript {
         }
     }
 
+    /// The key's replica is lost last. The primary is back but paused then, so the empty start is its first log entry.
+    private func startEmptyAtPrimary(_ key: Int) {
+        let replicas = owners(of: key).dropFirst()
+        failOver()
+        for index in replicas { world.crash(index) }
+        world.run(milliseconds: 500)
+        world.start(primary)
+        world.run(nanoseconds: 200_000)
+        world.pause(primary)
+        let other = world.runningMembers.first { !$0.isPaused }?.node.index ?? 0
+        _ = world.run(atMostMilliseconds: 10_000) { owners(of: key, seenBy: other).first == primary }
+        world.resume(primary)
+        recover(primary)
+    }
+
     /// Both other nodes take over n3's slices in the same epoch. It needs `partition=available` and two replicas.
     private mutating func fork() {
-        let key = newKey(at: 2)
+        let key = newKey(at: 2, replica: 1)
+        world.backUp(1)
         world.crash(2)
         world.partition([0], [1])
         world.awaitService(within: 30_000)
@@ -163,24 +173,19 @@ struct DiskRaceScript {
         }
         awaitDemotion()
         finishRegion(at: 1)
-        // The side that has written more slices continues.
-        let winner = ScriptedClient(world, at: 0)
-        for _ in 0..<20 { winner.set(newKey(at: 0)).wait() }
-        let value = winner.read(key)
-        world.run(milliseconds: 200)
+        let value = ScriptedClient(world, at: 0).read(key)
+        // A merge would empty the slice. With its old log, n2 only discards what it has recovered.
+        world.restore(1)
         // The summary of n2's value is not wiped, and that of n1's value is not written.
         world.breakDisk(1, .lostWrites, milliseconds: 60_000)
         world.heal()
-        world.settle(within: 30_000)
-        world.expectContinued(0)
+        recover(1)
         awaitDemotion()
         finishRegion(at: 1)
         disk.end(.lostWrites)
         finishRegion(at: 1)
         world.crash(1)
         recover(1)
-        world.crash(0)
-        world.awaitService(within: 30_000)
         if let found = ScriptedClient(world, at: 1).read(key), found != value {
             world.fail("STALE: r\(key) has the value of the discarded side of a split")
         }
@@ -188,11 +193,11 @@ struct DiskRaceScript {
 
     // MARK: - Steps
 
-    /// A key with that primary, and that replica if one is named.
+    /// A key with that primary, and that first replica if one is named.
     private mutating func newKey(at index: Int, replica: Int? = nil) -> Int {
         let found = ((lastKey + 1)...(lastKey + 1000)).first { key in
             let owners = owners(of: key, seenBy: index)
-            return owners.first == index && replica.map(owners.contains) != false
+            return owners.first == index && (replica == nil || owners.dropFirst().first == replica)
         }
         lastKey = found ?? lastKey + 1
         return lastKey
@@ -203,6 +208,7 @@ struct DiskRaceScript {
         guard let topology = world.nodes[index].process?.control.topology else { return [] }
         let slice = Slice.index(of: KeyHash.hash(Array(world.registers[key].utf8)))
         let primary = topology.primaries[slice]
+        if primary == .none { return [] }
         return ([primary] + topology.desiredOwners(of: slice).filter { $0 != primary }).compactMap { number in
             world.nodes.firstIndex { $0.id == topology.peer(number)?.nodeGeneration.node }
         }

@@ -42,7 +42,7 @@ extension ReplicationControl {
             "countsStubsInSlices",
             NodeRules(.without(\.countsStubsInSlices)),
             breaks: .nothingStale,
-            in: "nodes=1 replicas=0 \(quietDisks); diskRace emptyStartHere"
+            in: "nodes=5 \(quietDisks); diskRace emptyStartElsewhere"
         ),
         ReplicationControl(
             "copiesOnlyLiveRecords",
@@ -60,13 +60,13 @@ extension ReplicationControl {
             "spoilsRecoveredWatermarks",
             NodeRules(.without(\.spoilsRecoveredWatermarks)),
             breaks: .nothingStale,
-            in: "nodes=5 seeds=5 \(quietDisks); diskRace emptyStartElsewhere"
+            in: "nodes=5 \(quietDisks); diskRace emptyStartElsewhere"
         ),
         ReplicationControl(
             "emptiesRecoveredSlices",
             NodeRules(.without(\.emptiesRecoveredSlices)),
             breaks: .nothingStale,
-            in: "nodes=3 replicas=0 \(quietDisks); diskRace emptyStartHere"
+            in: "nodes=5 \(quietDisks); diskRace emptyStartHere"
         ),
         ReplicationControl(
             "recoversOwnBranchOnly",
