@@ -63,6 +63,8 @@ struct Cleaner: ~Copyable {
     var evictionLog = EvictionLog()
     /// While true, even small gaps are reclaimed before anything is evicted.
     var prefersCompaction = false
+    /// The hash of an item that is moved rather than displaced, because a change of it is under way.
+    var sparedHash: UInt64?
 
     init(pool: SegmentPool, shard: Int) {
         account = PoolAccount(pool: pool, shard: shard)
@@ -278,11 +280,12 @@ struct Cleaner: ~Copyable {
                 count &+= 1
             }
             for position in 0..<count {
+                let purpose = batch[position].hash == sparedHash ? .compact : current.purpose
                 switch items.segments.record(batch[position].location).kind {
                 // An earlier record of the batch has taken it along: the chunks of a value leave together.
                 case .filler: continue
-                case .chunk: cleanChunk(batch[position], current.purpose, sparesRead, &items, now)
-                case .item, .tombstone: cleanItem(batch[position], current.purpose, sparesRead, &items, now)
+                case .chunk: cleanChunk(batch[position], purpose, sparesRead, &items, now)
+                case .item, .tombstone: cleanItem(batch[position], purpose, sparesRead, &items, now)
                 }
             }
         }

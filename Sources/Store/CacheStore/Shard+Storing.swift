@@ -262,6 +262,9 @@ extension Shard {
             let key = UnsafeRawBufferPointer(rebasing: copy[..<record.keyBytes])
             let pool: Slot.Kind = Slot.isMain(slot.pointee) ? .main : .small
             let bytesMax = record.byteCount + 8
+            // Demoted now, the item would be missed although it stays.
+            if items.disk != nil { cleaner.sparedHash = hash }
+            defer { cleaner.sparedHash = nil }
             guard makeRoom(bytesMax, pool: pool, expiry: state.expiry, now: now), let slot = items.locate(hash, key),
                 Slot.isInMemory(slot.pointee)
             else {
