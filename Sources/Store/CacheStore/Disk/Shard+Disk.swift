@@ -33,6 +33,12 @@ extension Shard {
         return items.isDead(items.record(slot.pointee), hash, now) ? nil : slot
     }
 
+    /// The stub that still points to an item's record. A reused region may have a newer record of the key in the same range.
+    private func locateStub(of item: DiskItem) -> SlotPointer? {
+        guard let slot = items.locateStub(item.hash, at: item.range) else { return nil }
+        return items.disk?.item(items.stub(slot.pointee).fields).position == item.position ? slot : nil
+    }
+
     private func view(_ record: DiskRecord, _ slot: SlotPointer) -> ItemView {
         record.view(items.stub(slot.pointee).fields, frequency: Slot.frequency(slot.pointee))
     }
@@ -84,7 +90,7 @@ extension Shard {
     ///
     /// - Parameter isMissing: see `Cleaner.evict(unreadable:)`.
     public mutating func discard(unreadable item: DiskItem, isMissing: Bool, now: Now) {
-        guard let slot = items.locateStub(item.hash, at: item.range) else { return }
+        guard let slot = locateStub(of: item) else { return }
         releaseLimbo()
         cleaner.evict(unreadable: slot, item.hash, isMissing: isMissing, &items, now: now)
     }
@@ -133,7 +139,7 @@ extension Shard {
     /// - Parameter isAged: the item is kept because it was read, so it loses one read.
     mutating func rewrite(_ record: DiskRecord, isAged: Bool, now: Now) -> Bool {
         guard let disk = items.disk else { return true }
-        guard let slot = items.locateStub(record.item.hash, at: record.item.range) else {
+        guard let slot = locateStub(of: record.item) else {
             if !disk.rules.copiesOnlyLiveRecords { _ = put(Self.item(asReadIn: record), now: now) }
             return true
         }
