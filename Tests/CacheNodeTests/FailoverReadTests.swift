@@ -11,11 +11,16 @@ import Testing
     private let key = Keys.all[0]
 
     /// The first node is the primary and has written `a`. `inSync` nodes have the slice.
-    private func cluster(_ count: Int, inSync: Int, rules: ReplicationRules = .all) throws -> TestCluster {
+    private func cluster(
+        _ count: Int,
+        inSync: Int,
+        rules: ReplicationRules = .all,
+        hasDisks: Bool = false
+    ) throws -> TestCluster {
         var configuration = ReplicationConfiguration()
         configuration.rules = rules
-        let cluster = TestCluster(count, configuration: configuration)
-        for node in 0..<count { cluster.change(node) { shard, _ in shard.adopt(.second) } }
+        let cluster = TestCluster(count, configuration: configuration, hasDisks: hasDisks)
+        for node in 0..<count { cluster.change(node) { shard, _ in shard.adopt(hasDisks ? .third : .second) } }
         cluster.start(Array(0..<inSync))
         try cluster.settle(Array(0..<inSync))
         cluster.request(0, .set, key, "a")
@@ -69,9 +74,10 @@ import Testing
     }
 
     @Test func `a lookup is pending only once the voters have confirmed its round`() throws {
-        let cluster = try cluster(2, inSync: 2)
-        TestSource(cluster.nodes[1].shards).pending = [String(decoding: key, as: UTF8.self)]
+        let cluster = try cluster(2, inSync: 2, hasDisks: true)
+        cluster.demote(1, [key])
         #expect(read(cluster, at: 1) == ["voters", "= pending"])
+        #expect(cluster.withRecord(1, key) { read(cluster, at: 1) } == ["voters", "= a"])
     }
 
     @Test func `a replica without a lease does not answer`() throws {

@@ -8,10 +8,9 @@ import Testing
 
 /// Reads that wait for their item, and are executed again.
 @Suite struct PendingLookupTests {
-    /// A node that has `a` and `b`. Lookups of `a` are pending.
+    /// A node that has `a` and `b`. `a` is on disk.
     private final class Rig {
         let worker: TestWorker
-        let source: TestSource
         let reader: TestClient
         let other: TestClient
         let slice = Slice.index(of: KeyHash.hash(Array("a".utf8)))
@@ -19,19 +18,25 @@ import Testing
         init(_ change: (inout DataPlaneConfiguration) -> Void = { _ in }) {
             var configuration = DataPlaneConfiguration()
             change(&configuration)
-            worker = TestWorker(configuration: configuration, clusterVersion: .second)
-            source = TestSource(worker.shards)
+            worker = TestWorker(configuration: configuration, clusterVersion: .third, disk: TestDisk())
             (reader, other) = (TestClient(worker), TestClient(worker))
             #expect(other.ask("set a 0 0 3\r\nold\r\nset b 0 0 3\r\ntwo\r\n") == "STORED\r\nSTORED\r\n")
-            source.pending = ["a"]
+            worker.demote(["a"])
         }
 
         var statistics: BufferStatistics { worker.plane.bufferStatistics(worker.turn) }
         var isIdle: Bool { worker.plane.requestCount == 0 && statistics.pendingLookupBytes == 0 }
 
+        /// Completes the one read that is under way. Unless `isReady`, the item has another record by then.
         func wake(isReady: Bool = true) {
-            if isReady { source.pending = [] }
-            worker.plane.wake(hash: KeyHash.hash(Array("a".utf8)), &worker.turn)
+            if !isReady { replace(with: "old") }
+            #expect(worker.finishDiskReads() == 1)
+        }
+
+        /// Gives `a` a new value of three bytes, on disk.
+        func replace(with value: String) {
+            #expect(TestClient(worker).ask("set a 0 0 3\r\n\(value)\r\n") == "STORED\r\n")
+            worker.demote(["a"])
         }
 
         /// Node 2 asks for `a`.
@@ -94,12 +99,15 @@ import Testing
         #expect(rig.isIdle)
     }
 
-    @Test func `without the rule, a read that joins after a delete gets the deleted value`() {
-        let rig = Rig { $0.rules = .without(\.repeatsPendingLookups) }
+    @Test(arguments: [false, true])
+    func `a read that joins after a set does not get the old value`(isOff: Bool) {
+        let rig = Rig { if isOff { $0.rules = .without(\.repeatsPendingLookups) } }
         rig.reader.send("get a\r\n")
-        #expect(rig.other.ask("delete a\r\nget a\r\n") == "DELETED\r\n")
+        rig.replace(with: "new")
+        #expect(rig.other.ask("get a\r\n") == "")
         rig.wake()
-        #expect(rig.other.take() == old)
+        if !isOff { rig.wake() }
+        #expect(rig.other.take() == (isOff ? old : "VALUE a 0 3\r\nnew\r\nEND\r\n"))
     }
 
     @Test func `a read whose slice has moved goes to the new primary`() throws {
@@ -128,6 +136,7 @@ import Testing
         #expect(try rig.takeResponses() == ["notPrimary"])
         rig.worker.turn.context.leaseUntil = .distantFuture
         rig.worker.pass(2)
+        rig.wake()
         #expect(rig.reader.take() == old)
     }
 
@@ -154,7 +163,7 @@ import Testing
         rig.reader.send("get a\r\n")
         rig.worker.pass(100)
         #expect(rig.reader.take() == "END\r\n")
-        rig.wake()
+        rig.worker.finishDiskReads()
         #expect(rig.reader.take() == "" && rig.isIdle)
     }
 
@@ -178,7 +187,7 @@ import Testing
         #expect(rig.worker.plane.requestCount == 1)
         rig.reader.send("get a\r\n")
         rig.other.send("mg a v Oxy k\r\n")
-        #expect(rig.source.fetched == ["a"] && rig.worker.plane.requestCount == 3)
+        #expect(rig.worker.plane.requestCount == 3)
         #expect(!rig.reader.session.isExportable)
         rig.wake()
         #expect(rig.reader.take() == old && rig.other.take() == "VA 3 Oxy ka\r\nold\r\n")
@@ -223,6 +232,9 @@ import Testing
         let (early, late) = (TestClient(rig.worker), TestClient(rig.worker))
         early.send(buffer.array())
         #expect(early.take() == "")
+        rig.wake()
+        // A write brings the item into memory.
+        rig.other.send("add a 0 0 1\r\nx\r\n")
         rig.wake()
         late.send(buffer.array())
         let reply = early.take()

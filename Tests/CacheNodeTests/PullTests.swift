@@ -8,8 +8,11 @@ import Testing
 
 extension TestCluster {
     /// Two nodes of the newest cluster version; the first serves the slice, and the second is its replica.
-    static func pulling(_ configuration: ReplicationConfiguration = ReplicationConfiguration()) throws -> TestCluster {
-        let cluster = TestCluster(2, configuration: configuration)
+    static func pulling(
+        _ configuration: ReplicationConfiguration = .init(),
+        hasDisks: Bool = false
+    ) throws -> TestCluster {
+        let cluster = TestCluster(2, configuration: configuration, hasDisks: hasDisks)
         for index in 0..<2 { cluster.change(index) { shard, _ in shard.adopt(.newest) } }
         cluster.want([0, 1])
         cluster.start([0, 1])
@@ -26,28 +29,33 @@ extension TestCluster {
         try run()
         return allowance != 1
     }
+
+    /// Fills the slice, and fences the second node, which keeps its items.
+    func fillAndFence() throws {
+        for key in Keys.all { request(0, .set, key, String(repeating: "v", count: 1000)) }
+        try run()
+        setPeer(nodes[0], nodes[1], isReachable: false)
+        record(.end(nodes[1].nodeGeneration, isOver: true, reassignments: []))
+        change(0) { $0.interrupt(nodes[1].number, &$1) }
+        try run()
+    }
+
+    /// The second node returns, and is offered the slice.
+    func offerAgain() throws {
+        begin(1, generation: 2)
+        setPeer(nodes[0], nodes[1], isReachable: true)
+        advance(0)
+        try run()
+    }
 }
 
 @Suite struct PullTests {
     private let keys = Keys.all
 
-    /// Fills the slice, and fences the replica, which keeps its items.
     private func abandoned(_ configuration: ReplicationConfiguration = .init()) throws -> TestCluster {
         let cluster = try TestCluster.pulling(configuration)
-        for key in keys { cluster.request(0, .set, key, String(repeating: "v", count: 1000)) }
-        try cluster.run()
-        cluster.setPeer(cluster.nodes[0], cluster.nodes[1], isReachable: false)
-        cluster.record(.end(cluster.nodes[1].nodeGeneration, isOver: true, reassignments: []))
-        cluster.change(0) { $0.interrupt(cluster.nodes[1].number, &$1) }
-        try cluster.run()
+        try cluster.fillAndFence()
         return cluster
-    }
-
-    private func offerAgain(_ cluster: TestCluster) throws {
-        cluster.begin(1, generation: 2)
-        cluster.setPeer(cluster.nodes[0], cluster.nodes[1], isReachable: true)
-        cluster.advance(0)
-        try cluster.run()
     }
 
     /// Returns the number of parts.
@@ -62,7 +70,7 @@ extension TestCluster {
 
     @Test func `a slice that was not written needs no resync`() throws {
         let cluster = try abandoned()
-        try offerAgain(cluster)
+        try cluster.offerAgain()
         #expect(try finish(cluster) == 0)
     }
 
@@ -77,7 +85,7 @@ extension TestCluster {
         }
         cluster.advance(0)
         for _ in 0..<writeCount { cluster.request(0, .set, keys[1], "new") }
-        try offerAgain(cluster)
+        try cluster.offerAgain()
         #expect(try finish(cluster) == min(writeCount, 1))
         #expect(cluster.content(1).count == keys.count - 1)
     }
@@ -86,7 +94,7 @@ extension TestCluster {
         let cluster = try abandoned()
         cluster.request(0, .set, keys[0], "new")
         cluster.request(0, .delete, keys[1])
-        try offerAgain(cluster)
+        try cluster.offerAgain()
         #expect(!cluster.isInSync(1))
         #expect(try finish(cluster) == 1)
         #expect(cluster.content(1).count == keys.count - 1)
@@ -102,7 +110,7 @@ extension TestCluster {
         cluster.request(0, .set, keys[2], "new")
         // Evicted on the primary, so that no tombstone tells of it.
         cluster.change(0) { shard, _ in shard.store.remove(hash: KeyHash.hash(keys[0])) }
-        try offerAgain(cluster)
+        try cluster.offerAgain()
         #expect(try finish(cluster) >= 1 + keys.count / 3)
         #expect(cluster.look(1) { [$0.counters.repaired, $0.counters.repairsUnavailable] } == [0, 1])
         #expect(cluster.look(0) { $0.counters.snapshotBytes } < 1000)
@@ -114,7 +122,7 @@ extension TestCluster {
         cluster.request(0, .get, keys[0])
         if isWritten { cluster.request(0, .set, keys[2], "new") }
         cluster.advance(0)
-        try offerAgain(cluster)
+        try cluster.offerAgain()
         _ = try finish(cluster)
         let read = keys.filter { key in
             cluster.look(1) { $0.store.hasReadItem(hash: KeyHash.hash(key), now: cluster.now) }
@@ -145,7 +153,7 @@ extension TestCluster {
         cluster.request(0, .get, keys[0])
         if time != .beforeEqualOffer { cluster.request(0, .set, keys[2], "new") }
         try evict(at: .beforeEqualOffer, .beforeOffer)
-        try offerAgain(cluster)
+        try cluster.offerAgain()
         try evict(at: .duringResync)
         try cluster.pullOnce()
         try evict(at: .beforeLogEntry)
@@ -159,7 +167,7 @@ extension TestCluster {
         let cluster = try abandoned()
         cluster.request(0, .flush, [])
         cluster.request(0, .set, keys[0], "new")
-        try offerAgain(cluster)
+        try cluster.offerAgain()
         _ = try finish(cluster)
         #expect(cluster.content(1).count == 1)
         #expect(cluster.look(1) { $0.counters.repairsUnavailable } == 1)
@@ -170,7 +178,7 @@ extension TestCluster {
         configuration.snapshotBytesMax = 1
         let cluster = try abandoned(configuration)
         for key in keys { cluster.request(0, .set, key, "second") }
-        try offerAgain(cluster)
+        try cluster.offerAgain()
         for (index, key) in keys.prefix(6).enumerated() {
             #expect(try cluster.pullOnce())
             cluster.request(0, index.isMultiple(of: 2) ? .delete : .append, key, "+")
@@ -181,7 +189,7 @@ extension TestCluster {
     @Test func `a request without a reply frees the window and is repeated`() throws {
         let cluster = try abandoned()
         cluster.request(0, .set, keys[0], "new")
-        try offerAgain(cluster)
+        try cluster.offerAgain()
         var allowance = 1
         cluster.change(1) { $0.pullParts(allowance: &allowance, &$1) }
         #expect(cluster.take(to: 0).map(\.kind) == [.pull])

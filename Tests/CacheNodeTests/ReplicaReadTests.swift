@@ -11,11 +11,12 @@ import Testing
     private let primary = Result.elsewhere(PeerNumber(1))
 
     /// The first node serves the slice and has written `a` a second ago; the others have replicas.
-    private func cluster(_ count: Int = 2, rules: ReplicationRules = .all) throws -> TestCluster {
+    private func cluster(_ count: Int = 2, rules: ReplicationRules = .all, hasDisks: Bool = false) throws -> TestCluster
+    {
         var configuration = ReplicationConfiguration()
         configuration.reads = .nearest
         configuration.rules = rules
-        let cluster = try TestCluster.inSync(count, configuration: configuration)
+        let cluster = try TestCluster.inSync(count, configuration: configuration, hasDisks: hasDisks)
         cluster.request(0, .set, keys[0], "a")
         try cluster.run()
         cluster.nodes[0].completions = []
@@ -63,15 +64,14 @@ import Testing
     }
 
     @Test func `a lookup is pending only under a permit, and does not outlive it`() throws {
-        let cluster = try cluster()
-        let source = TestSource(cluster.nodes[1].shards)
-        source.pending = [String(decoding: keys[0], as: UTF8.self)]
+        let cluster = try cluster(hasDisks: true)
+        cluster.demote(1, [keys[0]])
         #expect(read(cluster) == primary)
         permit(cluster)
         #expect(read(cluster) == .awaitsItem)
-        source.pending = []
-        #expect(read(cluster) == hit("a"))
+        #expect(cluster.withRecord(1, keys[0]) { read(cluster) } == hit("a"))
         cluster.pass(250)
+        #expect(cluster.withRecord(1, keys[0]) { read(cluster) } == primary)
         #expect(read(cluster) == primary)
     }
 

@@ -38,6 +38,8 @@ final class TestNode {
     let number: PeerNumber
     var nodeGeneration: NodeGeneration
     let shards: ShardTable
+    let disk: TestDisk?
+    var diskWork: DiskWork?
     var unreachable: PeerNumber?
     var isStopping = false
     /// `TestCluster` sets its moment before each call.
@@ -45,15 +47,18 @@ final class TestNode {
     var completions: [Turn.Completion] = []
     var signals: [ReplicationSignal] = []
 
-    init(_ number: UInt32, configuration: ReplicationConfiguration, memoryBytes: Int) {
-        self.number = PeerNumber(number)
+    init(_ number: UInt32, configuration: ReplicationConfiguration, memoryBytes: Int, disk: TestDisk? = nil) {
+        (self.number, self.disk) = (PeerNumber(number), disk)
         nodeGeneration = NodeGeneration(node: NodeID(high: 0, low: UInt64(number)), generation: 1)
         shards = ShardTable(
             count: 1,
-            store: StoreConfiguration(memoryBytes: memoryBytes),
+            store: StoreConfiguration(memoryBytes: memoryBytes, disk: disk),
+            disk: disk?.log,
             configuration: configuration,
             locks: nil
         )
+        diskWork = shards.makeDiskWork()
+        if disk != nil { shards.withEach { $0.adopt(.third) } }
     }
 }
 
@@ -93,10 +98,16 @@ final class TestCluster {
     init(
         _ count: Int,
         configuration: ReplicationConfiguration = ReplicationConfiguration(),
-        memoryBytes: Int = 16 * 1024 * 1024
+        memoryBytes: Int = 16 * 1024 * 1024,
+        hasDisks: Bool = false
     ) {
         nodes = (0..<count).map {
-            TestNode(UInt32($0 + 1), configuration: configuration, memoryBytes: memoryBytes)
+            TestNode(
+                UInt32($0 + 1),
+                configuration: configuration,
+                memoryBytes: memoryBytes,
+                disk: hasDisks ? TestDisk() : nil
+            )
         }
         for node in nodes {
             node.shards.withShard(0) { $0.begin(node.nodeGeneration) }
@@ -107,9 +118,10 @@ final class TestCluster {
     /// `count` nodes; the first serves the slice, the others have replicas that follow.
     static func inSync(
         _ count: Int,
-        configuration: ReplicationConfiguration = ReplicationConfiguration()
+        configuration: ReplicationConfiguration = ReplicationConfiguration(),
+        hasDisks: Bool = false
     ) throws -> TestCluster {
-        let cluster = TestCluster(count, configuration: configuration)
+        let cluster = TestCluster(count, configuration: configuration, hasDisks: hasDisks)
         cluster.start(Array(0..<count))
         try cluster.run()
         for index in 1..<count { try #require(cluster.isInSync(index), "node \(index)") }
@@ -330,6 +342,17 @@ final class TestCluster {
         }
     }
 
+    /// One step of a node's background work for its disk. With `isReading`, the reads that this asks for complete.
+    func advanceDisk(_ index: Int, isReading: Bool = true) {
+        let node = nodes[index]
+        node.turn.context = context
+        node.diskWork?.advance(node.shards, &node.turn)
+        while let read = node.diskWork?.takeRead() {
+            if isReading { node.disk?.finish(read) { node.diskWork?.finishRead($0, $1) } }
+        }
+        collect(index)
+    }
+
     /// Two turns, as the control thread has them: who was late in the first one counts as late in the second.
     func advanceTwice(_ index: Int) {
         let late = advance(index)
@@ -410,14 +433,21 @@ final class TestCluster {
     func content(_ index: Int) -> [String: String] {
         look(index) { shard in
             var content: [String: String] = [:]
+            func add(_ item: ItemView) {
+                content[String(decoding: item.key, as: UTF8.self)] =
+                    "\(String(decoding: item.value.array, as: UTF8.self))@\(item.version)"
+            }
+            var onDisk: [UInt64] = []
             var cursor: UInt64? = 0
             while let position = cursor {
                 cursor = shard.store.scan(slice: slice, from: position, now: now) { item in
-                    if !item.isTombstone {
-                        content[String(decoding: item.key, as: UTF8.self)] =
-                            "\(String(decoding: item.value.array, as: UTF8.self))@\(item.version)"
-                    }
+                    if item.isOnDisk { onDisk.append(item.hash) } else if !item.isTombstone { add(item) }
                     return true
+                }
+            }
+            for hash in onDisk {
+                _ = nodes[index].disk?.withRecord(shard.diskItem(hash: hash, now: now)) {
+                    shard.store.item(in: $0, now: now).map(add)
                 }
             }
             return content

@@ -10,6 +10,7 @@ final class TestWorker {
     static let own = PeerNumber(1)
 
     let shards: ShardTable
+    let disk: TestDisk?
     var plane: DataPlane
     var turn = Turn(
         Context(
@@ -31,17 +32,21 @@ final class TestWorker {
         firstUse: UInt32 = 1,
         clusterVersion: ClusterVersion = .first,
         locks: (any ShardLocks)? = nil,
-        openMisses: OpenMisses? = nil
+        openMisses: OpenMisses? = nil,
+        disk: TestDisk? = nil
     ) {
-        self.clusterVersion = clusterVersion
+        (self.clusterVersion, self.disk) = (clusterVersion, disk)
         var replication = ReplicationConfiguration()
+        if disk != nil { replication.rules = configuration.rules }
         replication.reads = reads
         let shards = ShardTable(
             count: 2,
-            store: StoreConfiguration(memoryBytes: 32 * 1024 * 1024),
+            store: StoreConfiguration(memoryBytes: 32 * 1024 * 1024, disk: disk),
+            disk: disk?.log,
             configuration: replication,
             locks: locks
         )
+        if disk != nil { shards.withEach { $0.adopt(clusterVersion) } }
         primaries = (0..<Slice.count).map { others[$0] ?? Self.own }
         self.shards = shards
         plane = DataPlane(

@@ -15,9 +15,19 @@ extension ItemTable {
         var itemBytes = 0
         var tombstones = 0
         var tombstoneBytes = 0
+        var rowsSeen = [Int: (items: Int, tombstones: Int, bytes: Int)]()
+        var stubsSeen = StubCounts()
+        var sharesSeen: [UInt32: TenantShare] = [:]
+        func countItem(_ slice: Int, tenant: UInt32, bytes: Int) {
+            items += 1
+            rowsSeen[slice, default: (0, 0, 0)].items += 1
+            rowsSeen[slice, default: (0, 0, 0)].bytes += bytes
+            guard tenant != 0 else { return }
+            sharesSeen[tenant, default: TenantShare()].items += 1
+            sharesSeen[tenant, default: TenantShare()].bytes += bytes
+        }
         var chunks = 0
         var chunksWanted = 0
-        var rowsSeen = [Int: (items: Int, tombstones: Int, bytes: Int)]()
         for segment in 0..<segments.rowCount {
             let row = segments.rows[segment]
             guard row.role != .free, row.role != .index else { continue }
@@ -38,7 +48,7 @@ extension ItemTable {
                     chunks += 1
                     continue
                 }
-                let hash = hash(record.key)
+                let hash = record.isStub ? Stub(record).hash : hash(record.key)
                 let slice = Slice.index(of: hash)
                 guard let slot = index.slot(hash, location: location) else {
                     faults.append("an item in segment \(segment) at \(offset) is not in the index")
@@ -49,12 +59,22 @@ extension ItemTable {
                     tombstoneBytes += bytes
                     rowsSeen[slice, default: (0, 0, 0)].tombstones += 1
                     if row.role != .tombstones { faults.append("a tombstone lies in a segment of \(row.role)") }
+                } else if record.isStub {
+                    let stub = Stub(record)
+                    countItem(slice, tenant: stub.tenant, bytes: stub.range.count)
+                    stubsSeen.count += 1
+                    stubsSeen.bytes += bytes
+                    stubsSeen.diskBytes += stub.range.count
+                    if row.role != .stubs { faults.append("a stub lies in a segment of \(row.role)") }
+                    if !Slot.isStub(slot.pointee) { faults.append("the slot of a stub is of another kind") }
+                    if index.first(hash, where: { $0 != slot.pointee && self.hash(of: $0) == hash }) != nil {
+                        faults.append("a stub is not the only slot with its hash")
+                    }
                 } else {
-                    items += 1
                     let all = self.bytes(of: record)
                     itemBytes += all
-                    rowsSeen[slice, default: (0, 0, 0)].items += 1
-                    rowsSeen[slice, default: (0, 0, 0)].bytes += all
+                    countItem(slice, tenant: StoredKey.tenant(of: record.key), bytes: all)
+                    if !Slot.isInMemory(slot.pointee) { faults.append("the slot of an item is of another kind") }
                     let isMain = Slot.isMain(slot.pointee)
                     if row.role != (isMain ? .main : .small) { faults.append("an item lies in the wrong pool") }
                     if record.isChunked {
@@ -96,13 +116,17 @@ extension ItemTable {
             slots += count
             extents += Int(page.pointee.extentCount)
         }
-        func compare(_ what: String, _ seen: Int, _ known: Int) {
-            if seen != known { faults.append("\(what): \(seen) are there, \(known) are counted") }
+        func compare(_ what: @autoclosure () -> String, _ seen: Int, _ known: Int) {
+            if seen != known { faults.append("\(what()): \(seen) are there, \(known) are counted") }
         }
         compare("slots", slots, items + tombstones)
         compare("extents", extents, index.usedExtents)
         compare("items", items, itemCount)
         compare("bytes", itemBytes, self.itemBytes)
+        compare("stubs", stubsSeen.count, stubs.count)
+        compare("bytes of stubs", stubsSeen.bytes, stubs.bytes)
+        compare("bytes on disk", stubsSeen.diskBytes, stubs.diskBytes)
+        if sharesSeen != shares { faults.append("tenants have \(sharesSeen), and \(shares) is counted") }
         compare("tombstones", tombstones, tombstoneCount)
         compare("bytes of tombstones", tombstoneBytes, self.tombstoneBytes)
         compare("bytes of gaps", gaps, segments.gapBytes)
@@ -116,6 +140,52 @@ extension ItemTable {
         var inUse = 0
         for segment in 0..<segments.rowCount where segments.rows[segment].role != .free { inUse += 1 }
         compare("segments in use", inUse, segments.count - segments.freeCount)
+        return faults
+    }
+}
+
+extension TestStore {
+    /// All stubs, dead ones included.
+    var stubs: [Stub.Fields] {
+        var stubs: [Stub.Fields] = []
+        for shard in 0..<count {
+            for segment in 0..<shards[shard].items.segments.rowCount {
+                StubSweep.walk(UInt32(segment), &shards[shard].items) { location, items in
+                    stubs.append(Stub(items.segments.record(location)).fields)
+                }
+            }
+        }
+        return stubs
+    }
+
+    /// Compares the stubs with the log's regions.
+    func diskFaults() -> [String] {
+        let ranges = stubs.map(\.range).sorted { $0.lowerBound < $1.lowerBound }
+        guard let log = pool.disk else { return ranges.isEmpty ? [] : ["there are stubs, and no disk"] }
+        var faults: [String] = []
+        let (table, disk) = (log.regions, log.configuration)
+        var live = Array(repeating: 0, count: disk.regionCount)
+        for range in ranges {
+            let region = disk.region(at: range.lowerBound)
+            live[region] += range.count
+            let summary = RegionSummary.range(ofRegion: region, recordCount: Int(table.rows[region].recordCount), disk)
+            if range.upperBound > summary.lowerBound { faults.append("the record at \(range) reaches into a summary") }
+        }
+        if zip(ranges, ranges.dropFirst()).contains(where: { $0.overlaps($1) }) { faults.append("records overlap") }
+        for (region, row) in table.rows.enumerated() {
+            if live[region] != Int(row.liveBytes) {
+                faults.append("region \(region) has \(live[region]) live bytes, not \(row.liveBytes)")
+            }
+            if row.state != .writing, (live[region] == 0) != (row.state == .free || row.state == .dead) {
+                faults.append("region \(region) is \(row.state) with \(live[region]) live bytes")
+            }
+        }
+        func regions(_ state: Region.State) -> [Int] { table.rows.indices.filter { table.rows[$0].state == state } }
+        if table.dead.sorted() != regions(.dead) || table.lost.sorted() != regions(.lost)
+            || table.freeCount != regions(.free).count || table.liveBytes != live.reduce(0, +)
+        {
+            faults.append("the lists or the sum of the regions differ from their rows")
+        }
         return faults
     }
 }

@@ -26,6 +26,11 @@ import Testing
             self.valueBytesMax = valueBytesMax
         }
 
+        init(seed: UInt64, keys: [[UInt8]], hasher: Hasher, valueBytesMax: Int) {
+            random = Xoshiro256(seed: seed)
+            (self.keys, self.hasher, self.valueBytesMax) = (keys, hasher, valueBytesMax)
+        }
+
         mutating func chance(_ percent: Int) -> Bool { Int.random(in: 0..<100, using: &random) < percent }
 
         mutating func bytes() -> [UInt8] {

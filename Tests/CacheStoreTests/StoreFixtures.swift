@@ -114,10 +114,12 @@ struct Hasher: Sendable {
     var slices: Range<Int>
     /// Keys that share one and the same hash.
     var colliding: Set<[UInt8]> = []
+    /// Only so many bytes at the end of a key count.
+    var hashedBytesMax = Int.max
 
     func callAsFunction(_ key: [UInt8]) -> UInt64 {
         if colliding.contains(key) { return UInt64(slices.lowerBound) << 50 | 12345 }
-        let hash = KeyHash.hash(key)
+        let hash = key.withUnsafeBytes { KeyHash.hash(UnsafeRawBufferPointer(rebasing: $0.suffix(hashedBytesMax))) }
         return UInt64(slices.lowerBound + Int(hash % UInt64(slices.count))) << 50 | KeyHash.mix(hash) >> 14
     }
 }

@@ -63,7 +63,7 @@ final class TestStore {
     let shards: UnsafeMutablePointer<Shard>
     let hash: @Sendable (UnsafeRawBufferPointer) -> UInt64
     var time: UInt64 = 1_000_000_000
-    private var version: UInt64 = 0
+    var version: UInt64 = 0
     var count: Int { pool.layout.shardCount }
     var now: Now { at(time) }
 
@@ -72,10 +72,11 @@ final class TestStore {
         shards count: Int,
         memory: KeptMemory = KeptMemory(),
         image: StoreImage? = nil,
+        disk: DiskLog? = nil,
         hash: @escaping @Sendable (UnsafeRawBufferPointer) -> UInt64 = literalHash
     ) {
         (self.memory, self.hash) = (memory, hash)
-        pool = SegmentPool(configuration, shardCount: count, memory: memory, image: image, lock: lock)
+        pool = SegmentPool(configuration, shardCount: count, memory: memory, image: image, lock: lock, disk: disk)
         shards = .allocate(capacity: count)
         for number in 0..<count {
             let slices = (number * Slice.count / count)..<((number + 1) * Slice.count / count)
@@ -161,6 +162,6 @@ final class TestStore {
         if let last = blocks.max(), pool.layout.offset(of: Int(last) + 1) > memory.byteCount {
             faults.append("block \(last) is beyond the arena")
         }
-        return faults
+        return faults + diskFaults()
     }
 }

@@ -61,7 +61,7 @@ public final class DiskLog: @unchecked Sendable {
     private var random: Xoshiro256
     private var fileID: UInt64 = 0
     private var sequence: UInt64 = 0
-    private var regions = RegionTable([])
+    private(set) var regions = RegionTable([])
     private var queue: WriteQueue
     /// The region that records are appended to, and the entries of its summary.
     private var open: Int?

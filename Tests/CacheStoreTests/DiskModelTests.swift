@@ -1,0 +1,44 @@
+import ClusterCore
+import Testing
+
+@testable import CacheStore
+
+/// Random streams of operations, on a store with a tiny disk and on the model.
+@Suite struct DiskModelTests {
+    private func run(_ scenario: DiskModelRun.Scenario, reaching events: [DiskModelRun.Event]) throws {
+        let run = DiskModelRun(scenario)
+        try run.run()
+        let label = Comment(rawValue: "seed \(scenario.seed)")
+        #expect(run.wraps >= 10, label)
+        #expect(events.filter { run.reached[$0, default: 0] == 0 } == [], label)
+    }
+
+    private static let common: [DiskModelRun.Event] = [
+        .hitInFile, .hitInBuffer, .hitOfChunks, .readOvertaken, .readOfOtherKey, .promotedByRead, .promotedForWrite,
+        .stubAltered, .stubExpired, .tenantFlushed, .recordCopied, .continuedWithWrites, .copied, .fileLost, .confirmed,
+        .notConfirmed,
+    ]
+
+    @Test(arguments: [(1, 1), (2, 2), (3, 4)] as [(UInt64, Int)])
+    func `while the disk has room, the two tiers lose nothing`(seed: UInt64, shards: Int) throws {
+        try run(
+            .roomy(seed: seed, shards: shards),
+            reaching: Self.common + [.throttled] + (shards > 1 ? [.balanced] : [])
+        )
+    }
+
+    @Test(arguments: [(11, 1), (12, 2), (13, 4)] as [(UInt64, Int)])
+    func `on a full and faulty disk a hit is right and a miss is a reported eviction`(seed: UInt64, shards: Int) throws
+    {
+        let faults: [DiskModelRun.Event] = [.unreadable, .evictedFromDisk, .regionLost, .writeFailed, .refused]
+        try run(.faulty(seed: seed, shards: shards), reaching: Self.common + faults)
+    }
+
+    @Test(arguments: [(0, "is there, and"), (1, "is there, and"), (2, "is lost")])
+    func `the comparison fails without a rule`(rule: Int, symptom: String) {
+        var scenario = rule == 2 ? DiskModelRun.Scenario.faulty(seed: 21, shards: 1) : .roomy(seed: 21, shards: 1)
+        scenario.rules = .without([\.copiesOnlyLiveRecords, \.countsStubsInSlices, \.reportsUnreadableItems][rule])
+        let error = #expect(throws: DiskModelRun.Mismatch.self) { try DiskModelRun(scenario).run() }
+        #expect(error?.description.contains(symptom) == true, "\(String(describing: error))")
+    }
+}
