@@ -22,6 +22,7 @@ import Testing
         manifest.isGenerationUnused = true
         manifest.sockets = ["tcp 127.0.0.1:11211": 20]
         manifest.lock = 21
+        manifest.diskFile = 26
         manifest.store = RestartManifest.Store(arena: 22, format: 7, shardCount: 4, origin: origin, checkpoint: 23)
         manifest.store?.layout = StoreLayout(memoryBytes: 64 << 20, shardCount: 4)
         manifest.connections = [(24, [1, 2]), (25, [])]
@@ -47,7 +48,7 @@ import Testing
         let (bytes, descriptors) = encode(sample)
         let read = try decode(bytes, descriptors.map { $0 + 100 })
         #expect(read.nodeGeneration == sampleGeneration && read.isGenerationUnused)
-        #expect(read.descriptors == [120, 121, 122, 123, 124, 125])
+        #expect(read.descriptors == [120, 121, 126, 122, 123, 124, 125])
         #expect(read.store?.origin == sample.store?.origin && read.store?.layout == sample.store?.layout)
         #expect(read.connections.map(\.state) == [[1, 2], []])
         #expect(read.flags?.arguments == ["henge", "serve"])
