@@ -30,6 +30,8 @@ package struct KeyReport: Codable, Hashable, Sendable {
         package var flags: UInt32
         /// Seconds until it expires; nil: never.
         package var secondsLeft: Int?
+        /// True if it is in the disk tier. Then `bytes` may be a little too high, and `flags` is 0 because it is unknown.
+        package var onDisk: Bool?
 
         package init(version: UInt64, deleted: Bool = false, bytes: Int, flags: UInt32 = 0, secondsLeft: Int? = nil) {
             self.version = HexHash(version)

@@ -27,6 +27,9 @@ enum KeyText {
         let written = CompactText.ago(item.unixMilliseconds, now: now)
         if item.deleted { return ["\(item.version)", "deleted", "-", written, "-"] }
         let expiry = item.secondsLeft.map { "in " + CompactText.span(seconds: $0) } ?? "never"
+        if item.onDisk == true {
+            return ["\(item.version)", "~\(Readable.count(item.bytes)) on disk", expiry, written, "-"]
+        }
         return ["\(item.version)", Readable.count(item.bytes), expiry, written, "\(item.flags)"]
     }
 }

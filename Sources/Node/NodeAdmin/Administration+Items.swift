@@ -36,13 +36,15 @@ extension Administration {
             shards.withShard(shards.index(of: place.slice)) { $0.peek(hash: place.hash, key: key, now: now) }
         }
         return item.map { item in
-            KeyReport.Item(
+            var report = KeyReport.Item(
                 version: item.version,
                 deleted: item.isTombstone,
-                bytes: item.value.count,
+                bytes: max(0, item.value.count - (item.isOnDisk ? key.stored.count : 0)),
                 flags: item.flags,
                 secondsLeft: item.expiry == 0 || item.isTombstone ? nil : Int(item.expiry) - Int(now.unixSeconds)
             )
+            if item.isOnDisk { report.onDisk = true }
+            return report
         }
     }
 

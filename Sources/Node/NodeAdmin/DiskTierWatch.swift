@@ -66,7 +66,7 @@ struct DiskTierWatch {
         var sample = DiskProblemTracker.Sample(state: report.state)
         (sample.writeErrors, sample.budgetRefusals) = (disk.log.writeErrors, disk.log.budgetRefusals)
         sample.unreadable = store.unreadableItems + disk.log.lostRegions + io.readErrors
-        sample.lateReads = disk.readTimeouts + disk.readOverflows
+        sample.lateReads = disk.readTimeouts
         return (report, sample)
     }
 

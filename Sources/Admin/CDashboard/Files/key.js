@@ -22,7 +22,8 @@ function contents({silent, item}) {
   if (silent) return note('not responding');
   if (!item) return note('item not found');
   const expiry = item.secondsLeft === undefined ? 'never expires' : `expires in ${duration(item.secondsLeft)}`;
-  return [note(item.deleted ? 'deleted' : listed(bytes(item.bytes), expiry)), note(`version ${item.version}`)];
+  const size = bytes(item.bytes) + (item.onDisk ? ' on disk' : '');
+  return [note(item.deleted ? 'deleted' : listed(size, expiry)), note(`version ${item.version}`)];
 }
 
 const ownerLine = (owner, holder) => html('li', {'data-id': owner.name},
