@@ -175,7 +175,7 @@ class FileSystemTest(DiskTierTest):
 
         filler.unlink()
         deadline = time.monotonic() + WAIT_SECONDS
-        nodes.poll("the retry", deadline, lambda: not disk.statistics(cluster.node("n1").client)["disk_buffered_bytes"])
+        nodes.poll("the retry", deadline, lambda: cluster.metrics("n1")['henge_disk_state{state="working"}'])
         items.write()
         self.assert_read_from_disk(cluster, items, share=0.2)
 
