@@ -30,10 +30,10 @@ class ConformanceTest(support.ClusterTest):
         reports.extend(line.strip() for line in done.stdout.splitlines()[-2:])
 
     def test_items_on_disk_get_the_replies_of_memcached(self) -> None:
-        self.conform("--generated", "30")
+        self.conform("--case", "40-cas", "--generated", "100")
 
     @support.long
-    def test_items_on_disk_get_the_replies_of_memcached_in_many_conversations(self) -> None:
+    def test_items_on_disk_get_the_replies_of_memcached_in_all_cases(self) -> None:
         self.conform("--generated", "1000")
 
     @support.long
@@ -213,15 +213,12 @@ class BurstTest(DiskTierTest):
         self.assertEqual((evictions, held, read["misses"]), (0, keys * min(count, 2), 0), cluster.log_tail("n1"))
         self.assertLess(memory.peak_bytes, size_bytes(cluster.memory) + OVERHEAD_BYTES)
 
-    def test_a_burst_at_a_single_node_loses_nothing(self) -> None:
-        self.burst(1, VALUE_BYTES, 256 * MIB)
-
     def test_a_burst_of_1_mb_values_in_a_cluster_loses_nothing(self) -> None:
         self.burst(3, 1_000_000, 256 * MIB)
 
     @support.long
     def test_bursts_of_each_size_lose_nothing(self) -> None:
-        for count, value_bytes in ((1, 1_000), (1, 1_000_000), (3, 1_000), (3, VALUE_BYTES)):
+        for count, value_bytes in ((1, 1_000), (1, VALUE_BYTES), (1, 1_000_000), (3, 1_000), (3, VALUE_BYTES)):
             with self.subTest(nodes=count, value_bytes=value_bytes):
                 self.burst(count, value_bytes, 256 * MIB)
                 self.doCleanups()

@@ -90,7 +90,7 @@ class LifecycleTest(DiskTierTest):
 
 
 class ConversionTest(DiskTierTest):
-    def test_a_cluster_is_converted_node_by_node_and_back_without_a_miss(self) -> None:
+    def test_a_cluster_is_converted_node_by_node_without_a_miss_and_back_without_a_stale_value(self) -> None:
         cluster = self.cluster(3, start=False, memory="64M")
         for node in cluster.nodes:
             (cluster.directory / f"{node.name}.toml").touch()
@@ -107,15 +107,19 @@ class ConversionTest(DiskTierTest):
             self.hot_restart(cluster, name)
             items.write(items.keys[::7])
             items.delete(items.keys[int(name[1]) :: 50])
-            if has_tier:
-                disk.wait_all_on_disk(node)
-                self.assertGreater(self.items_on_disk(cluster, name), 500)
-            self.assert_all_right(cluster, items)
 
-        convert("n1", True)
-        convert("n2", True)
+        for name in ("n1", "n2"):
+            convert(name, True)
+            disk.wait_all_on_disk(cluster.node(name))
+            self.assertGreater(self.items_on_disk(cluster, name), 500)
+            self.assert_all_right(cluster, items)
         self.wait_warning(cluster, "n3 has no disk tier", "doctor")
         # The node without a tier fetches its items from the disks of the others.
         cluster.kill("n3")
         self.start(cluster, "n3")
+        self.assert_all_right(cluster, items)
+        # Its items on disk count as evicted. The replicas of some are still there, and must follow later writes.
         convert("n1", False)
+        self.assert_none_wrong(items)
+        self.stop(cluster, "n1")
+        self.assert_none_wrong(items)

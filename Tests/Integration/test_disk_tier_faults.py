@@ -110,8 +110,8 @@ class DamageTest(DiskTierTest):
         self.wait_all_on_disk(cluster)
         self.assert_read_from_disk(cluster, items)
 
-    def survive_each(self, count: int, moment: Moment, *damages: Damage) -> None:
-        for damage in damages or Damage:
+    def survive_each(self, count: int, moment: Moment) -> None:
+        for damage in Damage:
             with self.subTest(damage=damage.value):
                 self.survive(count, damage, moment)
             self.doCleanups()
@@ -119,6 +119,10 @@ class DamageTest(DiskTierTest):
     def test_damage_under_a_running_node_gives_no_wrong_value(self) -> None:
         self.survive_each(1, Moment.RUNNING)
 
+    def test_another_nodes_file_under_a_stopped_node_gives_no_wrong_value(self) -> None:
+        self.survive(1, Damage.FOREIGN, Moment.STOPPED)
+
+    @support.long
     def test_damage_under_a_stopped_node_gives_no_wrong_value(self) -> None:
         self.survive_each(1, Moment.STOPPED)
 
@@ -168,7 +172,7 @@ class FileSystemTest(DiskTierTest):
         items.write(items.keys[1::2])
         items.write(items.keys[2::10])
         self.wait_warning(cluster, "writes to the disk tier fail on n1")
-        self.assertIn("No space left", cluster.node("n1").log.read_text())
+        self.assertIn("cannot write to the disk tier", cluster.node("n1").log.read_text())
         self.assert_none_wrong(items)
         self.hot_restart(cluster, "n1")
         self.assert_none_wrong(items)
