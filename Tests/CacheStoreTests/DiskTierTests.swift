@@ -285,6 +285,26 @@ extension TieredStore {
         #expect(tier.store.statistics.evictions == 0 && tier.diskStatistics.copiedBytes == 0)
     }
 
+    @Test func `a shard that fills late gets memory for its stubs from a full one`() {
+        let settings = DiskConfiguration(regionCount: 100, regionBytes: 32 << 10, bufferBytes: 128 << 10)
+        let tier = TieredStore(settings, segments: 128, shards: 4)
+        for slice in [0, Slice.count - 1] { tier.fill(0..<2000, bytes: 400) { TestStore.hash($0, in: [slice]) } }
+        #expect(tier.store.statistics.items == 4000 && tier.store.faults() == [])
+    }
+
+    @Test func `an item that is too large for a region is evicted`() throws {
+        let tier = TieredStore(regions: 16)
+        var next = tier.configuration
+        next.itemBytesMax = 20_000
+        try tier.restart(next)
+        let largest = tier.log.configuration.recordBytesMax - DiskRecord.headerBytes - 8
+        tier.fill(0..<1, bytes: largest)
+        tier.fill(1..<2, bytes: largest + 1)
+        tier.fill(2..<150)
+        #expect(tier.diskItem(hash(0)) != nil && tier.intact(0..<1, bytes: largest) == [0])
+        #expect(tier.takeEvictions().map(\.hash) == [hash(1)] && tier.diskStatistics.sizeRefusals == 1)
+    }
+
     @Test func `an item that must move for a change is not demoted meanwhile`() {
         let tier = TieredStore(regions: 128)
         // The oldest items in memory are the next to be demoted.
