@@ -6,11 +6,12 @@ import enum
 import os
 import pathlib
 import random
+import re
 import subprocess
 import time
 
 import support
-from disk_tier import SMALL_DISK, WAIT_SECONDS, DiskTierTest, Items
+from disk_tier import SMALL_DISK, VALUE_BYTES, WAIT_SECONDS, DiskTierTest, Items
 from harness import disk, nodes
 from harness.nodes import Cluster, size_bytes
 from support import reports
@@ -24,6 +25,8 @@ DISCARDED = "does not match"
 
 class Damage(enum.Enum):
     FLIPPED = "flipped bits"
+    # The summaries stay intact, so a node that has crashed takes these records for valid.
+    FLIPPED_VALUES = "flipped bits in values"
     TRUNCATED = "a truncated file"
     OLD = "an old copy"
     FOREIGN = "another node's file"
@@ -59,12 +62,18 @@ class DamageTest(DiskTierTest):
         """What replaces the file. For `OLD`, `content` is the old copy."""
         if damage is Damage.FOREIGN:
             return self.foreign_file()
-        if damage is not Damage.FLIPPED:
+        if damage is Damage.OLD:
             return content
-        # About every second record, and few enough bits that some summaries stay intact. The header is left alone.
         flipped, chance = bytearray(content), random.Random(support.seed)
-        for start in range(4096, len(flipped) - (32 << 10), 32 << 10):
-            flipped[start + chance.randrange(32 << 10)] ^= 1 << chance.randrange(8)
+        if damage is Damage.FLIPPED:
+            # About every second record, and some summaries. The header is left alone.
+            span = 2 * VALUE_BYTES
+            starts = list(range(4096, len(content) - span, span))
+        else:
+            span = VALUE_BYTES
+            starts = [value.start() for value in re.finditer(rb"key:\d+ \d+ \d+ ", content)][::2]
+        for start in starts:
+            flipped[start + chance.randrange(span)] ^= 1 << chance.randrange(8)
         return bytes(flipped)
 
     def survive(self, count: int, damage: Damage, moment: Moment) -> None:
@@ -88,11 +97,13 @@ class DamageTest(DiskTierTest):
         logged = len(node.log.read_text())
         if moment is not Moment.RUNNING:
             self.start(cluster, "n1")
+        if moment is Moment.KILLED and damage in (Damage.FLIPPED_VALUES, Damage.OLD):
+            self.assertEqual(cluster.metrics("n1")['henge_disk_start{result="recovered"}'], 1)
 
         missing = self.assert_none_wrong(items)
         unreadable = disk.cluster_total(cluster, disk.UNREADABLE, "n1")
         reports.append(f"{damage.value} {moment.value}: {missing} missing, {unreadable} unreadable")
-        if unreadable:
+        if unreadable or damage is Damage.FLIPPED_VALUES:
             self.wait_warning(cluster, UNREADABLE)
         elif moment is not Moment.KILLED:
             # After a kill, the node takes what it can read, and its peers send the rest.
@@ -112,6 +123,9 @@ class DamageTest(DiskTierTest):
 
     def survive_each(self, count: int, moment: Moment) -> None:
         for damage in Damage:
+            # Only a node that has crashed reads the summaries at its start.
+            if damage is Damage.FLIPPED_VALUES and moment is not Moment.KILLED:
+                continue
             with self.subTest(damage=damage.value):
                 self.survive(count, damage, moment)
             self.doCleanups()
