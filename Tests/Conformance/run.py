@@ -6,7 +6,7 @@
                                  difference between 1.6.18 and 1.6.45 and no other; the same of `rewritings`
     … --cache-aside              Henge with `--cache-aside '*'`; `cache-aside.txt` and `refills` have the differences
     … --disk                     Henge with a disk tier, to which every item goes at once; see `demotions`
-    … --through node             two nodes with a replica, of which one is asked; `gateway` asks a gateway before them
+    … --through node             two nodes with two workers, of which the replica is asked; or `gateway`, before them
     … --generated 1000           so many conversations that are drawn from the seed, after the cases; see `drawing`
     … --seed S --sequence N      the N-th of them alone, as a failure names it
 
@@ -375,7 +375,10 @@ def serving(options: argparse.Namespace, directory: pathlib.Path) -> Iterator[tu
     """The nodes that the options describe, and the address to ask."""
     arguments = ("--cache-aside", "*") if options.cache_aside else ()
     count = 2 if options.through else 1
-    with nodes.Cluster(options.henge, count, directory, seeds=count > 1, arguments=arguments) as cluster:
+    with nodes.Cluster(options.henge, count, directory, seeds=count > 1, workers=count, arguments=arguments) as cluster:
+        if options.through == "node":
+            # The cases use few keys. This makes the other node the primary of nearly all.
+            cluster.nodes[1].arguments = ("--weight", "100")
         for node in cluster.nodes if options.disk else ():
             disk.add(node, "256M", *disk.PATIENT, forced=True)
         cluster.start_all()
@@ -414,6 +417,9 @@ def main() -> int:
         parser.error(f"{flags[0]} needs --henge")
     seed = options.seed if options.seed is not None else random.SystemRandom().randrange(1 << 32)
     cases = [case for case in load_cases(options.cache_aside) if options.case in case.place]
+    if options.through:
+        # These expect a list with one node.
+        cases = [case for case in cases if "discovery" not in case.file]
     numbers = range(options.generated if options.generated is not None else 0 if options.case else GENERATED)
     if options.sequence is not None:
         cases, numbers = [], range(options.sequence, options.sequence + 1)
