@@ -48,11 +48,13 @@ struct TierDraw {
         // Values that no region holds are evicted, which excuses misses.
         if !isDrawn(oneIn: 4) { load.largeOneIn = 0 }
         if isDrawn(oneIn: 4) { load.collidingPairs = 4 }
+        // A request that needs the disk takes longer to simulate.
+        load.pauseMillisecondsMax = max(load.pauseMillisecondsMax, 60)
         // What one node has of all keys.
         let share = (owners: min(replicas + 1, nodes), nodes: nodes)
         if isDrawn(oneIn: 4) {
             (load.hasLightNodes, load.largeOneIn, load.memoryBytes) = (false, 0, 2 << 20)
-            (load.valueBytesMax, load.registerKeys) = (24_000, 250 * share.nodes / share.owners)
+            (load.valueBytesMax, load.registerKeys) = (24_000, 400 * share.nodes / share.owners)
             load.pauseMillisecondsMax = 60
         } else {
             // A write that was returned for a promotion must find its item in memory.
@@ -63,7 +65,8 @@ struct TierDraw {
         disk.bufferBytes = pick([2, 4]) * disk.regionBytes
         // Some files are too small, and the others are mostly free.
         let liveBytes = load.registerKeys * (load.valueBytesMax / 2 + 64) * share.owners / share.nodes
-        disk.regionCount = isDrawn(oneIn: 5) ? 8 : 16 + 4 * liveBytes / disk.regionBytes
+        disk.regionCount =
+            isDrawn(oneIn: 5) ? 8 : 16 + (disk.demotesAfterMilliseconds == nil ? 2 : 4) * liveBytes / disk.regionBytes
         load.disk = disk
     }
 

@@ -7,6 +7,7 @@ import ClusterCore
 
 /// What was last seen of a process in a run with the disk tier. A checkpoint resets the store's own counts.
 struct TierWatch {
+    /// Without those that have repeated another node's.
     var evictions: UInt64 = 0
     var sizeRefusals: UInt64 = 0
     var writtenBytes: UInt64 = 0
@@ -34,7 +35,9 @@ extension World {
         guard let load = options.load.disk, process.gateway == nil else { return false }
         let (store, before) = (process.shards.storeStatistics(), process.tierWatch)
         var (watch, hasReason) = (before, true)
-        watch.evictions = store.evictions
+        var followed: UInt64 = 0
+        process.shards.withEach { followed += $0.counters.evictionsFollowed }
+        watch.evictions = store.evictions - min(store.evictions, followed)
         if let disk = process.disk?.disk, let statistics = diskStatistics(of: process) {
             if disk.hasStalled(milliseconds: DiskBatchQueue.timeoutMilliseconds * 9 / 10, at: time) {
                 // Resyncs leave out what a hung disk does not supply.
@@ -82,11 +85,16 @@ extension World {
 
     /// Lets the clients go on until a read has been served from a disk. Fails if none is.
     func awaitTierUse() {
-        guard !clients.isEmpty, runningMembers.contains(where: { $0.disk != nil }),
-            runningMembers.allSatisfy({ $0.control.clusterVersion >= .third }),
-            !run(atMostMilliseconds: 60_000, until: { processes.contains(where: \.tierWatch.hasHadHit) })
+        func isUsed() -> Bool { diskReadCount > 0 && processes.contains(where: \.tierWatch.hasHadHit) }
+        guard !clients.isEmpty, !isUsed(), runningMembers.contains(where: { $0.disk != nil }),
+            runningMembers.allSatisfy({ $0.control.clusterVersion >= .third })
         else { return }
-        fail("UNUSED: no read has been served from a disk")
+        if options.load.disk?.demotesAfterMilliseconds == nil {
+            // After joins, or with fewer replicas, the clients' items may fit into the memory.
+            burst(count: runningMembers.count * options.load.memoryBytes / 8000, valueBytes: 8000)
+            _ = countLostBurstItems()
+        }
+        if !run(atMostMilliseconds: 60_000, until: isUsed) { fail("UNUSED: no read has been served from a disk") }
     }
 
     /// Fails if a read still waits when the clients have ended.

@@ -18,14 +18,19 @@ extension World {
 
     /// Fails unless every item of the bursts is read with its value.
     func checkBursts() {
-        let lost = countFailures(of: burstValueBytes.indices, expecting: .values) {
+        let lost = countLostBurstItems()
+        if lost > 0 { fail("LOST: \(lost) of \(burstValueBytes.count) items of a burst") }
+    }
+
+    /// Reads all items of the bursts. A wrong value is a failure.
+    func countLostBurstItems() -> Int {
+        countFailures(of: burstValueBytes.indices, expecting: .values) {
             "get b\($0)\r\n"
         } isGood: { number, answer in
             guard case .values(let values) = answer, let value = values.first else { return false }
             if value.text != self.burstValue(number) { self.fail("b\(number) has a value that nobody wrote") }
             return true
         }
-        if lost > 0 { fail("LOST: \(lost) of \(burstValueBytes.count) items of a burst") }
     }
 
     private func burstValue(_ number: Int) -> String {
