@@ -7,6 +7,7 @@ import dataclasses
 import functools
 import os
 import pathlib
+import socket
 import statistics
 import tempfile
 import time
@@ -27,8 +28,11 @@ DISK_PER_MEMORY = 10
 FILLED_SHARE, SMOKE_FILLED_SHARE = 0.7, 0.15
 # Reads go to this share of the keys, the oldest. The newest items are still in memory.
 READ_SHARE, SMOKE_READ_SHARE = 0.8, 0.25
+KEPT_PERCENT_MIN = 98
 KEY_BYTES = 40
 READERS = 32
+# What extstore keeps in memory in place of a value.
+HEADER_VALUE_BYTES = 12
 # extstore reads through the page cache, which is emptied before each turn. Longer turns would warm it.
 TURN_SECONDS = 0.5
 # The rate at which latency is measured, as a share of what the slower server can answer.
@@ -64,8 +68,12 @@ class Subject:
     server: Henge | Memcached
     file: pathlib.Path
 
+    @property
+    def address(self) -> tuple[str, int]:
+        return HOST, int(self.server.addresses[0].rpartition(":")[2])
+
     def statistics(self, group: str = "") -> dict[str, int]:
-        return disk.statistics((HOST, int(self.server.addresses[0].rpartition(":")[2])), group)
+        return disk.statistics(self.address, group)
 
     def written_bytes(self) -> int:
         """By the kernel's count, which includes what is still in the page cache."""
@@ -114,18 +122,38 @@ def _subjects(bench: Bench) -> Iterator[tuple[Subject, Subject]]:
             yield Subject(henge, disk.file(henge.nodes[0])), Subject(peer, file)
 
 
+@contextlib.contextmanager
+def _room_for_headers(bench: Bench, subject: Subject, count: int) -> Iterator[None]:
+    """Gives memory to the slab class in which extstore keeps the headers of items on disk.
+
+    memcached 1.6.18 moves memory there too slowly for a fill, and evicts most headers. Small items of the same class
+    hold the memory until the headers replace them.
+    """
+    if isinstance(subject.server, Henge):
+        yield
+        return
+    load = ["--keys", count, "--key-size", KEY_BYTES - 1, "--value-size", HEADER_VALUE_BYTES]
+    bench.generate(subject.server, "fill", *load, "--connections", 4, "--depth", 100, watch=False)
+    yield
+    with socket.create_connection(subject.address, PATIENCE_SECONDS) as connection:
+        deletes = b"".join(b"delete k%0*d noreply\r\n" % (KEY_BYTES - 2, number) for number in range(count))
+        connection.sendall(deletes + b"mn\r\n")
+        connection.recv(16)
+
+
 def _fill(bench: Bench, subject: Subject, values: Values, count: int) -> None:
     """Returns when the server has stopped writing."""
     load = ["--keys", count, "--key-size", KEY_BYTES, "--value-size", values.size, "--connections", 4]
     pace = ["--rate", values.fill_rate // values.size, "--tolerate-refusals"]
-    bench.generate(subject.server, "fill", *load, *pace, watch=False)
     written = [-1]
 
     def is_idle() -> bool:
         written.append(subject.written_bytes())
         return written[-1] == written[-2]
 
-    nodes.poll("the end of the writes", time.monotonic() + PATIENCE_SECONDS, is_idle, 0.1 if bench.smoke else 0.5)
+    with _room_for_headers(bench, subject, count):
+        bench.generate(subject.server, "fill", *load, *pace, watch=False)
+        nodes.poll("the end of the writes", time.monotonic() + PATIENCE_SECONDS, is_idle, 0.1 if bench.smoke else 0.5)
     if not subject.statistics()["extstore_objects_used"]:
         raise ClusterError(f"{subject.server.name} has no item on its disk after the fill")
 
@@ -173,6 +201,8 @@ def beside_extstore(bench: Bench, values: Values) -> list[Figure]:
             _fill(bench, subject, values, count)
         kept = [100.0 * each.statistics()["curr_items"] / count for each in subjects]
         figures = _compared("items kept in the fill, %", kept, 1)[:2]
+        if min(kept) < KEPT_PERCENT_MIN:
+            bench.say("  a server dropped items in the fill, so its figures per disk hit include the cost of misses")
         written = [each.written_per_value_byte(values.size) for each in subjects]
         figures += _compared("bytes written per byte of value on disk", written, 2, at_most=1.0)
         # With few items, the fixed size of the tables would decide it.
