@@ -28,7 +28,6 @@ DISK_PER_MEMORY = 10
 FILLED_SHARE, SMOKE_FILLED_SHARE = 0.7, 0.15
 # Reads go to this share of the keys, the oldest. The newest items are still in memory.
 READ_SHARE, SMOKE_READ_SHARE = 0.8, 0.25
-KEPT_PERCENT_MIN = 98
 KEY_BYTES = 40
 READERS = 32
 # What extstore keeps in memory in place of a value.
@@ -46,7 +45,7 @@ PATIENCE_SECONDS = 600.0
 @dataclasses.dataclass(frozen=True)
 class Values:
     size: int
-    # Bytes a second. extstore drops items in a faster fill, and the reads would then miss.
+    # Bytes a second. extstore drops most items of a faster fill.
     fill_rate: int
     # The aims that hold only for some sizes.
     memory_at_most: float | None = None
@@ -181,6 +180,17 @@ def _sum(turns: list[dict[str, Any]], name: str) -> float:
     return float(sum(turn[name] for turn in turns))
 
 
+def _cost_and_rate(bench: Bench, subject: Subject, turns: list[dict[str, Any]]) -> tuple[float, float]:
+    """CPU microseconds per disk hit, and disk hits a second.
+
+    Items that the server dropped in the fill cause misses. Their CPU time is taken out of both.
+    """
+    absent = ("--key-size", KEY_BYTES + 1, "--connections", READERS, "--seconds", min(TURN_SECONDS, bench.seconds))
+    miss_seconds = _sum(turns, "misses") * bench.generate(subject.server, "closed", *absent)["server_us"] / 1e6
+    cpu_seconds, hits = sum(sum(turn["server_ns"]) for turn in turns) / 1e9, _sum(turns, "disk_hits")
+    return 1e6 * (cpu_seconds - miss_seconds) / hits, hits / (_sum(turns, "seconds") - miss_seconds)
+
+
 def _compared(
     name: str, both: list[float], decimals: int, at_most: float | None = None, at_least: float | None = None
 ) -> list[Figure]:
@@ -201,8 +211,6 @@ def beside_extstore(bench: Bench, values: Values) -> list[Figure]:
             _fill(bench, subject, values, count)
         kept = [100.0 * each.statistics()["curr_items"] / count for each in subjects]
         figures = _compared("items kept in the fill, %", kept, 1)[:2]
-        if min(kept) < KEPT_PERCENT_MIN:
-            bench.say("  a server dropped items in the fill, so its figures per disk hit include the cost of misses")
         written = [each.written_per_value_byte(values.size) for each in subjects]
         figures += _compared("bytes written per byte of value on disk", written, 2, at_most=1.0)
         # With few items, the fixed size of the tables would decide it.
@@ -215,9 +223,9 @@ def beside_extstore(bench: Bench, values: Values) -> list[Figure]:
             raise ClusterError("a server answered no read from its disk")
         shares = [100 * _sum(turns, "disk_hits") / _sum(turns, "gets") for turns in sides]
         figures += _compared("gets that hit on disk, %", shares, 1)[:2]
-        costs = [sum(sum(turn["server_ns"]) for turn in turns) / 1000 / _sum(turns, "disk_hits") for turns in sides]
+        measured = [_cost_and_rate(bench, *pair) for pair in zip(subjects, sides, strict=True)]
+        costs, rates = [cost for cost, _ in measured], [rate for _, rate in measured]
         figures += _compared("CPU per disk hit, us", costs, 1, at_most=0.5)
-        rates = [_sum(turns, "disk_hits") / _sum(turns, "seconds") for turns in sides]
         figures += _compared("disk hits a second", rates, 0, at_least=values.hits_at_least)
 
         if values.p99_at_most:
