@@ -52,7 +52,7 @@ class OverloadCasesTest(unittest.TestCase):
     @support.quiet
     def test_the_cases_that_the_smoke_run_leaves_out_work_with_encryption(self) -> None:
         names = [name for name in OVERLOAD if name not in bench.SMOKE_OVERLOAD]
-        names = [name for name in DISK if name not in bench.SMOKE_DISK] + names
+        names = [*DISK, *names]
         results = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "results.json")
         programs = pathlib.Path(support.henge).resolve().parent
         options = ["--smoke", "--encrypted", "--programs", programs, "--json", results]

@@ -39,9 +39,8 @@ REFILL_KEYS = 100_000_000
 MEMORY, SMOKE_MEMORY = "200M", "32M"
 # What a smoke run tries with `--before`, too.
 SMOKE_BEFORE = ("get-1", "binary-get-1", "memory", "hit-ratio")
-# Each overload case takes seconds at any size, so a smoke run has only these unless --case names others.
+# Each overload or disk case takes seconds at any size, so a smoke run has only these unless --case names others.
 SMOKE_OVERLOAD = ("loki", "flood-crash", "full-restart", "full-pause")
-SMOKE_DISK = ("disk-16k",)
 
 
 # MARK: processor time
@@ -263,7 +262,7 @@ def run(options: argparse.Namespace) -> int:
         workers=options.workers,
         encrypted=options.encrypted,
     )
-    left_out = (OVERLOAD | DISK).keys() - {*SMOKE_OVERLOAD, *SMOKE_DISK} if bench.smoke else set()
+    left_out = (OVERLOAD | DISK).keys() - SMOKE_OVERLOAD if bench.smoke else set()
     names = options.case or [name for name in NAMES if name not in left_out]
     passes = [(bench, names)]
     if bench.smoke and bench.before is None:
