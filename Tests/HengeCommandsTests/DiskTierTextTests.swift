@@ -40,6 +40,15 @@ import Testing
         #expect(ends[2] == ["stalled", "8", "1073741824", "107374182400"] && ends[3] == ["-", "-", "-", "-"])
     }
 
+    @Test func `an item on disk has an approximate size and no flags`() {
+        var item = KeyReport.Item(version: 1, bytes: 2000)
+        item.onDisk = true
+        let owner = KeyReport.Owner(name: "n1", inSync: true, silent: false, item: item)
+        let report = KeyReport(NamedKey("a"), slice: 1, epoch: 1, holder: "n1", owners: [owner])
+        let row = KeyText.lines(report, now: 0, columns: 100).last?.text ?? ""
+        #expect(row.contains("~2,000 on disk") && row.hasSuffix(" -"), "\(row)")
+    }
+
     @Test func `top adds up the tiers and their rates, and lists a stalled one first`() {
         let nodes = status.members.map { member in
             var (old, new) = (

@@ -6,6 +6,7 @@ import os
 import re
 import subprocess
 
+from harness import disk
 from harness.nodes import Cluster
 from prometheus import OPS
 
@@ -38,7 +39,8 @@ def typed(command: str, cluster: Cluster) -> str:
     substituted in the command and mapped back in the output."""
     node = cluster.node("n1")
     command = command.replace("127.0.0.1:11213", node.admin_address)
-    places = {"/var/lib/henge/n1": str(node.data), "/etc/henge": str(node.data.parent)}
+    places = {"/var/lib/henge/n1": str(node.data), "/mnt/ssd/henge": str(disk.directory(node))}
+    places["/etc/henge"] = str(node.data.parent)
     for installed, actual in places.items():
         command = command.replace(installed, actual)
     output = subprocess.run(

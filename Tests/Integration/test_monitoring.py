@@ -13,7 +13,7 @@ import unittest
 import prometheus
 import support
 import yaml
-from harness import nodes
+from harness import disk, nodes
 from prometheus import OPS, RULES
 from support import reports
 from test_users import PASSWORD, Users
@@ -127,12 +127,16 @@ class PrometheusTest(WatchedTest):
         key = nodes.generate_key(support.henge, directory / "key")
         # A node takes about 5 s to resync its slices, however much the rules are shortened.
         arguments = ("--cluster-key-file", str(key), "--cache-aside", "page:")
-        cluster = self.watch(3, patience=2, memory="8M", arguments=arguments)
+        cluster = self.watch(3, start=False, patience=2, memory="16M", arguments=arguments)
+        for node in cluster.nodes:
+            disk.add(node, "65M", *disk.PATIENT)
+        self.start("n1", "n2", "n3")
+        self.prometheus.wait_turn()
         for node in cluster.nodes:
             self.enterContext(shoppers(node))
         self.assert_rolling_restart_fires_nothing()
-        # The eviction age panel has data only after evictions.
-        with flood(cluster.node("n1")):
+        # The panels of eviction age and disk latency have data only once the disk is full and gets cleaned.
+        with flood(cluster.node("n1"), 200_000):
             self.assert_dashboard_is_filled()
 
     def assert_rolling_restart_fires_nothing(self) -> None:

@@ -17,8 +17,9 @@ from typing import Iterator
 import prometheus
 import runbook
 import support
+from harness import clocks, disk
 from harness.gateways import Gateway, add_key
-from harness.nodes import Cluster, generate_key
+from harness.nodes import Cluster, Node, generate_key
 from runbook import Runbook
 from support import NetworkTest, reports
 from test_disks import SmallDisks
@@ -45,6 +46,11 @@ ESSENTIALS = {
     "HengeSealingRefused": (r'cause="malformed"} [1-9]', r"all 3 members have it", r"^ok\W+healthy"),
     "HengeSettingsDiffer": (r"here\s+fill-delay=60s", r'"60s" "3600s" "3600s"', r"fill-delay.*60s.*henge\.toml"),
     "HengeDiskFailed": (r"n1: cannot write the cluster log", r"/var/lib/henge/n1", r"100%"),
+    "HengeDiskTierErrors": (r"^n1 .* failing$", r"write_errors_total [1-9]", r"disk\.path.*/mnt/ssd/henge"),
+    "HengeDiskTierStalled": (r"has\s+stalled\s+on\s+n1", r'"full"} [1-9]', r"disk\.path.*/mnt/ssd/henge"),
+    "HengeDiskTierUnreadable": (r"n1\s+had\s+unreadable", r"items_total [1-9]", r"disk\.path.*/mnt/ssd/henge"),
+    "HengeDiskTierThrottles": (r"(requests|entries)_total [1-9]", r"^n1 .*M/\d+M$", r"\d[KM] +report$"),
+    "HengeDiskTierWears": (r'"demotion"} [1-9]', r"\d[KM] +report$", r"disk\.write-budget"),
     "HengeStandsStill": (r"paused for \d+ ms", r"^n1 .* up .*%", r"^after +at risk"),
     "HengeCertificateExpires": (r"/etc/henge/cache\.pem", r"notAfter=", r"expiry_seconds \d{10}"),
 }
@@ -223,6 +229,53 @@ class NetworkFaultTest(FaultTest, NetworkTest):
         self.watched.pause(name)
         time.sleep(0.27)
         self.watched.resume(name)
+
+
+class DiskTierFaultTest(FaultTest):
+    """The disk of n1 is slowed down or broken by `faulty_writes.c`."""
+
+    def watch_tiers(self) -> Node:
+        cluster = self.watch(3, start=False, memory="32M")
+        library = clocks.build(cluster.directory, pathlib.Path(__file__).resolve().with_name("faulty_writes.c"))
+        for node in cluster.nodes:
+            disk.add(node, "512M", *disk.PATIENT)
+        self.delay_writes(0)
+        node = cluster.node("n1")
+        node.environment |= {"LD_PRELOAD": str(library), "WRITE_DELAY_FILE": str(cluster.directory / "write-delay")}
+        self.start("n1", "n2", "n3")
+        return node
+
+    def delay_writes(self, milliseconds: int) -> None:
+        """With a negative number, they fail."""
+        staged = self.watched.directory / "write-delay.new"
+        staged.write_text(str(milliseconds))
+        staged.replace(staged.with_suffix(""))
+
+    @support.long
+    def test_runbooks_of_a_disk_that_is_busy_then_slow_then_broken(self) -> None:
+        with flood(self.watch_tiers()):
+            self.follow("HengeDiskTierWears")
+            self.delay_writes(600)
+            self.follow("HengeDiskTierThrottles")
+            self.delay_writes(3_600_000)
+            self.follow("HengeDiskTierStalled")
+            self.delay_writes(-1)
+            self.follow("HengeDiskTierErrors")
+            self.delay_writes(0)
+        self.assert_alerts_end()
+
+    @support.long
+    def test_runbook_of_an_overwritten_disk_file(self) -> None:
+        node = self.watch_tiers()
+        with flood(node):
+            prometheus.wait("items on disk", lambda: disk.statistics(node.client)["extstore_objects_used"] > 400)
+        with disk.file(node).open("r+b") as file:
+            file.write(bytes(64 << 20))
+            file.flush()
+            os.fsync(file.fileno())
+        with traffic(node, lambda client, turn: client.get(f"report:{turn % 1000}")):
+            self.follow("HengeDiskTierUnreadable")
+        self.assert_alerts_end()
 
 
 class MachineFaultTest(FaultTest):

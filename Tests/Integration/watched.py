@@ -104,6 +104,6 @@ def shoppers(node: Node | Gateway) -> ContextManager[None]:
     return traffic(node, requests)
 
 
-def flood(node: Node) -> ContextManager[None]:
-    """Up to 5 MB a second that nobody reads."""
-    return traffic(node, lambda client, turn: client.set(f"report:{turn}", bytes(50_000)))
+def flood(node: Node, value_bytes: int = 50_000) -> ContextManager[None]:
+    """Up to a hundred values a second that nobody reads."""
+    return traffic(node, lambda client, turn: client.set(f"report:{turn}", bytes(value_bytes)))

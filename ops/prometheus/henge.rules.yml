@@ -247,6 +247,63 @@ groups:
           summary: "{{ $labels.node }} in {{ $labels.cluster }} cannot write the cluster log to disk"
           runbook_url: file:///usr/share/henge/runbooks/HengeDiskFailed.md
 
+      - alert: HengeDiskTierErrors
+        expr: |
+          (rate(henge_disk_write_errors_total[5m]) + rate(henge_disk_read_errors_total[5m]))
+          * on (job, instance) group_left (cluster, node) henge_node_info > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "the disk tier of {{ $labels.node }} in {{ $labels.cluster }} keeps getting I/O errors"
+          runbook_url: file:///usr/share/henge/runbooks/HengeDiskTierErrors.md
+
+      # A disk that stalls now and then is stalled at only some of the scrapes.
+      - alert: HengeDiskTierStalled
+        expr: |
+          group by (job, instance) (
+            avg_over_time(henge_disk_state{state="stalled"}[5m]) > 0.25 or rate(henge_lookup_timeouts_total[5m]) > 1)
+          * on (job, instance) group_left (cluster, node) henge_node_info
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the disk tier of {{ $labels.node }} in {{ $labels.cluster }} stalls, or its reads time out"
+          runbook_url: file:///usr/share/henge/runbooks/HengeDiskTierStalled.md
+
+      - alert: HengeDiskTierUnreadable
+        expr: |
+          increase(henge_disk_unreadable_items_total[15m])
+          * on (job, instance) group_left (cluster, node) henge_node_info > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.node }} in {{ $labels.cluster }} has found unreadable records in its disk tier"
+          runbook_url: file:///usr/share/henge/runbooks/HengeDiskTierUnreadable.md
+
+      # Bursts are meant to be throttled. Items that are too large for the disk say nothing about its speed.
+      - alert: HengeDiskTierThrottles
+        expr: |
+          (rate(henge_disk_throttled_requests_total[5m]) + rate(henge_disk_held_entries_total[5m])
+            + on (job, instance) sum by (job, instance) (rate(henge_disk_refused_items_total{reason!="size"}[5m])))
+          * on (job, instance) group_left (cluster, node) henge_node_info > 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "clients write more than the disk tier of {{ $labels.node }} in {{ $labels.cluster }} can take"
+          runbook_url: file:///usr/share/henge/runbooks/HengeDiskTierThrottles.md
+
+      # SSDs are typically rated for one to three drive writes per day.
+      - alert: HengeDiskTierWears
+        expr: |
+          rate(henge_disk_written_bytes_total[1d]) * 86400 / henge_disk_size_bytes
+          * on (job, instance) group_left (cluster, node) henge_node_info > 3
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.node }} in {{ $labels.cluster }} writes {{ $value | printf "%.1f" }} times the size of its
+            disk tier per day
+          runbook_url: file:///usr/share/henge/runbooks/HengeDiskTierWears.md
+
       - alert: HengeStandsStill
         expr: increase(henge_stalls_total[10m]) * on (job, instance) group_left (cluster, node) henge_node_info > 5
         for: 10m

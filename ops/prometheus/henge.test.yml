@@ -453,6 +453,96 @@ tests:
               runbook_url: file:///usr/share/henge/runbooks/HengeOpenMissesOverflow.md
       - {alertname: HengeOpenMissesOverflow, eval_time: 70m}
 
+  - name: HengeDiskTierErrors for failing writes and for failing reads, but not for one error
+    interval: 1m
+    input_series:
+      - *n1
+      - {series: 'henge_disk_write_errors_total{job="henge", instance="a"}', values: 0 1x18 1+60x19 1141x50}
+      - {series: 'henge_disk_read_errors_total{job="henge", instance="a"}', values: 0x49 0+5x19 95x20}
+    alert_rule_test:
+      - {alertname: HengeDiskTierErrors, eval_time: 12m}
+      - alertname: HengeDiskTierErrors
+        eval_time: 38m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: henge, cluster: shop, instance: a, node: n1}
+            exp_annotations:
+              summary: "the disk tier of n1 in shop keeps getting I/O errors"
+              runbook_url: file:///usr/share/henge/runbooks/HengeDiskTierErrors.md
+      - alertname: HengeDiskTierErrors
+        eval_time: 68m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: henge, cluster: shop, instance: a, node: n1}
+            exp_annotations:
+              summary: "the disk tier of n1 in shop keeps getting I/O errors"
+              runbook_url: file:///usr/share/henge/runbooks/HengeDiskTierErrors.md
+      - {alertname: HengeDiskTierErrors, eval_time: 80m}
+
+  - name: HengeDiskTierStalled for stalled writes and for late reads, but not for one stall
+    interval: 1m
+    input_series:
+      - *n1
+      - {series: 'henge_disk_state{job="henge", instance="a", state="stalled"}', values: 0x5 1 0x12 1x14 0x45}
+      - {series: 'henge_lookup_timeouts_total{job="henge", instance="a"}', values: 0x49 0+600x14 8400x15}
+    alert_rule_test:
+      - {alertname: HengeDiskTierStalled, eval_time: 11m}
+      - alertname: HengeDiskTierStalled
+        eval_time: 33m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: henge, cluster: shop, instance: a, node: n1}
+            exp_annotations:
+              summary: "the disk tier of n1 in shop stalls, or its reads time out"
+              runbook_url: file:///usr/share/henge/runbooks/HengeDiskTierStalled.md
+      - alertname: HengeDiskTierStalled
+        eval_time: 63m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: henge, cluster: shop, instance: a, node: n1}
+            exp_annotations:
+              summary: "the disk tier of n1 in shop stalls, or its reads time out"
+              runbook_url: file:///usr/share/henge/runbooks/HengeDiskTierStalled.md
+      - {alertname: HengeDiskTierStalled, eval_time: 75m}
+
+  - name: HengeDiskTierUnreadable for a single record
+    interval: 1m
+    input_series:
+      - *n1
+      - {series: 'henge_disk_unreadable_items_total{job="henge", instance="a"}', values: 0x9 1x30}
+    alert_rule_test:
+      - {alertname: HengeDiskTierUnreadable, eval_time: 9m}
+      - alertname: HengeDiskTierUnreadable
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: henge, cluster: shop, instance: a, node: n1}
+            exp_annotations:
+              summary: "n1 in shop has found unreadable records in its disk tier"
+              runbook_url: file:///usr/share/henge/runbooks/HengeDiskTierUnreadable.md
+      - {alertname: HengeDiskTierUnreadable, eval_time: 30m}
+
+  - name: HengeDiskTierThrottles for lasting throttling and refusals, but not for a burst or large items
+    interval: 1m
+    input_series:
+      - *n1
+      - {series: 'henge_disk_throttled_requests_total{job="henge", instance="a"}', values: 0 9000x18 9000+600x24 23400x55}
+      - {series: 'henge_disk_held_entries_total{job="henge", instance="a"}', values: 0x100}
+      - {series: 'henge_disk_refused_items_total{job="henge", instance="a", reason="size"}', values: 0+600x100}
+      - {series: 'henge_disk_refused_items_total{job="henge", instance="a", reason="budget"}', values: 0x59 0+600x24 14400x15}
+    alert_rule_test:
+      - {alertname: HengeDiskTierThrottles, eval_time: 18m}
+      - alertname: HengeDiskTierThrottles
+        eval_time: 43m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: henge, cluster: shop, instance: a, node: n1}
+            exp_annotations:
+              summary: "clients write more than the disk tier of n1 in shop can take"
+              runbook_url: file:///usr/share/henge/runbooks/HengeDiskTierThrottles.md
+      - alertname: HengeDiskTierThrottles
+        eval_time: 83m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: henge, cluster: shop, instance: a, node: n1}
+            exp_annotations:
+              summary: "clients write more than the disk tier of n1 in shop can take"
+              runbook_url: file:///usr/share/henge/runbooks/HengeDiskTierThrottles.md
+      - {alertname: HengeDiskTierThrottles, eval_time: 95m}
+
   - name: traffic through a gateway counts once although the gateway is scraped too
     interval: 1m
     input_series:
