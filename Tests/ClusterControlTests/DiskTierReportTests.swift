@@ -107,7 +107,10 @@ import Testing
     }
 
     @Test func `a waiting tier is a warning only because of the cluster version`() {
-        var waiting = condition { ($0.members[0].diskTier?.state, $0.members[2].diskTier) = (.waiting, nil) }
+        var waiting = condition {
+            $0.members[0].diskTier?.state = .waiting
+            $0.members[2].diskTier = nil
+        }
         #expect(waiting.warnings == [])
         waiting.isBelowDiskTierVersion = true
         #expect(waiting.warnings.first?.hasPrefix("the disk tier on n1 and n2 is unused") == true)
@@ -116,9 +119,8 @@ import Testing
 
     @Test func `only the doctor warns of the setup, and a witness needs no tier`() {
         var mixed = condition {
-            ($0.members[0].diskTier?.limitations, $0.members[2].diskTier) = (
-                Set(DiskTierReport.Limitation.allCases), nil
-            )
+            $0.members[0].diskTier?.limitations = Set(DiskTierReport.Limitation.allCases)
+            $0.members[2].diskTier = nil
         }
         #expect(mixed.warnings == [] && mixed.diskSetupWarnings.count == 4)
         #expect(mixed.diskSetupWarnings.last?.hasPrefix("n3 has no disk tier") == true)
