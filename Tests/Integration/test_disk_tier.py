@@ -101,7 +101,7 @@ class SingleNodeTest(DiskTierTest):
         self.assertGreater(self.assert_none_wrong(items), 0)
         self.assertGreater(self.items_on_disk(cluster), 0)
         self.assertLess(disk.cluster_total(cluster, disk.WRITTEN), size_bytes(budget) + MIB)
-        self.wait_warning(cluster, "n1 has used up its write budget")
+        self.wait_warning(cluster, "n1 is low on its write budget")
 
     def test_threads_read_the_items_where_there_is_no_aio(self) -> None:
         cluster = self.tiered(1, forced=True, start=False)

@@ -67,7 +67,7 @@ extension ClusterCondition {
             """
         case .exhaustedBudget:
             """
-            the disk tier on \(names) has used up its write budget, so items are evicted instead: raise \
+            the disk tier on \(names) is low on its write budget, so items are evicted instead: raise \
             disk.write-budget, add nodes, or write less
             """
         }

@@ -94,7 +94,7 @@ struct DiskTierWatch {
             )
         case .exhaustedBudget:
             (
-                "the disk tier has used up its write budget, so items are evicted instead: raise disk.write-budget",
+                "the disk tier is low on its write budget, so items are evicted instead: raise disk.write-budget",
                 "the disk tier has been within its write budget for a minute"
             )
         }

@@ -93,10 +93,8 @@ struct TierDraw {
     /// The fault overlaps the steps that follow it.
     private mutating func addFault(to scenario: inout Scenario) {
         let (fault, victim, isEverywhere) = (pick(DiskFault.allCases), member(), isDrawn(oneIn: 3))
-        let milliseconds = UInt64.random(
-            in: pick([50...900, 50...900, 900...4000, 900...4000, 4000...7000]),
-            using: &random
-        )
+        let range: ClosedRange<UInt64> = pick([50...900, 50...900, 900...4000, 900...4000, 4000...7000])
+        let milliseconds = UInt64.random(in: range, using: &random)
         insert(into: &scenario, nodesMin: victim + 1) { count in
             .breakDisk(fault, milliseconds, isEverywhere ? Array(0..<count) : [victim])
         }

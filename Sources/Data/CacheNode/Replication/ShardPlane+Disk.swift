@@ -2,7 +2,6 @@ import CacheStore
 import ClusterCore
 import DequeModule
 import PeerProtocol
-import SliceTable
 
 // What a shard does about its items on disk.
 //
@@ -140,26 +139,6 @@ extension ShardPlane {
             resumeStream(of: slice, &turn)
         }
         return diskJobs.isIdle
-    }
-
-    // MARK: - After a crash
-
-    /// The slice's items are from the disk, and may be stale. No resync may skip the comparison with the primary's.
-    mutating func markRecovered(_ slice: Int) {
-        let state = states + (slice - slices.lowerBound)
-        state.pointee.isRecovered = true
-        guard configuration.rules.spoilsRecoveredWatermarks else { return }
-        // No primary is at this position, so the resync does not ask for the changed keys first.
-        state.pointee.keeper = SliceKeeper(watermark: StreamWatermark(position: .max >> 1, sum: 0), emptyEpoch: 0)
-    }
-
-    /// Keeps recovered items through the empty starts that the log has recorded so far, because a resync must confirm them
-    /// anyway. If the node has a role without one, the slice has started empty here, and `apply` removes them.
-    func adoptRecovered(_ view: SliceView, _ state: UnsafeMutablePointer<SliceState>) {
-        let hasRole = view.own.map { view.row.inSync.contains($0) } == true || view.isPrevious
-        let emptyEpoch = hasRole && configuration.rules.emptiesRecoveredSlices ? 0 : view.row.emptyEpoch
-        state.pointee.keeper = SliceKeeper(watermark: state.pointee.keeper.watermark, emptyEpoch: emptyEpoch)
-        state.pointee.isRecovered = view.own == nil
     }
 }
 

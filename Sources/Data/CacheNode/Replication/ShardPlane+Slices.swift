@@ -14,7 +14,7 @@ extension ShardPlane {
         guard view != state.pointee.view else { return }
         let hasServed = state.pointee.servingEpoch > 0
         noteLostReaders(slice, view, now: turn.now.instant)
-        if state.pointee.isRecovered { adoptRecovered(view, state) }
+        if state.pointee.isRecovered { state.pointee.adoptRecovered(view, configuration.rules) }
         let isEmptied = state.pointee.keeper.apply(view)
         state.pointee.view = view
         invalidateCensus()

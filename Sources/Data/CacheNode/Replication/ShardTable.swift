@@ -93,12 +93,12 @@ package final class ShardTable: @unchecked Sendable {
         let origin = checkpoint.origin
         if !origin.isRecovered { restore(checkpoint.parts, now: now) }
         for slice in 0..<Slice.count {
-            let shard = shard(index(of: slice))
+            let state = shard(index(of: slice)).pointee.states + slice % size
             if origin.isRecovered {
-                shard.pointee.markRecovered(slice)
+                state.pointee.markRecovered(configuration.rules)
             } else if pool.hasLostDisk, disk != nil {
-                // With an equal watermark, no resync would bring the lost items back.
-                shard.pointee.states[slice - index(of: slice) * size].keeper.stopCounting(as: origin.nodeGeneration)
+                // With an equal watermark, no resync would bring the lost items back. Without a disk they would not fit.
+                state.pointee.keeper.stopCounting(as: origin.nodeGeneration)
             }
         }
     }

@@ -41,7 +41,7 @@ struct SliceState {
     /// Whether answers wait until a replica that is none any more answers no reads.
     var awaitsReaders = false
     /// Its items are from the disk after a crash, and the log has not recorded this generation yet.
-    var isRecovered = false
+    private(set) var isRecovered = false
     /// Versions from here on came in tentative entries; `max` if the last write did not.
     private(set) var tentativeVersion = UInt64.max
 
@@ -49,6 +49,23 @@ struct SliceState {
     @inline(__always)
     mutating func noteApplied(from version: UInt64, isTentative: Bool) {
         tentativeVersion = isTentative ? min(tentativeVersion, version) : .max
+    }
+
+    /// The slice's items are from the disk, and may be stale. No resync may skip the comparison with the primary's.
+    mutating func markRecovered(_ rules: ReplicationRules) {
+        isRecovered = true
+        guard rules.spoilsRecoveredWatermarks else { return }
+        // No primary is at this position, so the resync does not ask for the changed keys first.
+        keeper = SliceKeeper(watermark: StreamWatermark(position: .max >> 1, sum: 0), emptyEpoch: 0)
+    }
+
+    /// Keeps recovered items through the empty starts that the log has recorded so far, because a resync must confirm them
+    /// anyway. If the node has a role without one, the slice has started empty here, and the keeper has them removed.
+    mutating func adoptRecovered(_ view: SliceView, _ rules: ReplicationRules) {
+        let hasRole = view.own.map { view.row.inSync.contains($0) } == true || view.isPrevious
+        let emptyEpoch = hasRole && rules.emptiesRecoveredSlices ? 0 : view.row.emptyEpoch
+        keeper = SliceKeeper(watermark: keeper.watermark, emptyEpoch: emptyEpoch)
+        isRecovered = view.own == nil
     }
 
     // For replicated writes and passes over all slices. Mutating, though they change nothing: else the keeper is copied for

@@ -5,6 +5,8 @@ import PeerProtocol
 enum RequestState {
     /// It took effect here and waits for replicas; the shard answers.
     case executing
+    /// It is being answered from a disk record, under this node's lease and no read permit.
+    case readFromDisk
     /// Another node was asked.
     case forwarded(to: PeerNumber)
     /// Nobody serves the slice, as far as is known; it is tried again.
@@ -160,7 +162,15 @@ struct PendingRequest<Tag> {
     var isUnsent: Bool {
         switch state {
         case .parked, .queued, .deferred, .awaitingItem, .awaitingRefill: true
-        case .executing, .forwarded: false
+        case .executing, .readFromDisk, .forwarded: false
+        }
+    }
+
+    /// Whether its value may leave before the end of the event-loop iteration, which checks the read permits.
+    var maySendAtOnce: Bool {
+        switch state {
+        case .forwarded, .readFromDisk: true
+        case .executing, .parked, .queued, .deferred, .awaitingItem, .awaitingRefill: false
         }
     }
 
@@ -245,7 +255,7 @@ struct PendingRequest<Tag> {
         attempts = 0
     }
 
-    mutating func executeHere() { state = .executing }
+    mutating func executeHere(isFromDisk: Bool = false) { state = isFromDisk ? .readFromDisk : .executing }
 
     mutating func awaitItem() { state = .awaitingItem }
 

@@ -513,7 +513,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         let execution = shard.pointee.execute(frame, hash: hash, origin: Origin(worker: worker, link: 0, id: id), &turn)
         switch execution {
         case .done(let outcome):
-            request.pointee.executeHere()
+            request.pointee.executeHere(isFromDisk: turn.diskRecord != nil && turn.permittedUntil == .distantFuture)
             requests.finish(id, ReplyView(outcome), .answered, &delegate, turn.now.instant)
             shards.unlock(index)
         case .missed(let head):

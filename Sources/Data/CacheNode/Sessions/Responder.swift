@@ -284,15 +284,14 @@ struct Responder: ~Copyable, RouterDelegate {
         recorder.record(event, key: frame.key)
     }
 
-    /// Sends a value directly from another node's response. Returns false if it has to be copied.
+    /// Sends a value directly from another node's response or a disk record. Returns false if it has to be copied.
     @inline(never)
     private func send(
         _ reply: ReplyView,
         of request: UnsafeMutablePointer<PendingRequest<OwedReply>>,
         to session: ClientSession
     ) -> Bool {
-        // A read that was executed here may depend on a read permit.
-        guard case .forwarded = request.pointee.state, let valueSender, !session.isGone,
+        guard request.pointee.maySendAtOnce, let valueSender, !session.isGone,
             let place = request.pointee.tag.place, session.storage.pointee.replies.isNext(place)
         else { return false }
         return valueSender.answer(with: reply, key: request.pointee.key, request.pointee.tag.format, session)

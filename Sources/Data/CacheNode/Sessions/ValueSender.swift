@@ -3,7 +3,7 @@ import ClusterCore
 import MemcacheProtocol
 import PeerProtocol
 
-// Large values on their way to a client, from the store or from another node's response.
+// Large values on their way to a client, from the store, a disk record or another node's response.
 //
 // An answer is usually copied into the session's output and sent at the end of the turn. Of 64 KB that copy is a sixteenth of
 // the whole cost. So a large value is sent at once, from where it lies, while the shard's lock keeps it there: the kernel
