@@ -5,7 +5,7 @@ import Testing
 
 @testable import CacheNode
 
-/// Large values that leave from the store or from another node's response.
+/// Large values that leave from the store, a disk record or another node's response.
 @Suite struct SentValueTests {
     /// A socket that takes so many bytes at once.
     private final class Sink: ValueSender {
@@ -87,6 +87,22 @@ import Testing
             #expect(isSame)
             #expect((sink.calls > 0) == request.isSent)
         }
+    }
+
+    @Test(arguments: [false, true], [0, 10_000, 1_000_000])
+    func `a value leaves from its disk record unless a read permit was used`(_ hasUsedPermit: Bool, _ room: Int) {
+        let (sink, worker) = (Sink(room: room), TestWorker(clusterVersion: .third, disk: TestDisk()))
+        let client = TestClient(worker)
+        worker.plane.valueSender = sink
+        #expect(client.ask("set large 5 0 20000\r\n\(Self.value)\r\n") == "STORED\r\n")
+        worker.demote(["large"])
+        #expect(client.ask("get large\r\n") == "")
+        if hasUsedPermit { worker.turn.permittedUntil = worker.now.instant }
+        #expect(worker.finishDiskReads() == 1)
+        #expect(sink.calls == (hasUsedPermit ? 0 : 1))
+        let isWhole =
+            sink.taken + client.session.output.array() == Array("VALUE large 5 20000\r\n\(Self.value)\r\nEND\r\n".utf8)
+        #expect(isWhole)
     }
 
     /// It may come from a replica, whose read permit is checked only at the end of the event-loop iteration.
