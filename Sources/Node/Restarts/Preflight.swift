@@ -42,8 +42,8 @@ package struct Preflight: Sendable {
     package static let flag = "--preflight="
     private static let timeoutMilliseconds: UInt64 = 10_000
     private static let replyPrefix = "preflight: "
-    /// The lock, the disk tier's file, the store and its checkpoint.
-    private static let otherDescriptorCount = 4
+    /// The lock, the store and its checkpoint.
+    private static let otherDescriptorCount = 3
 
     private let program: Program
     private let listeners: Listeners
@@ -91,7 +91,8 @@ package struct Preflight: Sendable {
             requiredSettings: needsEqualSettings ? clusterSettings : nil,
             diskFile: memory?.disk.flatMap { DiskFile.identity(of: $0.file.descriptor) }
         )
-        try Self.requireRoom(for: connections, beside: request.sockets.count + Self.otherDescriptorCount)
+        let others = request.sockets.count + Self.otherDescriptorCount + (memory?.disk == nil ? 0 : 1)
+        try Self.requireRoom(for: connections, beside: others)
         let result: Result<Reply, CommandError> = await withCheckedContinuation { continuation in
             DispatchQueue.global().async { [program] in
                 continuation.resume(returning: Result { () throws(CommandError) in try Self.ask(program, request) })
