@@ -14,7 +14,7 @@ from typing import Any
 import jobs
 import skips
 import support
-from harness import nodes
+from harness import disk, nodes
 from support import ClusterTest
 from test_users import Talk
 
@@ -105,6 +105,22 @@ class MemcachedOptionsTest(ClusterTest):
         process.terminate()
         self.assertEqual(process.wait(30), 0)
         self.assertFalse(pid_file.exists())
+
+    @support.long
+    def test_the_file_of_ext_path_belongs_to_the_user_of_u_and_keeps_its_items_through_a_restart(self) -> None:
+        file, data, address = self.home / "extstore", self.folder("data"), ("127.0.0.1", 11211)
+        options = ("-u", "nobody", "-l", address[0], "-m", 64, "-o", f"ext_path={file}:80M,ext_item_size=0")
+        serve = (self.program, "serve", *options, "--data-dir", data, *disk.PATIENT)
+        process = self.spawn(*serve, env=disk.FORCING_ENVIRONMENT)
+        talk = self.talk(address[1])
+        self.assertEqual(talk.set("key", "value"), "STORED")
+        with disk.Statistics(address) as statistics:
+            nodes.poll("the item on disk", time.monotonic() + 30, statistics.is_all_on_disk)
+        self.assertEqual((file.stat().st_uid, file.stat().st_gid), (NOBODY, NOBODY))
+        self.restart(str(data / "admin.sock"))
+        self.assertEqual(talk.get("key"), "value")
+        self.assertEqual(disk.statistics(address)["get_extstore"], 1)
+        self.assert_unprivileged(process)
 
     def test_an_unknown_user_is_refused_and_an_unwritable_pid_file_is_not(self) -> None:
         self.assert_one_line_and_2(self.serve("-u", "no-such-user"), "there is no user 'no-such-user'")
