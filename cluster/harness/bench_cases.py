@@ -181,6 +181,9 @@ OVERLOAD = {
     "gateway-rest": "memory and CPU time of a gateway whose clients ask nothing",
     "login-guesses": "p99 of a client's gets at a single node while another client guesses its password",
     "aside-drops": "refills that cache-aside drops without a race, at a node with 50,000 invalidations a second",
+    "many-nodes": "48 nodes start together, and then one joins; beside 12 nodes",
+    "many-gateways": "CPU time and traffic that 'henge restart' of a node causes at each of 100 gateways",
+    "many-connections": "how long clients wait during 'henge restart' of a node with 19,000 connections; beside 1,000",
 }
 
 DESCRIPTIONS = {

@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from . import bench_cache_aside, bench_flush, bench_logins, bench_reads, bench_restarts, large_reads
+from . import bench_cache_aside, bench_flush, bench_logins, bench_reads, bench_restarts, bench_scale, large_reads
 from .bench_cases import OVERLOAD, Skipped
 from .bench_context import Bench
 from .bench_figures import Figure
@@ -301,6 +301,9 @@ _CASES = {
     "gateway-rest": bench_reads.gateway_at_rest,
     "login-guesses": bench_logins.login_guesses,
     "aside-drops": bench_cache_aside.dropped_refills,
+    "many-nodes": bench_scale.many_nodes,
+    "many-gateways": bench_scale.many_gateways,
+    "many-connections": bench_scale.many_connections,
 }
 RUN: dict[str, Callable[[Bench], dict[str, Any]]] = {
     name: functools.partial(_report, name, case) for name, case in _CASES.items()

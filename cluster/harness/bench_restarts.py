@@ -10,7 +10,9 @@ import shutil
 import socket
 import statistics
 import time
+from collections.abc import Callable, Iterator
 
+from .bench_cases import Skipped
 from .bench_context import Bench
 from .bench_figures import Figure
 from .bench_trial import LIGHT_KEYS, PATIENCE_SECONDS, SEED, Trial, survival, trial
@@ -23,23 +25,43 @@ from .periodic import periodically
 from .ports import text_of
 
 CONNECTIONS = 1000
+# What this process and a node need beside the idle connections.
+SPARE_DESCRIPTORS = 500
 PROBE_SECONDS = 0.002
 # Half of these requests are writes, so most slices change while the node is away.
 LOAD_PER_SECOND, LOAD_SECONDS = 20_000, 4.0
 
 
-def hot_restart(bench: Bench) -> list[Figure]:
+def allow_connections(count: int) -> None:
+    """Raises the limit on open files, for this process and the nodes that it starts afterwards."""
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if most < count + SPARE_DESCRIPTORS:
+        raise Skipped(f"this machine cannot run it: 'ulimit -Hn' must be at least {count + SPARE_DESCRIPTORS}")
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+
+
+@contextlib.contextmanager
+def idle_connections(ours: Trial, count: int) -> Iterator[Callable[[], int]]:
+    """Keeps connections to n1 open. Yields a function that counts those that no longer work."""
+    with contextlib.ExitStack() as stack:
+        idle: list[socket.socket] = []
+        while len(idle) < count:
+            idle.append(stack.enter_context(socket.create_connection(ours.cluster.node("n1").client, 10)))
+            if not _answers(idle[-1]):
+                raise ClusterError(f"n1 refused connection {len(idle)} of {count}\n{ours.cluster.log_tail('n1')}")
+        yield lambda: sum(not _answers(connection) for connection in idle)
+
+
+def hot_restart(bench: Bench) -> list[Figure]:
+    allow_connections(CONNECTIONS)
     with trial(bench) as ours, contextlib.ExitStack() as stack:
         cache = ours.cache()
         cache.fill(ours.cluster.clients(), 0.75)
         before = ours.census(cache)
-        address = ours.cluster.node("n1").client
-        idle = [stack.enter_context(socket.create_connection(address, 10)) for _ in range(CONNECTIONS)]
-        pauses, waits, seconds, moved = zip(*(_restart_once(ours) for _ in range(bench.rounds)), strict=True)
+        count_closed = stack.enter_context(idle_connections(ours, CONNECTIONS))
+        pauses, waits, seconds, moved = zip(*(observe_restart(ours) for _ in range(bench.rounds)), strict=True)
         lost = survival(before, ours.census(cache)).lost
-        closed = sum(not _answers(connection) for connection in idle)
+        closed = count_closed()
     return [
         Figure("longest pause at the node, ms", statistics.median(pauses), at_most=50),
         Figure("  greatest of the rounds", max(pauses)),
@@ -52,11 +74,11 @@ def hot_restart(bench: Bench) -> list[Figure]:
     ]
 
 
-def _restart_once(ours: Trial) -> tuple[float, float, float, int]:
+def observe_restart(ours: Trial) -> tuple[float, float, float, int]:
     """The longest request at n1 and at the others in ms, the seconds until all is in sync, and the bytes moved."""
     with ours.observed("n2", "n3") as seen, Pace(ours.cluster.clients("n1"), LIGHT_KEYS) as own:
         own.wait_started()
-        seconds = _restart(ours)
+        seconds = restart(ours)
     return own.figures["longest"], seen.light.figures["longest"], seconds, seen.cluster.increase(TRANSFERRED, but="n1")
 
 
@@ -77,12 +99,12 @@ def _restart_under_load(ours: Trial, load_seconds: float) -> float:
     with ours.observed(), contextlib.ExitStack() as stack:
         load = ours.generator.start("open", map(text_of, ours.cluster.clients().values()), *arguments)
         stack.callback(load.stop)
-        seconds = _restart(ours)
+        seconds = restart(ours)
         load.result(PATIENCE_SECONDS)
     return seconds
 
 
-def _restart(ours: Trial) -> float:
+def restart(ours: Trial) -> float:
     """The seconds that `henge restart` of n1 takes. It returns when all replicas are in sync."""
     began = time.monotonic()
     done = ours.cluster.run("restart", via="n1", timeout=PATIENCE_SECONDS)

@@ -123,9 +123,11 @@ def survival(before: Census, after: Census, every: int = 1) -> Survival:
 
 
 @contextlib.contextmanager
-def trial(bench: Bench, *, link: Link | None = None, pin: bool = False) -> Iterator[Trial]:
+def trial(
+    bench: Bench, *, link: Link | None = None, pin: bool = False, arguments: tuple[str, ...] = ()
+) -> Iterator[Trial]:
     """A settled cluster: on loopback, or in network namespaces with `link` between the nodes."""
-    cluster = _cluster(bench, link, pin)
+    cluster = _cluster(bench, link, pin, ARGUMENTS + arguments)
     try:
         cluster.start_first(MEMBERS, PATIENCE_SECONDS)
         yield Trial(bench, cluster)
@@ -137,7 +139,7 @@ def trial(bench: Bench, *, link: Link | None = None, pin: bool = False) -> Itera
         cluster.close()
 
 
-def _cluster(bench: Bench, link: Link | None, pin: bool) -> Cluster:
+def _cluster(bench: Bench, link: Link | None, pin: bool, arguments: tuple[str, ...]) -> Cluster:
     if link is None:
         return Henge(
             bench.henge,
@@ -146,7 +148,7 @@ def _cluster(bench: Bench, link: Link | None, pin: bool) -> Cluster:
             replicas=REPLICAS,
             workers=bench.workers,
             memory=bench.memory,
-            arguments=ARGUMENTS,
+            arguments=arguments,
             sealed=bench.encrypted,
             pin=pin,
         )
@@ -159,7 +161,7 @@ def _cluster(bench: Bench, link: Link | None, pin: bool) -> Cluster:
             replicas=REPLICAS,
             workers=bench.workers,
             memory=bench.memory,
-            arguments=ARGUMENTS,
+            arguments=arguments,
         )
     except NamespacesRefused as refused:
         raise Skipped(f"this machine cannot run it: {refused}") from None
