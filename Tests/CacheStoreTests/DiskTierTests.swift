@@ -269,6 +269,19 @@ extension TieredStore {
         #expect(tier.intact(500..<900).count == 400)
     }
 
+    @Test(arguments: [false, true])
+    func `regions that restarts or short writes leave nearly empty cause no eviction`(restarts: Bool) throws {
+        let tier = TieredStore(regions: 8)
+        for number in 0..<40 {
+            tier.fill(number..<(number + 1), bytes: 300)
+            tier.demoteAll()
+            if restarts { try tier.restart() }
+            tier.settle()
+        }
+        #expect(tier.store.stubs.count == 40)
+        #expect(tier.intact(0..<40, bytes: 300).count == 40)
+    }
+
     @Test func `disk space follows the slices`() {
         let tier = TieredStore(
             DiskConfiguration(regionCount: 50, regionBytes: 32 << 10, bufferBytes: 64 << 10),

@@ -65,6 +65,16 @@ class SingleNodeTest(DiskTierTest):
         self.start(cluster)
         self.assertEqual(self.assert_none_wrong(items), len(items.checker.present))
 
+    @support.long
+    def test_more_hot_restarts_than_the_file_has_regions_lose_no_item(self) -> None:
+        cluster = self.tiered(1, forced=True)
+        items = Items(cluster, 24)
+        for key in items.keys:
+            items.write([key])
+            self.wait_all_on_disk(cluster)
+            self.hot_restart(cluster, "n1")
+        self.assert_read_from_disk(cluster, items)
+
     def test_a_restart_turns_the_tier_on_and_off_and_resizes_it_and_keeps_the_memory(self) -> None:
         cluster = self.cluster(1, start=False, memory="32M", seeds=False)
         node, settings = cluster.node("n1"), cluster.directory / "henge.toml"

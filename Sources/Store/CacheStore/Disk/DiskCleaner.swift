@@ -2,8 +2,8 @@ public import ClusterCore
 
 /// Keeps regions of the file free, one after another.
 ///
-/// It compacts a sparse region if there is one. Otherwise it empties the oldest, and keeps only the items that were read. The
-/// region's summary says which stubs to look at, so records are read only to be copied.
+/// It compacts a sparse or nearly empty region if there is one. Otherwise it empties the oldest, and keeps only the items that
+/// were read. The region's summary says which stubs to look at, so records are read only to be copied.
 public struct DiskCleaner {
     public typealias ShardVisitor = (Int, (inout Shard) -> Void) -> Void
 

@@ -340,7 +340,9 @@ public final class DiskLog: @unchecked Sendable {
             progressAt = backlog == .none ? now.instant : min(progressAt, now.instant)
             guard isRunning, isEnabled, label != nil, !isFailing, isShortOfMemory || regions.spareCount < spareRegions
             else { return nil }
-            let sparse = isShortOfMemory || budget.isLow ? nil : regions.sparsest
+            let sparse =
+                isShortOfMemory || budget.isLow
+                ? nil : regions.sparsest ?? regions.nearlyEmpty(regionBytes: configuration.regionBytes)
             guard let region = sparse ?? regions.oldest else { return nil }
             let row = regions.rows[region]
             let summary = RegionSummary.range(ofRegion: region, recordCount: Int(row.recordCount), configuration)

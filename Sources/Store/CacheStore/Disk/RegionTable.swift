@@ -111,6 +111,12 @@ struct RegionTable {
         return sparse.min { rows[$0].liveBytes < rows[$1].liveBytes }
     }
 
+    /// The region in which least lives, if that is less than a quarter of its size. One that a restart has closed early, or
+    /// that is mostly padding, need not be sparse. A region that ran out of room has more, so copying always gains space.
+    func nearlyEmpty(regionBytes: Int) -> Int? {
+        full.lazy.filter { Int(rows[$0].liveBytes) < regionBytes / 4 }.min { rows[$0].liveBytes < rows[$1].liveBytes }
+    }
+
     var oldest: Int? { full.min { rows[$0].sequence < rows[$1].sequence } }
 
     var newest: Int? { full.max { rows[$0].sequence < rows[$1].sequence } }
