@@ -23,7 +23,8 @@ final class DiskModelRun {
         static func faulty(seed: UInt64, shards: Int) -> Scenario {
             var disk = DiskConfiguration(regionCount: 12, regionBytes: 20 << 10, bufferBytes: 32 << 10)
             disk.itemBytesMin = 2
-            return Scenario(seed: seed, shards: shards, disk: disk, isFaulty: true)
+            // A crash may recover nothing from such a disk, so the run has twice as many.
+            return Scenario(seed: seed, shards: shards, disk: disk, isFaulty: true, steps: 49_000)
         }
     }
 
