@@ -96,6 +96,31 @@ import Testing
         #expect(paused == [0, 400, 400])
     }
 
+    @Test(arguments: [(1, -4000), (3, -4000), (3, 0), (3, year), (3, -year)] as [(Int, Int64)])
+    func `a restart pauses at a checkpoint that is a little ahead`(count: Int, error: Int64) {
+        var voters = Voters(Array(repeating: -4000, count: count))
+        voters.run(rounds: 2)
+        let checkpoint = UInt64(Self.epoch + voters.elapsed)
+        voters.restart(0, error: error)
+        voters.clocks[0].resume(fromMilliseconds: checkpoint)
+        for _ in 0..<20 {
+            voters.run()
+            #expect(voters.clocks[0].now.unixMilliseconds == checkpoint)
+        }
+        voters.run()
+        #expect(voters.offsets.allSatisfy { $0 == -4000 })
+    }
+
+    @Test(arguments: [(1, -31_000), (3, -31_000), (3, -4000)] as [(Int, Int64)])
+    func `a restart does not pause at a checkpoint that is far ahead`(count: Int, error: Int64) {
+        var voters = Voters(Array(repeating: -31_000, count: count))
+        voters.run(rounds: 2)
+        voters.restart(0, error: error)
+        voters.clocks[0].resume(fromMilliseconds: UInt64(Self.epoch + voters.elapsed))
+        voters.run()
+        #expect(voters.offsets.allSatisfy { $0 == -31_000 })
+    }
+
     @Test func `a correction forwards counts as a pause`() {
         var voters = Voters([-400, 0, 0])
         voters.run(rounds: 2)

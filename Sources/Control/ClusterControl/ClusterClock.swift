@@ -12,7 +12,8 @@
 //    quorum has restarted with correct clocks. Where there is one voter, all nodes take its cluster time.
 //
 // A stamp is old when it arrives, so it is a lower bound. Corrections forwards apply at once. Corrections backwards must be
-// confirmed for a while, and make the time pause instead of running backwards, unless they are large.
+// confirmed for a while, and make the time pause instead of running backwards, unless they are large. The same holds across
+// a restart that keeps the items.
 
 package import ClusterCore
 
@@ -79,8 +80,13 @@ package struct ClusterClock: Sendable {
     private var lead: (since: Instant, milliseconds: Int64)?
     /// After a step back: when all nodes have followed, and the time before the step.
     private var lastStep: (settlesAt: Instant, fromSeconds: UInt32)?
+    /// The cluster time at the previous process's checkpoint; 0 without one. It matters until this node has served.
+    private var checkpointMilliseconds: UInt64 = 0
 
     package init() {}
+
+    /// Continues from the cluster time of a checkpoint. Call it before the first reading.
+    package mutating func resume(fromMilliseconds milliseconds: UInt64) { checkpointMilliseconds = milliseconds }
 
     /// The cluster time at the last reading.
     package var now: Now { setting.now(at: wall.instant) }
@@ -109,6 +115,7 @@ package struct ClusterClock: Sendable {
             ownOrigin = origin
             setting.origin = origin
             acceptWallClock()
+            holdAtCheckpoint()
             return .publish
         }
         // The own time is wrong after a wrong start or a pause. A wall clock that the cluster confirms replaces it.
@@ -127,6 +134,12 @@ package struct ClusterClock: Sendable {
         wallOrigin = wall.origin
         if rules.detectsPauses { setting.wallOriginMax = wall.origin + Self.pauseMilliseconds }
         if !rules.keepsSteadyClock { setting.origin = wall.origin }
+    }
+
+    /// Pauses the time while it is a little before the checkpoint. If it is far before, `KeptStore` discards items instead.
+    private mutating func holdAtCheckpoint() {
+        let back = Int64(clamping: checkpointMilliseconds) - Int64(time(from: setting.origin))
+        setting.floorMilliseconds = (1...Self.holdMillisecondsMax).contains(back) ? checkpointMilliseconds : 0
     }
 
     private mutating func notePause(leaseUntil: Instant) -> Action {
@@ -164,6 +177,7 @@ package struct ClusterClock: Sendable {
             return .none
         }
         setting.origin += correction
+        if !hasServed { holdAtCheckpoint() }
         setting.pausedMilliseconds += UInt64(clamping: correction)
         return correction > Self.lagMilliseconds && leaseUntil > instant ? notePause(leaseUntil: leaseUntil) : .publish
     }

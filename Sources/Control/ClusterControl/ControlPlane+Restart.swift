@@ -50,6 +50,7 @@ extension ControlPlane {
     /// The shards continue from a checkpoint. Call it before any event.
     package mutating func inherit(_ store: KeptStore) {
         recovery.keptStore = store
+        resumeClock(from: store.origin)
         // Recovered items may be stale, so the node must not resume its slices with them.
         if !store.origin.isRecovered { localLog.log.predecessor = store.origin.nodeGeneration }
     }

@@ -183,6 +183,10 @@ package struct ControlPlane: ~Copyable {
 
     // MARK: - Time
 
+    mutating func resumeClock(from origin: StoreCheckpoint.Origin) {
+        clock.resume(fromMilliseconds: origin.clusterMilliseconds)
+    }
+
     /// Sets the time of the next call from a reading of the monotonic clock and the wall clock. The shell calls this before
     /// every other call, and in every event-loop iteration.
     package mutating func readClocks(_ reading: Now, _ call: inout ControlCall) {

@@ -8,7 +8,7 @@ import SliceTable
 package struct KeptStore: Sendable {
     enum Decision: Equatable {
         case use
-        /// The cluster time has gone back, so expired items would return.
+        /// The cluster time has gone back by more than `ClusterClock` pauses for, so expired items would return.
         case useWithoutExpiring(backByMilliseconds: UInt64)
         case discard(reason: String)
     }
