@@ -83,7 +83,8 @@ import Testing
             try cluster.run()
         }
         #expect(cluster.isInSync(1))
-        #expect(cluster.content(1) == cluster.content(0).filter { !$0.value.hasPrefix("new@") })
+        #expect(cluster.content(1) == cluster.content(0))
+        #expect(cluster.content(1).count == keys.count - 4 && statistics(cluster, 0).unreadableItems == 3)
     }
 
     /// Both nodes have the first key, on disk.

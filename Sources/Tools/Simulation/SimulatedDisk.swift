@@ -30,8 +30,6 @@ final class SimulatedDisk {
     private var random: Xoshiro256
     /// When each fault ends. Looked up only.
     private var faults: [DiskFault: UInt64] = [:]
-    /// When the last stall began.
-    private var stalledAt: UInt64 = 0
 
     init(_ load: DiskLoad, seed: UInt64) {
         self.load = load
@@ -49,7 +47,6 @@ final class SimulatedDisk {
     func hasTrouble(since start: UInt64) -> Bool { troubleUntil.map { $0 + 1_100_000_000 > start } ?? false }
 
     func begin(_ fault: DiskFault, at time: UInt64, until end: UInt64) {
-        if fault == .stall, !has(.stall, at: time) { stalledAt = time }
         faults[fault] = max(faults[fault] ?? 0, end)
         if [.stall, .readErrors, .writeErrors].contains(fault) { troubleUntil = max(troubleUntil ?? 0, end) }
     }
@@ -58,10 +55,6 @@ final class SimulatedDisk {
 
     /// When the present stall ends; nil if there is none.
     func stallEnd(at time: UInt64) -> UInt64? { faults[.stall].flatMap { $0 > time ? $0 : nil } }
-
-    func hasStalled(milliseconds: UInt64, at time: UInt64) -> Bool {
-        has(.stall, at: time) && time - stalledAt >= milliseconds * 1_000_000
-    }
 
     func losePower() { contents.losePower(using: &random) }
 

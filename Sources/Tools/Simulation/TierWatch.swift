@@ -39,10 +39,6 @@ extension World {
         process.shards.withEach { followed += $0.counters.evictionsFollowed }
         watch.evictions = store.evictions - min(store.evictions, followed)
         if let disk = process.disk?.disk, let statistics = diskStatistics(of: process) {
-            if disk.hasStalled(milliseconds: DiskBatchQueue.timeoutMilliseconds * 9 / 10, at: time) {
-                // Resyncs leave out what a hung disk does not supply.
-                monitor.excusedUntil = time
-            }
             let isCrowded = load.isCrowded(statistics)
             watch.hadNoRoom = isCrowded || (statistics.state == .waiting && process.control.clusterVersion < .third)
             (watch.sizeRefusals, watch.writtenBytes) = (statistics.sizeRefusals, statistics.writtenBytes)

@@ -34,10 +34,9 @@ struct PartWriter {
                 item.append(to: &buffer)
             } else if let found = records?[item.hash].flatMap({ store.item(in: $0, now: now) }) {
                 found.append(to: &buffer)
-            } else if records?.isAbandoned != true {
+            } else {
                 return nil
             }
-            // What a hung disk does not supply is left out, as if the replica had evicted it.
             return buffer.count - start
         }
     }

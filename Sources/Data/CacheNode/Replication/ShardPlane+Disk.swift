@@ -72,6 +72,10 @@ extension ShardPlane {
         switch job.purpose {
         case .pull(let slice, let stream, let peer, let request):
             guard let index = states[slice - slices.lowerBound].streams.index(of: stream, to: peer) else { return }
+            if batch.isAbandoned {
+                // The replica will count as in sync, so the primary must not keep what it cannot send.
+                for item in job.items where batch[item.hash] == nil { discard(unreadable: item, now: now) }
+            }
             answer(request, slice, stream: index, records: batch, &turn)
             refreshService(slice - slices.lowerBound)
         case .restore(let peer):
