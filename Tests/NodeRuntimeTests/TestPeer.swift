@@ -6,7 +6,7 @@ import Reactor
 @testable import NodeRuntime
 
 /// A cluster port with its acceptor and gossip I/O. Stands in for the control loop, and records what it is passed.
-final class TestPeer: PeerAcceptorOwner, GossipOwner {
+final class TestPeer: PeerAdmission, GossipOwner {
     struct Datagram: Equatable {
         var bytes: [UInt8]
         var source: Endpoint
@@ -25,7 +25,10 @@ final class TestPeer: PeerAcceptorOwner, GossipOwner {
     private(set) var exchanged: [[UInt8]] = []
     private(set) var datagrams: [Datagram] = []
     private(set) var links: [(peer: PeerNumber, bytes: [UInt8])] = []
-    private(set) lazy var acceptor = PeerAcceptor(owner: self, loop: node.loop, group: node.group, shared: node.shared)
+    private(set) lazy var acceptor = PeerAcceptor(loop: node.loop, group: node.group, shared: node.shared) {
+        [unowned self] in
+        $0.dispatch(by: self, node.shared)
+    }
     private(set) lazy var gossip = GossipIO(
         owner: self,
         loop: node.loop,

@@ -8,6 +8,8 @@ final class ClientAcceptor {
     /// How long idle connections are held back after a hot restart. A worker needs about 8 ms for a thousand, which would
     /// add to the pause of the clients that are already waiting.
     static let idleDelayMilliseconds: UInt64 = 15
+    /// Leaves the loop time for its other work during a flood of connections.
+    static let acceptsPerTurnMax = 256
 
     private let source: any ClientListenerSource
     private let group: ListenerGroup
@@ -90,7 +92,8 @@ final class ClientAcceptor {
             }
             way = .secured(certificates)
         }
-        while let descriptor = group.accept(from: listener) {
+        for _ in 0..<Self.acceptsPerTurnMax {
+            guard let descriptor = group.accept(from: listener) else { return }
             shared.counters.connectionsTotal.add(1, ordering: .relaxed)
             let count = shared.connections.add(1, ordering: .relaxed).newValue
             guard count <= shared.connectionsMax.load(ordering: .relaxed) else {

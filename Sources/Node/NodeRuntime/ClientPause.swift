@@ -7,8 +7,8 @@ struct ClientPause {
 
     init(_ workers: [WorkerPort]) { self.workers = workers }
 
-    mutating func begin(closesStuck: Bool, _ clients: ClientAcceptor) {
-        clients.assignIdle()
+    /// Call `ClientAcceptor.assignIdle` first.
+    mutating func begin(closesStuck: Bool) {
         (number, busyWorkers) = (number + 1, workers.count)
         for worker in workers { worker.post(.pauseClients(number: number, closesStuck: closesStuck)) }
     }

@@ -29,7 +29,7 @@ struct ArrivingClient: Sendable {
 
 /// Supplies the listeners for clients: newly bound ones, or ones that the process has inherited.
 package protocol ClientListenerSource: Sendable {
-    /// Called on the control thread, for each place, whenever the node opens its port. The node closes the listener.
+    /// Called for each place, whenever the node opens its port. The node closes the listener.
     func listener(at place: ClientPlace) throws(SystemError) -> ClientListener
 }
 

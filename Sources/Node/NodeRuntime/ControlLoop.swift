@@ -10,7 +10,7 @@ import Synchronization
 
 /// The control thread: runs the control plane, and connects it with gossip, the acceptors, the links of the control lane
 /// and the node's storage.
-final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
+final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
     /// How often at most the log tells of logins that were refused.
     static let loginLogMilliseconds: UInt64 = 60_000
 
@@ -20,14 +20,12 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
     private let observer: any NodeObserver
     private let storage: any NodeStorage
     private let cluster: ClusterSockets
-    private let listeners: ListenerGroup
-    private let clients: ClientAcceptor
+    private let accepts: AcceptThread
     private let resolver: Resolver
     private var plane: ControlPlane
     private var call: ControlCall
     private lazy var linkTable = LinkTable(owner: self)
     private lazy var gossip = GossipIO(owner: self, loop: loop, shared: shared, datagrams: cluster.datagrams)
-    private lazy var peers = PeerAcceptor(owner: self, loop: loop, group: listeners, shared: shared)
     private var messages: [ControlPort.Message] = []
     private var orders: [UInt64: @Sendable (OrderOutcome) -> Void] = [:]
     private var inquiries: [UInt64: @Sendable (PeerAnswer??) -> Void] = [:]
@@ -56,8 +54,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
         self.cluster = cluster
         self.storage = storage
         self.observer = observer
-        listeners = ListenerGroup(loop: loop, shared: shared, log: observer.log)
-        clients = ClientAcceptor(source: source, group: listeners, shared: shared)
+        accepts = try AcceptThread(shared: shared, clusterListener: cluster.listener, clients: source, kept: kept)
         pause = ClientPause(shared.workers)
         resolver = try Resolver(waking: loop.waker)
         let configuration = shared.configuration
@@ -70,17 +67,13 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
         )
         self.plane.setStopAction(configuration.onStop)
         try gossip.start()
-        try peers.start(on: cluster.listener)
-        clients.adopt(kept, now: loop.readMonotonicClock())
-        guard configuration.opensPortFirst else { return }
-        try clients.listen()
-        if !configuration.startsAlone { self.plane.queueClients(now: loop.now.instant) }
+        if configuration.opensPortFirst, !configuration.startsAlone { self.plane.queueClients(now: loop.now.instant) }
     }
 
     /// Runs until the node has stopped.
     func run() -> NodeEnd {
         loop.run { _ in self.turn() }
-        if case .restarting = end {} else { clients.close() }
+        stopAccepting()
         shared.logins?.stop()
         linkTable.closeAll()
         gossip.closeStreams()
@@ -102,6 +95,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
                 reply(.refused(.nodeStopped))
             case .resumeRebalancing(let reply): reply(RebalanceResumption())
             case .doctorCheck(let reply): reply(nil)
+            case .caller(let arriving): Socket.close(arriving.descriptor)
             case .inquire(_, _, let reply): reply(.some(nil))
             case .restart(_, _, let reply): reply("\(AdminRefusal.nodeStopped)")
             case .signals, .connection, .interruption, .stored, .logStored, .logReplaced, .logFailed, .confirmed,
@@ -144,10 +138,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
         if plane.mayAdvance(to: loop.now.instant) { tell { $0.advance(&$1) } }
         linkTable.connect(loop.now.instant)
         deliver()
-        clients.advance(to: loop.now.instant)
         refreshClients()
-        listeners.advance(to: loop.now.instant)
-        peers.advance(to: loop.now.instant)
         answerOrders()
         deliver()
         linkTable.flush()
@@ -159,11 +150,11 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
         tellOfRefusedLogins()
         gossip.publishStatistics()
         shared.controlTurnedAt.store(loop.now.instant.nanoseconds, ordering: .relaxed)
-        var next = min(plane.nextDeadline, linkTable.nextDeadline, listeners.nextDeadline, peers.nextDeadline)
+        var next = min(plane.nextDeadline, linkTable.nextDeadline)
         if plane.lifecycle.needsPolling {
             next = min(next, loop.now.instant.advanced(byMilliseconds: 20))
         }
-        return min(next, clients.nextDeadline)
+        return next
     }
 
     private func take(_ message: ControlPort.Message) {
@@ -201,6 +192,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
         case .resumeRebalancing(let reply):
             reply(tell { $0.resumeRebalancing(&$1) })
         case .log(let event): observer.log(event)
+        case .caller(let arriving): arriving.dispatch(by: self, shared)
         case .reload(let requester): shared.reload(for: requester, by: observer.reload)
         case .settings(let settings):
             Node.raiseDescriptorLimit(for: settings, observer.log)
@@ -327,7 +319,9 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
             observer.answer(target) { [shared] answer in
                 shared.control.post(.answered(id: id, answer, to: peer))
             }
-        case .pauseClients(let closesStuck): pause.begin(closesStuck: closesStuck, clients)
+        case .pauseClients(let closesStuck):
+            accepts.withClients { $0.assignIdle() }
+            pause.begin(closesStuck: closesStuck)
         case .resumeClients: pause.end()
         case .checkpointed(let checkpoint): observer.checkpointed(checkpoint)
         case .restart(let routes):
@@ -338,6 +332,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
     }
 
     private func finish(_ message: WorkerPort.Message = .stop) {
+        stopAccepting()
         for worker in shared.workers { worker.post(message) }
         shared.replication.post(.stop)
         // What the links still hold leaves before the loop ends.
@@ -419,10 +414,10 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
         let isReady = plane.becomeReady(now: loop.now)
         switch plane.advancePort(now: loop.now) {
         case nil: break
-        case .close: clients.close()
+        case .close: accepts.withClients { $0.close() }
         case .accept:
             do throws(SystemError) {
-                try clients.open()
+                try accepts.openClients()
             } catch {
                 end = .failed("\(error)")
                 return loop.stop()
@@ -433,8 +428,14 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAcceptorOwner {
         observer.clientsOpened()
     }
 
+    /// The next process of a hot restart takes the listeners over.
+    private func stopAccepting() {
+        if case .restarting = end {} else { accepts.withClients { $0.close() } }
+        accepts.stop()
+    }
+
     private func closeClients() {
-        clients.close()
+        accepts.withClients { $0.close() }
         for worker in shared.workers { worker.post(.drainClients) }
     }
 }

@@ -9,8 +9,9 @@ import Reactor
 final class ControlPort: Sendable {
     enum Message: Sendable {
         case signals([ReplicationSignal])
-        /// A worker has something for the log.
+        /// Another thread has something for the log.
         case log(NodeEvent)
+        case caller(ArrivingPeer)
         case connection(peer: PeerNumber, worker: UInt8, isUp: Bool)
         /// A connection that a member opened to a worker has ended, or begins.
         case interruption(from: PeerNumber)

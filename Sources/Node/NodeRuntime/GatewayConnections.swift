@@ -6,7 +6,7 @@ import PeerProtocol
 import Reactor
 import Synchronization
 
-/// A gateway's connection on its way from the control thread to a worker.
+/// A gateway's connection on its way from the accept thread to a worker.
 struct ArrivingGateway: Sendable {
     var descriptor: Int32
     var hello: Hello

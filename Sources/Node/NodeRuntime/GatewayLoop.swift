@@ -154,7 +154,9 @@ final class GatewayLoop {
             case .closeClients:
                 clients.close()
                 for worker in shared.workers { worker.post(.drainClients) }
-            case .pauseClients(let closesStuck): pause.begin(closesStuck: closesStuck, clients)
+            case .pauseClients(let closesStuck):
+                clients.assignIdle()
+                pause.begin(closesStuck: closesStuck)
             case .resumeClients: pause.end()
             case .finish: finish(.stop)
             case .restart:

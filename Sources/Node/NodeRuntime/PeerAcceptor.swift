@@ -5,40 +5,25 @@ import PeerProtocol
 import Reactor
 import Synchronization
 
-/// Decides which peers are admitted, and takes the connections that stay on the control thread.
-protocol PeerAcceptorOwner: AnyObject {
-    /// The caller's number; `.none` refuses it.
-    func admit(_ caller: Hello) -> PeerNumber
-    /// Takes another node's membership state, and returns the reply.
-    func exchange(_ bytes: UnsafeRawBufferPointer) -> [UInt8]
-    /// Takes a connection of the control lane; `bytes` came behind its `hello`.
-    func acceptLink(
-        _ descriptor: Int32,
-        peer: PeerNumber,
-        hello: Hello,
-        bytes: [UInt8],
-        encryption: EncryptedConnection.Handed?
-    )
-    /// Takes a connection of the gossip lane; `bytes` came behind its `hello`.
-    func acceptGossip(_ descriptor: Int32, bytes: [UInt8], encryption: EncryptedConnection?)
-}
-
-/// Accepts connections on the cluster port, completes their handshake, and passes each on by its lane.
+/// Accepts connections on the cluster port and completes their handshake. Those of gateways go straight to a worker.
 final class PeerAcceptor {
     /// Connections whose first frame has not come, at most; beyond it new ones are closed.
     static let greetingsMax = 256
     static let greetingMilliseconds: UInt64 = 5000
+    /// Callers that redial faster than they are accepted would otherwise keep the loop from all other work.
+    static let acceptsPerTurnMax = 16
     /// How often the loop looks for handshakes that have timed out.
     private static let pollMilliseconds: UInt64 = 20
 
-    fileprivate unowned let owner: any PeerAcceptorOwner
+    private let deliver: (ArrivingPeer) -> Void
     fileprivate let shared: SharedState
     private let loop: EventLoop
     private let group: ListenerGroup
     private var greetings: [ObjectIdentifier: Greeting] = [:]
 
-    init(owner: any PeerAcceptorOwner, loop: EventLoop, group: ListenerGroup, shared: SharedState) {
-        self.owner = owner
+    /// - Parameter deliver: takes the connections of other nodes.
+    init(loop: EventLoop, group: ListenerGroup, shared: SharedState, deliver: @escaping (ArrivingPeer) -> Void) {
+        self.deliver = deliver
         self.loop = loop
         self.group = group
         self.shared = shared
@@ -63,7 +48,8 @@ final class PeerAcceptor {
     }
 
     private func acceptMembers(_ listener: Int32) {
-        while let descriptor = group.accept(from: listener) {
+        for _ in 0..<Self.acceptsPerTurnMax {
+            guard let descriptor = group.accept(from: listener) else { return }
             guard greetings.count < Self.greetingsMax else {
                 Socket.close(descriptor)
                 continue
@@ -105,38 +91,19 @@ final class PeerAcceptor {
         if caller.lane == .gateway || encryption?.gatewayKey != nil {
             return greetedByGateway(greeting, caller, rest, encryption)
         }
-        if caller.lane == .exchange { return }
-        if caller.lane == .gossip {
-            release(greeting)
-            owner.acceptGossip(
-                greeting.descriptor,
-                bytes: rest,
-                encryption: encryption.map { EncryptedConnection($0.handOff()) }
-            )
-            return
-        }
-        let peer = owner.admit(caller)
-        guard peer != .none else {
-            refuse(greeting)
-            return
-        }
+        if caller.lane != .exchange { pass(greeting, caller, rest, encryption) }
+    }
+
+    fileprivate func pass(_ greeting: Greeting, _ caller: Hello, _ bytes: [UInt8], _ encryption: EncryptedConnection?) {
         release(greeting)
-        switch caller.lane {
-        case .control:
-            owner.acceptLink(
-                greeting.descriptor,
-                peer: peer,
+        deliver(
+            ArrivingPeer(
+                descriptor: greeting.descriptor,
                 hello: caller,
-                bytes: rest,
+                bytes: bytes,
                 encryption: encryption?.handOff()
             )
-        case .data where caller.worker == Hello.replicationWorker:
-            shared.replication.post(.link(greeting.descriptor, peer, caller, rest, encryption?.handOff()))
-        case .data:
-            let worker = shared.workers[Int(caller.worker) % shared.workers.count]
-            worker.post(.link(greeting.descriptor, peer, caller, rest, encryption?.handOff()))
-        case .exchange, .gossip, .gateway: break
-        }
+        )
     }
 
     private func greetedByGateway(
@@ -172,7 +139,8 @@ private final class Greeting: EventHandler {
     private unowned let acceptor: PeerAcceptor
     var registration: Registration?
     private var input = ByteBuffer(capacity: 512)
-    private var isExchange = false
+    /// Of a membership exchange whose state has not come yet.
+    private var caller: Hello?
     private var output = TransmitBuffer()
     private let encryption: EncryptedConnection?
 
@@ -218,19 +186,15 @@ private final class Greeting: EventHandler {
 
     private func take() throws(MalformedBytes) {
         while registration != nil, let (kind, body, consumed) = try Frame.next(in: input.bytes) {
-            switch kind {
-            case .hello where !isExchange:
+            switch (kind, caller) {
+            case (.hello, nil):
                 let hello = try Hello(body)
-                isExchange = hello.lane == .exchange
+                caller = hello
                 let rest = Array(input.bytes[consumed...])
                 acceptor.greeted(self, hello, rest: rest, encryption: encryption)
-            case .exchange where isExchange:
+            case (.exchange, let caller?):
                 var reader = try ByteReader(behindFieldsOf: body)
-                let answer = acceptor.owner.exchange(try reader.rest())
-                Frame.append(.exchangeReply, to: &output.buffer) { $0.append(answer) }
-                // A state is a few hundred kilobytes at most, which a fresh socket takes at once.
-                _ = encryption?.send(descriptor, from: &output) ?? Socket.send(descriptor, from: &output)
-                acceptor.refuse(self)
+                acceptor.pass(self, caller, Array(try reader.rest()), encryption)
             default:
                 throw MalformedBytes()
             }

@@ -219,7 +219,8 @@ package final class SharedState: Sendable {
     func encryptor(_ role: LinkEncryptor.Role) -> LinkEncryptor? {
         guard let ring = encryption.withLock({ $0.ring }) else { return nil }
         var random = SystemRandomNumberGenerator()
-        let secret = (0..<32).map { _ in UInt8.random(in: 0...255, using: &random) }
+        // Each number costs a system call.
+        let secret = (0..<4).flatMap { _ in withUnsafeBytes(of: random.next() as UInt64) { Array($0) } }
         return LinkEncryptor(
             role,
             ring: ring,
