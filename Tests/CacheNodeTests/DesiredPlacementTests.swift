@@ -36,11 +36,11 @@ import Testing
 
     @Test func `rings are equivalent if they differ only in members that the table does not name`() {
         func isEquivalent(_ old: [UInt32], _ new: [UInt32]) -> Bool {
-            placement(ring: new, ownerCount: 2).isEquivalent(
-                to: placement(ring: old, ownerCount: 2),
+            placement(ring: new, ownerCount: 2).changedSlices(
+                since: placement(ring: old, ownerCount: 2),
                 in: 0..<1,
                 peers()
-            )
+            ) == []
         }
         #expect(isEquivalent([1, 2], [1, 2]) && isEquivalent([8, 1], [9, 1]))
         #expect(!isEquivalent([8, 1], [2, 1]) && !isEquivalent([2, 1], [9, 1]))

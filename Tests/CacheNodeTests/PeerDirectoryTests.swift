@@ -24,19 +24,19 @@ import Testing
 
     @Test func `an unreachable replica is late only after this node's lease was renewed`() {
         var peers = directory(isReachable: false)
-        #expect(peers.refreshLateness(context(99, isRenewed: true)) == false)
-        #expect(peers.refreshLateness(context(100, isRenewed: false)) == false)
+        #expect(peers.refreshLateness(context(99, isRenewed: true)).count == 0)
+        #expect(peers.refreshLateness(context(100, isRenewed: false)).count == 0)
         #expect([peers.takeWantsLease(), peers.takeWantsLease()] == [true, false])
-        #expect(peers.refreshLateness(context(100, isRenewed: true)) == true)
+        #expect(peers.refreshLateness(context(100, isRenewed: true)).count == 1)
         #expect(peers[slot: 1].isLate)
     }
 
     @Test func `a replica that delayed a reply stays late for a limited time`() {
         var peers = directory()
         peers.noteLate(peer, now: start)
-        #expect(peers.refreshLateness(context(1, isRenewed: true)) == true)
-        #expect(peers.refreshLateness(context(199, isRenewed: true)) == false)
-        #expect(peers.refreshLateness(context(200, isRenewed: true)) == true)
+        #expect(peers.refreshLateness(context(1, isRenewed: true)).count == 1)
+        #expect(peers.refreshLateness(context(199, isRenewed: true)).count == 0)
+        #expect(peers.refreshLateness(context(200, isRenewed: true)).count == 1)
         #expect(!peers[slot: 1].isLate)
     }
 

@@ -103,9 +103,9 @@ extension ClusterLog {
         }
         branching.lastTurn = now
         if leaseGiven > now { branching.isForlorn = false }
-        if !mayBranch {
+        if !mayBranch, branching.inquiry != nil {
             // A silent member can have forked the log only by an operator's command, so it is not waited for.
-            let live = members.filter { !$0.isDown }.map(\.nodeGeneration.node)
+            let live = Set(members.filter { !$0.isDown }.map(\.nodeGeneration.node))
             branching.inquiry?.open.removeAll { !live.contains($0) }
         }
         if let inquiry = branching.inquiry {

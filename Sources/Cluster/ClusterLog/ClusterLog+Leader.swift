@@ -93,7 +93,7 @@ extension ClusterLog {
             }
         }
         for nodeGeneration in table.activeGenerations where entries.count < Self.endsMax {
-            let latest = members.last { $0.nodeGeneration.node == nodeGeneration.node }?.nodeGeneration
+            let latest = member(nodeGeneration.node)?.nodeGeneration
             if let latest, latest.generation > nodeGeneration.generation {
                 // Nobody hears of a generation before the one before it has ended.
                 entries.append(.end(nodeGeneration, isOver: true, reassignments: reassignments(of: nodeGeneration)))
@@ -167,9 +167,10 @@ extension ClusterLog {
 
     /// Slices that nobody has, or that only a node had which will not come back with them, and who is to begin them.
     private func emptyStarts() -> [SliceAssignment] {
-        if desired.width == 0 { return [] }
+        if desired.width == 0 || table.unassignedCount == 0 { return [] }
         let live = desired.owners.filter { owner in
-            !table.hasEnded(owner) && members.contains { $0.nodeGeneration == owner && !$0.isDown && !$0.isGone }
+            !table.hasEnded(owner)
+                && member(owner.node).map { $0.nodeGeneration == owner && !$0.isDown && !$0.isGone } == true
         }
         let isLive = Set(live)
         return assignments(max: configuration.assignmentsMax * emptyStartsMax) { slice in
@@ -190,7 +191,7 @@ extension ClusterLog {
     private func isLost(_ slot: NodeSlot) -> Bool {
         let nodeGeneration = table.nodeGeneration(in: slot)
         if savedSlices.awaits(nodeGeneration.node) { return false }
-        return members.last { $0.nodeGeneration.node == nodeGeneration.node }?.isDown ?? true
+        return member(nodeGeneration.node)?.isDown ?? true
     }
 
     // MARK: Voters

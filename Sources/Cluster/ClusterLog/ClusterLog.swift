@@ -59,10 +59,12 @@ package struct ReadConfirmation: Hashable, Sendable {
 
 /// What is new in the table.
 package struct TableNews: Hashable, Sendable {
-    /// Slices whose row is another now; one may come twice.
+    /// Slices whose view has changed; one may come twice.
     package var slices: [Int] = []
-    /// Look at every slice: the table is another's snapshot, or a generation that is over lets others begin.
+    /// Look at every slice: the table is another's snapshot, or this node's generation has begun or ended.
     package var concernsAll = false
+    /// A generation of any node has begun, has ended or is over.
+    package var concernsGenerations = false
 
     package init() {}
 }
@@ -313,6 +315,12 @@ package struct ClusterLog: ~Copyable, Sendable {
         return isVoter && !hasItsVoters && !raft.newestVoters.isQuorum(stays)
     }
 
+    /// The newest generation of a node that gossip knows.
+    func member(_ node: NodeID) -> LogMember? {
+        let end = members.partitionPoint { $0.nodeGeneration.node <= node }
+        return end > 0 && members[end - 1].nodeGeneration.node == node ? members[end - 1] : nil
+    }
+
     /// The members as the choice of voters sees them. Who has not come to this branch of the log could not vote in it.
     var candidates: [VoterCandidate] {
         members.map { member in
@@ -482,7 +490,8 @@ package struct ClusterLog: ~Copyable, Sendable {
     /// What gossip tells changed: who the members are, this node among them, and who should have each slice.
     package mutating func update(members: [LogMember], desired: DesiredOwners, now: Instant) {
         let returned = members.filter { member in
-            !member.isDown && self.members.contains { $0.nodeGeneration == member.nodeGeneration && $0.isDown }
+            guard !member.isDown, let old = self.member(member.nodeGeneration.node) else { return false }
+            return old.nodeGeneration == member.nodeGeneration && old.isDown
         }
         self.members = members.sorted { $0.nodeGeneration < $1.nodeGeneration }
         noteMembers(returned: returned.map(\.nodeGeneration.node), now)
@@ -591,21 +600,13 @@ package struct ClusterLog: ~Copyable, Sendable {
     }
 
     private mutating func apply(_ entry: TableEntry, at index: UInt64, _ now: Instant) {
-        let (slot, endCount) = (table.slot(of: nodeGeneration), table.unfinishedEndCount)
-        table.apply(entry, at: index, changed: &news.slices)
-        // Who gives slices to a generation has it take part, and what it may do follows from that in all slices. And
-        // that a generation is there proves that the one before it is over, for which others may have waited.
-        if table.slot(of: nodeGeneration) != slot || table.unfinishedEndCount < endCount { news.concernsAll = true }
+        let slot = table.slot(of: nodeGeneration)
+        if table.apply(entry, at: index, changed: &news.slices) { news.concernsGenerations = true }
+        if table.slot(of: nodeGeneration) != slot { news.concernsAll = true }
         switch entry {
-        case .change, .startEmpty, .weigh, .configure: break
-        case .comeBack: news.concernsAll = true
-        case .begin, .resume: news.concernsAll = true
-        case .end(let nodeGeneration, let isOver, _):
-            news.concernsAll = news.concernsAll || isOver
-            if !isOver { leaderState?.watch.noteCommitted(nodeGeneration, now: now) }
-        case .over(let nodeGeneration):
-            news.concernsAll = true
-            leaderState?.watch.forget(nodeGeneration)
+        case .end(let nodeGeneration, isOver: false, _): leaderState?.watch.noteCommitted(nodeGeneration, now: now)
+        case .over(let nodeGeneration): leaderState?.watch.forget(nodeGeneration)
+        default: break
         }
     }
 
@@ -641,7 +642,7 @@ package struct ClusterLog: ~Copyable, Sendable {
             let (index, state) = (appliedIndex, Self.state(of: table))
             withRaft(now, &effects) { $0.compact(through: index, state: state, now: now, effects: &$1) }
         }
-        if !news.slices.isEmpty || news.concernsAll {
+        if news != TableNews() {
             effects.append(.news(news))
             news = TableNews()
             mayHaveLostSlices = true

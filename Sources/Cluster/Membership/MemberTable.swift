@@ -187,13 +187,7 @@ struct MemberTable: Sendable {
     }
 
     private func insertionIndex(of id: NodeID) -> Int {
-        var low = 0
-        var high = peers.count
-        while low < high {
-            let middle = (low + high) / 2
-            if peers[middle].record.id < id { low = middle + 1 } else { high = middle }
-        }
-        return low
+        peers.partitionPoint { $0.record.id < id }
     }
 }
 

@@ -227,6 +227,9 @@ package struct Membership: Sendable {
     /// Addresses of others to which gossip goes over TCP, since UDP does not pass.
     package var streamedCount: Int { streamed.count }
 
+    /// Cheaper than `phase`, which describes every seed of a seeking node.
+    package var isJoined: Bool { stage == .joined }
+
     package var phase: MembershipPhase {
         switch stage {
         case .seeking: .seeking(seeking)

@@ -21,6 +21,8 @@ struct GenerationTable: Hashable, Sendable {
     /// By number.
     private(set) var ends: [End] = []
     private(set) var endCount: UInt32 = 0
+    /// All slots, sorted by the ids of their nodes.
+    private var slotsByID: [NodeSlot] = []
 
     init() {}
 
@@ -29,12 +31,15 @@ struct GenerationTable: Hashable, Sendable {
         self.nodes = nodes
         self.ends = ends
         self.endCount = endCount
+        slotsByID = nodes.indices.sorted { nodes[$0].id < nodes[$1].id }.map { NodeSlot($0) }
     }
 
-    /// Looks at all nodes; fine below some thousands.
     func slot(of id: NodeID) -> NodeSlot? {
-        nodes.firstIndex { $0.id == id }.map { NodeSlot($0) }
+        let rank = rank(of: id)
+        return rank < slotsByID.count && nodes[Int(slotsByID[rank])].id == id ? slotsByID[rank] : nil
     }
+
+    private func rank(of id: NodeID) -> Int { slotsByID.partitionPoint { nodes[Int($0)].id < id } }
 
     /// The slot of a generation that lasts.
     func slot(of nodeGeneration: NodeGeneration) -> NodeSlot? {
@@ -57,6 +62,7 @@ struct GenerationTable: Hashable, Sendable {
         if Int(slot) == nodes.count {
             guard slot < .max - 1 else { return nil }
             nodes.append(Node(id: nodeGeneration.node))
+            slotsByID.insert(slot, at: rank(of: nodeGeneration.node))
         }
         guard nodes[Int(slot)].generation == 0 else { return nil }
         nodes[Int(slot)].generation = nodeGeneration.generation

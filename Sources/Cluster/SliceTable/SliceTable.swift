@@ -20,7 +20,7 @@ package import ClusterCore
 package struct SliceTable: Hashable, Sendable {
     /// So many slices of a node are on their way to others at a time: what a crash then leaves to sort out is bounded.
     package static let transfersMax = 256
-    private static let blockSize = 128
+    private static let blockSize = 32
 
     private var blocks: [[SliceRow]]
     private(set) var nodeGenerations = GenerationTable()
@@ -31,6 +31,10 @@ package struct SliceTable: Hashable, Sendable {
     private var rowsDigest: UInt64 = 0
     /// For each slot, the number of rows that name it as the previous primary; no entry for none.
     private var movingCounts: [NodeSlot: Int] = [:]
+    /// Rows without any in-sync replica.
+    package private(set) var unassignedCount = 0
+    /// Of those, the rows that wait for the next generation of a node.
+    private var waitingCount = 0
     package let sliceCount: Int
     /// Index of the last entry that was applied.
     package private(set) var appliedIndex: UInt64 = 0
@@ -41,6 +45,7 @@ package struct SliceTable: Hashable, Sendable {
     package init(sliceCount: Int = Slice.count) {
         precondition(sliceCount > 0, "a table of \(sliceCount) slices")
         self.sliceCount = sliceCount
+        unassignedCount = sliceCount
         blocks = stride(from: 0, to: sliceCount, by: Self.blockSize).map { start in
             Array(repeating: SliceRow(), count: min(Self.blockSize, sliceCount - start))
         }
@@ -69,6 +74,7 @@ package struct SliceTable: Hashable, Sendable {
                 block.append(row)
                 rowsDigest &+= row.digest(slice: slice)
                 countMoving(from: row.previous, 1)
+                countUnassigned(row, 1)
             }
             blocks.append(block)
         }
@@ -110,6 +116,23 @@ package struct SliceTable: Hashable, Sendable {
         movingCounts[slot] = count == 0 ? nil : count
     }
 
+    private mutating func countUnassigned(_ row: SliceRow, _ change: Int) {
+        guard row.inSync.isEmpty else { return }
+        unassignedCount += change
+        if row.primary != nil { waitingCount += change }
+    }
+
+    /// Looks at all rows. Only the end of a generation needs that.
+    private func slices(where condition: (SliceRow) -> Bool) -> [Int] {
+        var slices: [Int] = []
+        for (number, block) in blocks.enumerated() {
+            for offset in block.indices where condition(block[offset]) {
+                slices.append(number * Self.blockSize + offset)
+            }
+        }
+        return slices
+    }
+
     /// How many slices a generation serves, or has not released yet.
     package func primaryCount(by nodeGeneration: NodeGeneration) -> Int {
         guard let slot = slot(of: nodeGeneration) else { return 0 }
@@ -134,7 +157,6 @@ package struct SliceTable: Hashable, Sendable {
 
     /// Generations that have ended and may still have a lease, in the order of their ends.
     package var unfinishedEnds: [NodeGeneration] { nodeGenerations.ends.map(\.nodeGeneration) }
-    package var unfinishedEndCount: Int { nodeGenerations.ends.count }
 
     /// What a node needs to know of a slice to decide about it.
     package func view(of slice: Int, as own: NodeGeneration) -> SliceView {
@@ -203,12 +225,21 @@ package struct SliceTable: Hashable, Sendable {
     /// - Parameters:
     ///   - index: its place in the log; above that of the last one. Entries that share one place do not see each other's
     ///     slices.
-    ///   - changed: gets the slices whose row is another now, rising within an entry's run. That a generation is over
-    ///     changes no row, and yet lets others begin: after `over`, `begin` and `resume`, a node looks at all slices
-    ///     that it is to serve and does not.
-    package mutating func apply(_ entry: TableEntry, at index: UInt64, changed: inout [Int]) {
+    ///   - changed: gets the slices whose row has changed, and those that no longer wait for a lease to expire.
+    /// - Returns: whether a generation has begun, has ended or is over.
+    @discardableResult
+    package mutating func apply(_ entry: TableEntry, at index: UInt64, changed: inout [Int]) -> Bool {
         precondition(index >= appliedIndex, "entry \(index) comes after \(appliedIndex)")
         appliedIndex = index
+        let before = nodeGenerations
+        carryOut(entry, at: index, changed: &changed)
+        if let first = before.ends.first?.number, nodeGenerations.areOver(through: first) {
+            changed += slices { $0.endNumber >= first && nodeGenerations.areOver(through: $0.endNumber) }
+        }
+        return nodeGenerations != before
+    }
+
+    private mutating func carryOut(_ entry: TableEntry, at index: UInt64, changed: inout [Int]) {
         switch entry {
         case .begin(let nodeGeneration): _ = admit(nodeGeneration, at: index, changed: &changed)
         case .change(let change): apply(change, at: index, changed: &changed)
@@ -245,6 +276,7 @@ package struct SliceTable: Hashable, Sendable {
 
     /// No slice waits any more for what only a node had.
     private mutating func stopWaiting(for nodeGeneration: NodeGeneration, at index: UInt64, changed: inout [Int]) {
+        guard waitingCount > 0 else { return }
         let slot = nodeGenerations.slot(of: nodeGeneration.node)
         update(0..<sliceCount, at: index, changed: &changed) { row in
             if row.inSync.isEmpty, row.primary == slot { row.primary = nil }
@@ -266,6 +298,8 @@ package struct SliceTable: Hashable, Sendable {
             row.revision = index
             rowsDigest &+= row.digest(slice: slice) &- old.digest(slice: slice)
             blocks[slice / Self.blockSize][slice % Self.blockSize] = row
+            countUnassigned(old, -1)
+            countUnassigned(row, 1)
             if row.previous != old.previous {
                 countMoving(from: old.previous, -1)
                 countMoving(from: row.previous, 1)
@@ -330,7 +364,9 @@ package struct SliceTable: Hashable, Sendable {
             leave(assignment.slices, nextPrimary: assignment.owners.first.flatMap(nodeGenerations.slot))
         }
         // A second time changes nothing.
-        leave(0..<sliceCount, nextPrimary: nil)
+        for slice in slices(where: { $0.inSync.contains(slot) || $0.primary == slot || $0.previous == slot }) {
+            leave(slice..<(slice + 1), nextPrimary: nil)
+        }
     }
 
     private mutating func startEmpty(
@@ -356,7 +392,7 @@ package struct SliceTable: Hashable, Sendable {
         guard last < nodeGeneration.generation,
             nodeGenerations.hasEnded(NodeGeneration(node: nodeGeneration.node, generation: last)),
             !nodeGenerations.hasEnded(NodeGeneration(node: nodeGeneration.node, generation: last + 1)),
-            let slot = nodeGenerations.admit(nodeGeneration)
+            let slot = nodeGenerations.admit(nodeGeneration), waitingCount > 0
         else { return }
         update(0..<sliceCount, at: index, changed: &changed) { row in
             if row.inSync.isEmpty, row.primary == slot { row.resume(slot) }

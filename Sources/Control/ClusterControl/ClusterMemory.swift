@@ -42,7 +42,10 @@ package struct ClusterMemory: Hashable, Sendable {
     /// - Parameter records: all that gossip knows, including this node and tombstones.
     func missing(from records: [MemberRecord], own: NodeID) -> [RememberedMember] {
         let known = Set((members ?? []).compactMap(\.id) + [own])
-        return (members ?? []).filter { member in !member.isAccounted(for: records) { !known.contains($0.id) } }
+        let living = Set<NodeID?>(records.lazy.filter(\.isLiving).map(\.id))
+        return (members ?? []).filter { member in
+            !living.contains(member.id) && !member.isAccounted(for: records) { !known.contains($0.id) }
+        }
     }
 
     /// Remembers the present members. Call it only with a lease: without one, gossip may know just a part of the cluster.

@@ -92,7 +92,7 @@ extension ControlPlane {
 
     /// What `forget` would answer.
     package func outcomeOfForgetting(_ name: String, now: Now) -> OrderOutcome {
-        guard case .joined = membership.phase else {
+        guard membership.isJoined else {
             return .refused(.notInCluster)
         }
         guard let index = peers.member(called: name), let record = peers[index].record else { return .unknownNode }
@@ -110,7 +110,7 @@ extension ControlPlane {
     package mutating func form(_ call: inout ControlCall) -> OrderOutcome {
         let outcome = outcomeOfForming(now: call.now)
         guard outcome == .accepted else { return outcome }
-        if case .joined = membership.phase {
+        if membership.isJoined {
             forceBootstrap(&call)
         } else {
             recovery.scheduleForcedBootstrap(now: call.now.instant)

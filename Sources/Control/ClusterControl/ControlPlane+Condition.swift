@@ -67,7 +67,7 @@ extension ControlPlane {
             condition.placements.append(Set(inSync.compactMap { places[$0] }))
         }
         condition.placements.removeAll(where: \.isEmpty)
-        condition.withoutPrimary = publisher.primaries.count { !isThere[Int($0.value)] }
+        condition.withoutPrimary = publisher.sliceCount { !isThere[$0] }
         condition.unheldMilliseconds = now.instant.milliseconds(since: lostAt ?? now.instant)
         condition.failsRequests =
             gaveUpAt.map { now.instant.milliseconds(since: $0) < Self.failureMilliseconds } ?? false

@@ -49,7 +49,7 @@ extension ControlPlane {
         _ call: inout ControlCall
     ) {
         guard let index = peers.index(ofOther: peer) else { return }
-        hasten(call.now.instant)
+        hasten(call.now.instant, concernsMembers: false)
         let wasReachable = peers.isReachable(index)
         switch lane {
         case .control:

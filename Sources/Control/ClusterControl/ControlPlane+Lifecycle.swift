@@ -142,14 +142,18 @@ extension ControlPlane {
 
     /// A joiner becomes a settled member once it has every slice that the ring wants it to have.
     private mutating func advanceJoining(_ call: inout ControlCall) {
-        guard case .joined = membership.phase, leaseUntil > call.now.instant, ring.isMade,
+        guard membership.isJoined, leaseUntil > call.now.instant, ring.isMade,
             let own = log.table.slot(of: peers.own.nodeGeneration)
         else { return }
-        for slice in 0..<Slice.count where ring.owners(of: slice).contains(Self.own) {
+        var cursor = awaitedSlice
+        let hasAll = cursor.allSatisfy { slice in
+            guard ring.owners(of: slice).contains(Self.own) else { return true }
             let row = log.table[slice]
             // One that nobody has is begun by somebody soon, or waits for its last replica.
-            guard row.inSync.contains(own) || (row.inSync.isEmpty && row.primary != nil) else { return }
+            return row.inSync.contains(own) || (row.inSync.isEmpty && row.primary != nil)
         }
+        awaitedSlice = cursor
+        guard hasAll else { return }
         withMembership(&call) { $0.setLifecycle(.up, now: $1, effects: &$2) }
         call.effects.append(.log(.up))
     }
@@ -163,43 +167,45 @@ extension ControlPlane {
     /// replicas are before they are made elsewhere.
     private mutating func awaitReplicas(_ now: Now) {
         guard membership.ownRecord.lifecycle != .joining, leaseUntil > now.instant,
-            !publisher.primaries.contains(.none),
-            replication.summary.census.primaries == publisher.primaries.count(where: { $0 == Self.own })
+            publisher.sliceCount(of: .none) == 0,
+            replication.summary.census.primaries == publisher.sliceCount(of: Self.own)
         else { return }
         if lifecycle.awaitReplicas(now: now.instant) < configuration.changeable.rereplicationDelayMilliseconds {
             guard log.hasItsVoters, ring.isCurrent || !recovery.hasFormed else { return }
-            for slice in 0..<Slice.count where recovery.hasFormed || publisher.primaries[slice] == Self.own {
-                let inSync = log.table[slice].inSync
-                for owner in ring.owners(of: slice)
-                where owner != publisher.primaries[slice] && peers.isOwnerExpected(owner) {
-                    guard let slot = log.table.slot(of: peers[owner].nodeGeneration), inSync.contains(slot) else {
-                        return
-                    }
-                }
+            var cursor = awaitedSlice
+            let hasAll = cursor.allSatisfy {
+                (!recovery.hasFormed && publisher.primaries[$0] != Self.own) || hasReplicas($0)
             }
+            awaitedSlice = cursor
+            guard hasAll else { return }
         }
         lifecycle.noteReplicasInSync()
     }
 
+    /// Whether those owners of a slice are in sync that are not away.
+    private func hasReplicas(_ slice: Int) -> Bool {
+        let inSync = log.table[slice].inSync
+        return ring.owners(of: slice).allSatisfy { owner in
+            owner == publisher.primaries[slice]
+                || log.table.slot(of: peers[owner].nodeGeneration).map(inSync.contains) == true
+                || !peers.isOwnerExpected(owner)
+        }
+    }
+
     /// Whether every slice has a primary that this node reaches. Nodes that have just formed a cluster wait until they are ready.
     private var canForward: Bool {
-        guard case .joined = membership.phase, !recovery.hasFormed, !membership.ownRecord.isWitness,
-            recovery.memory.members != nil || log.hasItsVoters
+        guard membership.isJoined, !recovery.hasFormed, !membership.ownRecord.isWitness,
+            publisher.sliceCount(where: { $0 <= PeerTable.ownIndex || !peers.isReachable($0) }) == 0
         else { return false }
-        var checked = PeerNumber.none
-        for primary in publisher.primaries where primary != checked || primary == .none {
-            guard let index = peers.index(ofOther: primary), peers.isReachable(index) else { return false }
-            checked = primary
-        }
-        return true
+        return recovery.memory.members != nil || log.hasItsVoters
     }
 
     /// Whether clients may come: to a settled member with a lease, which had its replicas, in a cluster whose slices
     /// have primaries.
     private func mayOpen(now: Now) -> Bool {
-        guard case .joined = membership.phase, leaseUntil > now.instant,
+        guard membership.isJoined, leaseUntil > now.instant,
             membership.ownRecord.lifecycle != .joining, !membership.ownRecord.isWitness, lifecycle.hadReplicas
         else { return false }
-        return !publisher.primaries.contains(.none)
+        return publisher.sliceCount(of: .none) == 0
     }
 }

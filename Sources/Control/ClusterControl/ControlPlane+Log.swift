@@ -27,16 +27,12 @@ extension ControlPlane {
     private mutating func carryOut(_ effect: ClusterLogEffect, _ call: inout ControlCall) {
         switch effect {
         case .send(let message, let node):
-            guard
-                let index = peers.lastIndex(where: {
-                    $0.nodeGeneration.node == node && !$0.isGone && $0.isControlConnected
-                })
-            else { return }
+            guard let peer = peers.connectedNumber(of: node) else { return }
             var buffer = ByteBuffer()
             message.encode(into: &buffer)
             var stamp = message.stamp
             stamp?.time = clock.stamp
-            call.turn.send(.log(buffer.array(), stamp: stamp?.encoded ?? []), to: PeerNumber(UInt32(index)))
+            call.turn.send(.log(buffer.array(), stamp: stamp?.encoded ?? []), to: peer)
         case .store(let write): call.effects.append(.storeLog(write, number: localLog.number))
         case .news(let news): follow(news, &call)
         case .ended: endGeneration(&call)
@@ -166,10 +162,14 @@ extension ControlPlane {
 
     /// Rows of the table are others now: the shards follow.
     private mutating func follow(_ news: TableNews, _ call: inout ControlCall) {
-        hasten(call.now.instant)
-        // An entry that gives slices to a generation has it take part.
-        for index in peers.others { tellShards(of: index, &call) }
+        hasten(call.now.instant, concernsMembers: news.concernsAll || news.concernsGenerations)
         let concernsAll = decideAboutKeptStore(&call) || news.concernsAll
+        // Shards that have forgotten their slices have forgotten which members read from replicas, too.
+        if concernsAll { forgetSentPeers() }
+        if concernsAll || news.concernsGenerations {
+            for index in peers.others { tellShards(of: index, &call) }
+            publisher.invalidate()
+        }
         let (table, changed) = (log.table, concernsAll ? nil : Set(news.slices).sorted())
         sendTable(slices: changed, &call)
         var slices = changed ?? Array(0..<Slice.count)
@@ -177,6 +177,7 @@ extension ControlPlane {
         if let keptIndex = publisher.keptIndex {
             guard table.appliedIndex >= keptIndex || table.slot(of: peers.own.nodeGeneration) != nil else { return }
             publisher.keptIndex = nil
+            publisher.invalidate()
             slices = Array(0..<Slice.count)
         }
         // By slot: the lookup is too slow to repeat for each slice.
@@ -191,7 +192,6 @@ extension ControlPlane {
             }
             publisher.setPrimary(primary, epoch: row.epoch, of: slice)
         }
-        publisher.invalidate()
     }
 
     /// The number of the present generation in a slot of the table. The log may tell of it before gossip does.
@@ -209,7 +209,7 @@ extension ControlPlane {
 
     /// Tells the log who the members are, and who should have each slice. It may take the lease back at once.
     mutating func refreshLogMembers(_ call: inout ControlCall) {
-        guard case .joined = membership.phase else { return }
+        guard membership.isJoined else { return }
         let now = call.now.instant
         let members = membership.members.map { record in
             let number = peers.number(of: NodeGeneration(node: record.id, generation: record.generation))

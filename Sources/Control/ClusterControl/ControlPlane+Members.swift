@@ -11,8 +11,9 @@ import SliceTable
 extension ControlPlane {
     /// The member list changed: numbers, voters and ring follow.
     mutating func refreshMembers(_ call: inout ControlCall) {
+        let members = membership.members
         var living: Set<PeerNumber> = []
-        for record in membership.members {
+        for record in members {
             let nodeGeneration = NodeGeneration(node: record.id, generation: record.generation)
             let number = peers.number(for: nodeGeneration)
             living.insert(number)
@@ -26,14 +27,12 @@ extension ControlPlane {
             retire(index, &call)
         }
         // A later generation of a node ends the earlier ones, known by name only though they may be.
-        for index in peers.others where !peers[index].isGone {
+        for index in peers.others where !peers[index].isGone && peers[index].record == nil {
             let nodeGeneration = peers[index].nodeGeneration
-            let isOutdated = membership.members.contains {
-                $0.id == nodeGeneration.node && $0.generation > nodeGeneration.generation
-            }
-            if isOutdated { retire(index, &call) }
+            guard let record = membership.record(of: nodeGeneration.node), !record.isTombstone else { continue }
+            if record.generation > nodeGeneration.generation { retire(index, &call) }
         }
-        let upCount = membership.members.count { $0.lifecycle == .up && $0.isLiving }
+        let upCount = membership.upCount
         // Said of itself by a settled member only: it tells one that comes back, whose vote is missed, from a newcomer.
         if upCount >= 3, membership.ownRecord.lifecycle == .up, !membership.ownRecord.sawThree { setSawThree(&call) }
         peers.noteChange(now: call.now.instant)
@@ -45,7 +44,7 @@ extension ControlPlane {
         call.effects.append(
             .remember(
                 sawThree: membership.ownRecord.sawThree,
-                peers: membership.members.filter { $0.id != membership.ownRecord.id }.map(\.cluster)
+                peers: members.compactMap { $0.id == log.id ? nil : $0.cluster }
             )
         )
     }
@@ -69,17 +68,16 @@ extension ControlPlane {
 
     mutating func tellShards(of index: Int, _ call: inout ControlCall) {
         guard index > 1, !peers[index].isGone, peers[index].record != nil else { return }
-        let peer = peers[index]
-        let isThere = peers.isReachable(index) && peer.record?.liveness != .down
+        let nodeGeneration = peers[index].nodeGeneration
         let status = ReplicationCommand.Peer(
             number: PeerNumber(UInt32(index)),
-            nodeGeneration: peer.nodeGeneration,
-            slot: log.table.slot(of: peer.nodeGeneration),
-            isReachable: isThere,
-            isStopping: peer.isStopping,
-            readsReplicas: peer.report.readsReplicas
+            nodeGeneration: nodeGeneration,
+            slot: log.table.slot(of: nodeGeneration),
+            isReachable: peers.isReachable(index) && peers[index].downSince == nil,
+            isStopping: peers[index].isStopping,
+            readsReplicas: peers[index].report.readsReplicas
         )
-        call.send(.peer(status))
+        send(status, &call)
     }
 
     /// Whether a side of a split without a majority serves nothing.
@@ -124,7 +122,7 @@ extension ControlPlane {
     private func ringRecords(isRebalancePaused: Bool, _ now: Now) -> [MemberRecord] {
         let records = membership.ringMembers(now: now.instant) { id in isRebalancePaused && ring.contains(id) }
         let own = membership.ownRecord.id
-        if case .joined = membership.phase, !lifecycle.isDeparting { return records }
+        if membership.isJoined, !lifecycle.isDeparting { return records }
         return records.filter { $0.id != own }
     }
 

@@ -31,7 +31,7 @@ extension ControlPlane {
 
     package func quorumTrouble(now: Instant) -> QuorumTrouble? {
         if let text = log.unreadable { return .unreadable(text) }
-        guard leaseUntil <= now, case .joined = membership.phase else { return nil }
+        guard leaseUntil <= now, membership.isJoined else { return nil }
         switch log.obstacle(now: now) {
         case .forked: return .forked
         case .lost: return .recovering
@@ -54,10 +54,11 @@ extension ControlPlane {
 
     /// With a lease, persists the members; without one, tells the log whether all of them are accounted for.
     mutating func advanceRecovery(_ call: inout ControlCall) {
-        guard case .joined = membership.phase, !localLog.isBeingReplaced else { return }
+        guard membership.isJoined, !localLog.isBeingReplaced else { return }
         guard leaseUntil > call.now.instant else {
             // A blank node that is about to bootstrap must not find that another has recovered at the same time.
-            localLog.log.areMembersAccountedFor = !isFounder && missingMembers.isEmpty
+            let hasLostQuorum = log.membersWithQuorum(now: call.now.instant).isEmpty
+            localLog.log.areMembersAccountedFor = !isFounder && hasLostQuorum && missingMembers.isEmpty
             foundLog(&call)
             forceBootstrapIfDue(&call)
             return

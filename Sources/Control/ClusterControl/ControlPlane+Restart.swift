@@ -15,7 +15,7 @@ extension ControlPlane {
     package func restartObstacle(keepsStore: Bool, mayLoseItems: Bool) -> String? {
         if lifecycle.isStopping || lifecycle.isAnnouncing { return "the node is already stopping or restarting" }
         if drains.isRunning { return "the node is draining; wait for the drain, or cancel it with 'henge undrain'" }
-        guard case .joined = membership.phase, lifecycle.acceptsClients || membership.ownRecord.isWitness else {
+        guard membership.isJoined, lifecycle.acceptsClients || membership.ownRecord.isWitness else {
             return "the node does not serve clients yet; stop and start it instead"
         }
         guard keepsStore || mayLoseItems || peers.isAnyoneLeft || replication.summary.items == 0 else {

@@ -60,8 +60,7 @@ extension ControlPlane {
             totals.moving += Int(member.report.moving)
             totals.underReplicated += Int(member.report.underReplicated)
         }
-        let away = peers.indices.map { peers.isAway($0) }
-        let unavailable = publisher.primaries.count { away[Int($0.value)] }
+        let unavailable = publisher.sliceCount { peers.isAway($0) }
         var reasons: [String] = []
         let withoutPrimary = "\(unavailable) slices have no primary"
         if case .seeking(let seeking) = membership.phase {

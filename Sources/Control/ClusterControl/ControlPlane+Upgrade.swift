@@ -171,7 +171,7 @@ extension ControlPlane {
     }
 
     private func upgradeBlockers(_ now: Instant) -> [String] {
-        guard leaseUntil.nanoseconds > 0, case .joined = membership.phase else { return ["this node is not up"] }
+        guard leaseUntil.nanoseconds > 0, membership.isJoined else { return ["this node is not up"] }
         guard configuration.rules.finalizeAwaitsMembers else { return [] }
         return UpgradeWatch.blockers(of: upgradeMembers, target: configuration.newestVersion)
     }

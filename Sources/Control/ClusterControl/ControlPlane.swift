@@ -37,6 +37,8 @@ package struct ControlPlane: ~Copyable {
     var drains = DrainLedger()
     var requests = AdminRequests()
     var keys = KeyExchange()
+    /// For the slices that a starting node waits for.
+    var awaitedSlice = SliceCursor()
 
     // What only this file changes.
 
@@ -258,8 +260,8 @@ package struct ControlPlane: ~Copyable {
     private static let quietAfterMilliseconds: UInt64 = 5000
 
     /// Something has happened that ticks go on with.
-    mutating func hasten(_ now: Instant) {
-        areMembersSettled = false
+    mutating func hasten(_ now: Instant, concernsMembers: Bool = true) {
+        if concernsMembers { areMembersSettled = false }
         ticking.hasten(to: now.advanced(byMilliseconds: configuration.tickMilliseconds))
     }
 
@@ -283,7 +285,7 @@ package struct ControlPlane: ~Copyable {
 
     /// Whether there is nobody whose absence has to last for something to follow, and the ring is what it is to be.
     private var areAllWell: Bool {
-        guard !lifecycle.isStopping, case .joined = membership.phase, ring.isSettled else { return false }
+        guard !lifecycle.isStopping, membership.isJoined, ring.isSettled else { return false }
         return membership.members.allSatisfy { $0.liveness == .alive }
     }
 
@@ -301,6 +303,13 @@ package struct ControlPlane: ~Copyable {
         call.send(.table(log.table, slices: slices, logNumber: localLog.number))
         replication.noteTableSent()
     }
+
+    /// Sends a member's status unless the shards have it.
+    mutating func send(_ status: ReplicationCommand.Peer, _ call: inout ControlCall) {
+        if replication.note(status) { call.send(.peer(status)) }
+    }
+
+    mutating func forgetSentPeers() { replication.forgetPeers() }
 
     mutating func note(_ summary: ShardSummary) { replication.note(summary) }
 

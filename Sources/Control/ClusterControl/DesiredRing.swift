@@ -71,13 +71,8 @@ struct DesiredRing: Sendable {
     }
 
     func contains(_ id: NodeID) -> Bool {
-        var low = 0
-        var high = members.count
-        while low < high {
-            let middle = (low + high) / 2
-            if members[middle].id < id { low = middle + 1 } else { high = middle }
-        }
-        return low < members.count && members[low].id == id
+        let index = members.partitionPoint { $0.id < id }
+        return index < members.count && members[index].id == id
     }
 
     // MARK: Changes

@@ -38,6 +38,8 @@ struct PeerTable: RandomAccessCollection, Sendable {
 
     private var peers: [Peer]
     private var numbers: [NodeGeneration: PeerNumber]
+    /// For each node, the index of the last generation that gossip has shown.
+    private var latest: [NodeID: Int] = [:]
     /// One bit for each worker.
     private let allLanes: UInt64
     /// The report that all peers have; nil if some may have another.
@@ -77,6 +79,12 @@ struct PeerTable: RandomAccessCollection, Sendable {
 
     /// The index of another node; nil for nobody, for this node and for an unknown number.
     func index(ofOther number: PeerNumber) -> Int? { others.contains(Int(number.value)) ? Int(number.value) : nil }
+
+    /// The generation of a node to which control frames can be sent.
+    func connectedNumber(of node: NodeID) -> PeerNumber? {
+        guard let index = latest[node], !peers[index].isGone, peers[index].isControlConnected else { return nil }
+        return PeerNumber(UInt32(index))
+    }
 
     /// Whether everything can be sent to the peer.
     func isReachable(_ index: Int) -> Bool {
@@ -128,6 +136,7 @@ struct PeerTable: RandomAccessCollection, Sendable {
 
     /// Takes gossip's record of a member.
     mutating func update(_ index: Int, record: MemberRecord, now: Instant) {
+        if peers[index].record == nil { latest[record.id] = index }
         peers[index].record = record
         peers[index].downSince = record.liveness == .down ? peers[index].downSince ?? now : nil
     }

@@ -27,6 +27,8 @@ struct ReplicationLink: Sendable {
     private var clockNumber: UInt64?
     private var rebalanceBytesPerSecond = 0
     private var itemRules = ItemRules()
+    /// What was last sent about each member, by its number.
+    private var peers: [ReplicationCommand.Peer?] = []
 
     /// Whether `summary` includes every table that was sent.
     var isSummaryCurrent: Bool { summary.tables == tableCount }
@@ -40,6 +42,16 @@ struct ReplicationLink: Sendable {
     mutating func noteRate(_ bytesPerSecond: Int) -> Bool {
         exchange(&rebalanceBytesPerSecond, with: bytesPerSecond) != bytesPerSecond
     }
+
+    /// Returns whether the member's status has changed, and must be sent.
+    mutating func note(_ peer: ReplicationCommand.Peer) -> Bool {
+        let index = Int(peer.number.value)
+        while peers.count <= index { peers.append(nil) }
+        return exchange(&peers[index], with: peer) != peer
+    }
+
+    /// Makes every status count as changed.
+    mutating func forgetPeers() { peers = [] }
 
     /// Returns whether the rules have changed, and must be sent.
     mutating func note(_ rules: ItemRules) -> Bool { exchange(&itemRules, with: rules) != rules }

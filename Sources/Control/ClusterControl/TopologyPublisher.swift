@@ -13,6 +13,11 @@ struct TopologyPublisher: Sendable {
     /// By the log, who is the primary of each slice, and in which epoch.
     private(set) var primaries: [PeerNumber] = Array(repeating: .none, count: Slice.count)
     private var epochs: [UInt32] = Array(repeating: 0, count: Slice.count)
+    /// Of how many slices each peer is the primary, by its number.
+    private var sliceCounts = [Slice.count]
+    /// Slices whose primary or epoch has changed since the last topology.
+    private var changedSlices: [Int] = []
+    /// Whether anything else has.
     private var isOutdated = true
     /// The applied index of the `KeptRoutes` in use; nil once the primaries come from this process's log.
     var keptIndex: UInt64?
@@ -34,10 +39,23 @@ struct TopologyPublisher: Sendable {
         )
     }
 
-    var nextDeadline: Instant { isOutdated ? publishAt : .distantFuture }
+    var nextDeadline: Instant { isOutdated || !changedSlices.isEmpty ? publishAt : .distantFuture }
 
-    /// Call `invalidate` after the last slice of a change.
+    func sliceCount(of primary: PeerNumber) -> Int {
+        Int(primary.value) < sliceCounts.count ? sliceCounts[Int(primary.value)] : 0
+    }
+
+    /// How many slices have a primary whose index in the `PeerTable` satisfies the condition.
+    func sliceCount(where condition: (Int) -> Bool) -> Int {
+        sliceCounts.indices.reduce(0) { $0 + (sliceCounts[$1] > 0 && condition($1) ? sliceCounts[$1] : 0) }
+    }
+
     mutating func setPrimary(_ primary: PeerNumber, epoch: UInt32, of slice: Int) {
+        guard primary != primaries[slice] || epoch != epochs[slice] else { return }
+        while sliceCounts.count <= Int(primary.value) { sliceCounts.append(0) }
+        sliceCounts[Int(primaries[slice].value)] -= 1
+        sliceCounts[Int(primary.value)] += 1
+        changedSlices.append(slice)
         epochs[slice] = epoch
         primaries[slice] = primary
     }
@@ -61,6 +79,37 @@ struct TopologyPublisher: Sendable {
         isDeparting: Bool = false,
         now: Now
     ) -> Topology {
+        var (shown, clients) = (topology.peers, topology.clients)
+        if isOutdated {
+            shown = Self.members(of: peers)
+            let takers = peers.filter { !$0.isGone }.compactMap(\.record)
+                .filter { $0.lifecycle == .up && $0.isLiving && !$0.isWitness }
+            let endpoints = takers.map(\.client).filter { $0.port != 0 }.sorted()
+            clients.update(endpoints: endpoints, secured: takers.compactMap(\.securedClient).sorted(), now: now)
+        }
+        topology = Topology(
+            version: topology.version + 1,
+            own: topology.own,
+            ringHash: ring.hash,
+            peers: shown,
+            primaries: primaries,
+            epochs: epochs,
+            changedSlices: exchange(&changedSlices, with: []),
+            ownerCount: ring.ownerCount,
+            desired: ring.owners,
+            clients: clients,
+            clusterVersion: clusterVersion,
+            replicas: replicas,
+            needsPrimaryResponses: isDeparting || peers.own.record?.lifecycle == .joining
+                || shown.contains { peers[Int($0.number.value)].isStopping },
+            cacheAside: cacheAside
+        )
+        isOutdated = false
+        publishAt = now.instant.advanced(byMilliseconds: Self.intervalMilliseconds)
+        return topology
+    }
+
+    private static func members(of peers: PeerTable) -> [Topology.Peer] {
         var shown: [Topology.Peer] = []
         for index in peers.indices where index > 0 && !peers[index].isGone {
             guard let record = peers[index].record, !record.isTombstone else { continue }
@@ -75,29 +124,6 @@ struct TopologyPublisher: Sendable {
                 )
             )
         }
-        var clients = topology.clients
-        let takers = peers.filter { !$0.isGone }.compactMap(\.record)
-            .filter { $0.lifecycle == .up && $0.isLiving && !$0.isWitness }
-        let endpoints = takers.map(\.client).filter { $0.port != 0 }.sorted()
-        clients.update(endpoints: endpoints, secured: takers.compactMap(\.securedClient).sorted(), now: now)
-        topology = Topology(
-            version: topology.version + 1,
-            own: topology.own,
-            ringHash: ring.hash,
-            peers: shown,
-            primaries: primaries,
-            epochs: epochs,
-            ownerCount: ring.ownerCount,
-            desired: ring.owners,
-            clients: clients,
-            clusterVersion: clusterVersion,
-            replicas: replicas,
-            needsPrimaryResponses: isDeparting || peers.own.record?.lifecycle == .joining
-                || shown.contains { peers[Int($0.number.value)].isStopping },
-            cacheAside: cacheAside
-        )
-        isOutdated = false
-        publishAt = now.instant.advanced(byMilliseconds: Self.intervalMilliseconds)
-        return topology
+        return shown
     }
 }

@@ -77,6 +77,8 @@ package final class Topology: Sendable {
     /// The primary of each slice; nobody where unknown.
     package let primaries: [PeerNumber]
     package let epochs: [UInt32]
+    /// Slices whose primary or epoch differs from the previous version; nil if that is unknown.
+    private let changedSlices: [Int]?
     /// How many owners each slice should have.
     package let ownerCount: Int
     /// The owners that each slice should have, `ownerCount` a slice, primary first; nobody where a member is missing.
@@ -101,6 +103,7 @@ package final class Topology: Sendable {
         peers: [Peer],
         primaries: [PeerNumber],
         epochs: [UInt32],
+        changedSlices: [Int]? = nil,
         ownerCount: Int,
         desired: [PeerNumber],
         clients: Clients = Clients(),
@@ -113,7 +116,9 @@ package final class Topology: Sendable {
         self.version = version
         self.own = own
         self.ringHash = ringHash
-        self.peers = peers
+        let isSorted = peers.indices.dropFirst().allSatisfy { peers[$0 - 1].number < peers[$0].number }
+        self.peers = isSorted ? peers : peers.sorted { $0.number < $1.number }
+        self.changedSlices = changedSlices
         self.primaries = primaries
         self.epochs = epochs
         self.ownerCount = ownerCount
@@ -127,8 +132,17 @@ package final class Topology: Sendable {
     }
 
     package func peer(_ number: PeerNumber) -> Peer? {
-        peers.first { $0.number == number }
+        let index = peers.partitionPoint { $0.number < number }
+        return index < peers.count && peers[index].number == number ? peers[index] : nil
     }
+
+    /// The slices whose primary or epoch differs from an earlier topology's; nil if any may.
+    func changedSlices(since old: Topology) -> [Int]? {
+        version == old.version + 1 && own == old.own ? changedSlices : nil
+    }
+
+    /// Whether the members and the desired placement are the same. Unchanged arrays share their storage, which is fast to compare.
+    func hasPlacement(of other: Topology) -> Bool { peers == other.peers && desired == other.desired }
 
     /// This node's generation, once it is among the peers.
     package var ownNodeGeneration: NodeGeneration? { peer(own)?.nodeGeneration }

@@ -266,9 +266,10 @@ final class LinkTable {
 
     /// Follows the members: new ones are called, those that are gone are let go.
     func adopt(_ topology: Topology) {
-        self.topology = topology
-        // A link to a member that has left keeps its zone until it closes.
-        for link in links.values where !link.leavesZone { link.leavesZone = topology.isInOtherZone(link.peer) }
+        if exchange(&self.topology, with: topology)?.peers != topology.peers {
+            // A link to a member that has left keeps its zone until it closes.
+            for link in links.values where !link.leavesZone { link.leavesZone = topology.isInOtherZone(link.peer) }
+        }
         close(rules.adopt(topology, now: owner.loop.now.instant))
         connect(owner.loop.now.instant)
     }

@@ -95,7 +95,8 @@ package struct LinkRules: Sendable {
     ///
     /// - Returns: connections with those that are gone, to be closed.
     package mutating func adopt(_ topology: Topology, now: Instant) -> [UInt32] {
-        self.topology = topology
+        let old = exchange(&self.topology, with: topology)
+        guard topology.peers != old?.peers || topology.clusterVersion != old?.clusterVersion else { return [] }
         retryAt = retryAt.filter { topology.peer($0.key) != nil }
         var gone = links.filter { $0.value.supported.map { $0 < topology.clusterVersion } ?? false }.map(\.key)
         for (number, link) in links where topology.peer(link.peer) == nil && !gone.contains(number) {

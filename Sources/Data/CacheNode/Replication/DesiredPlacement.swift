@@ -31,14 +31,23 @@ struct DesiredPlacement {
         return (0..<desired.ownerCount).contains { desired.owners[slice * desired.ownerCount + $0] == desired.own }
     }
 
-    /// Whether two rings differ in these slices at most by other members that the table does not name.
-    func isEquivalent(to other: DesiredPlacement, in slices: Range<Int>, _ peers: PeerDirectory) -> Bool {
+    /// Whether the ring puts the slice on one of these members.
+    func isOwner(_ slice: Int, anyOf peers: [PeerNumber]) -> Bool {
+        guard let desired else { return false }
+        return (0..<desired.ownerCount).contains { peers.contains(desired.owners[slice * desired.ownerCount + $0]) }
+    }
+
+    /// The slices whose owners differ between two rings by more than members that the table does not name. Nil stands for all.
+    func changedSlices(since other: DesiredPlacement, in slices: Range<Int>, _ peers: PeerDirectory) -> [Int]? {
         guard let new = desired, let old = other.desired, new.own == old.own, new.ownerCount == old.ownerCount else {
-            return false
+            return nil
         }
         func isUnnamed(_ peer: PeerNumber) -> Bool { peer != .none && peer != new.own && peers.slot(of: peer) == nil }
-        return ((slices.lowerBound * new.ownerCount)..<(slices.upperBound * new.ownerCount)).allSatisfy { place in
-            new.owners[place] == old.owners[place] || (isUnnamed(new.owners[place]) && isUnnamed(old.owners[place]))
+        return slices.filter { slice in
+            ((slice * new.ownerCount)..<((slice + 1) * new.ownerCount)).contains { place in
+                new.owners[place] != old.owners[place]
+                    && !(isUnnamed(new.owners[place]) && isUnnamed(old.owners[place]))
+            }
         }
     }
 

@@ -38,7 +38,9 @@ struct PeerDirectory: Sendable {
         var canResync: Bool { isReachable && !isStopping }
     }
 
-    private(set) var members: [PeerNumber: Peer] = [:] { didSet { refresh() } }
+    private(set) var members: [PeerNumber: Peer] = [:]
+    /// Members that are late or may become so.
+    private var watched: Set<PeerNumber> = []
     private var places: [SlotMember] = []
     /// By number.
     private var slots: [NodeSlot?] = []
@@ -105,14 +107,19 @@ struct PeerDirectory: Sendable {
             unreachableSince: isReachable ? nil : known?.unreachableSince ?? now,
             isStopping: isStopping
         )
+        refresh(peer)
         return true
     }
 
     /// Keeps new streams from being opened to a member that is about to be removed.
-    mutating func markUnreachable(_ peer: PeerNumber) { members[peer]?.isReachable = false }
+    mutating func markUnreachable(_ peer: PeerNumber) {
+        members[peer]?.isReachable = false
+        refresh(peer)
+    }
 
     mutating func remove(_ peer: PeerNumber) {
         members[peer] = nil
+        refresh(peer)
         streamed.remove(peer)
     }
 
@@ -121,33 +128,46 @@ struct PeerDirectory: Sendable {
     /// Whether there may be streams to a member. The caller ends them.
     mutating func takeStreams(to peer: PeerNumber) -> Bool { streamed.remove(peer) != nil }
 
-    private mutating func refresh() {
-        nodeGenerations.removeAll(keepingCapacity: true)
-        places.removeAll(keepingCapacity: true)
-        slots.removeAll(keepingCapacity: true)
-        for (number, peer) in members {
-            while nodeGenerations.count <= Int(number.value) { nodeGenerations.append(nil) }
-            nodeGenerations[Int(number.value)] = peer.nodeGeneration
-            guard let slot = peer.slot else { continue }
-            while places.count <= Int(slot) { places.append(SlotMember()) }
-            while slots.count <= Int(number.value) { slots.append(nil) }
-            slots[Int(number.value)] = slot
-            // Of two generations in a slot the later one is there now.
-            guard places[Int(slot)].number < number else { continue }
-            places[Int(slot)] = SlotMember(
-                number: number,
-                tag: Requester.tag(of: peer.nodeGeneration),
-                isReachable: peer.isReachable,
-                isStopping: peer.isStopping,
-                isLate: peer.isLate
-            )
+    /// Updates what is derived from a member's entry.
+    private mutating func refresh(_ number: PeerNumber) {
+        let (index, peer) = (Int(number.value), members[number])
+        while slots.count <= index {
+            slots.append(nil)
+            nodeGenerations.append(nil)
         }
+        nodeGenerations[index] = peer?.nodeGeneration
+        if let old = exchange(&slots[index], with: peer?.slot), old != peer?.slot { refresh(slot: old) }
+        if let slot = peer?.slot { refresh(slot: slot) }
+        if let peer, peer.unreachableSince != nil || peer.lateAt != nil || peer.isLate {
+            watched.insert(number)
+        } else {
+            watched.remove(number)
+        }
+    }
+
+    private mutating func refresh(slot: NodeSlot) {
+        while places.count <= Int(slot) { places.append(SlotMember()) }
+        places[Int(slot)] = SlotMember()
+        // Of two generations in a slot the later one is there now.
+        guard let number = slots.lastIndex(of: slot).map({ PeerNumber(UInt32($0)) }), let peer = members[number] else {
+            return
+        }
+        places[Int(slot)] = SlotMember(
+            number: number,
+            tag: Requester.tag(of: peer.nodeGeneration),
+            isReachable: peer.isReachable,
+            isStopping: peer.isStopping,
+            isLate: peer.isLate
+        )
     }
 
     // MARK: - Late replicas
 
     /// Records that a reply has waited too long for a member.
-    mutating func noteLate(_ peer: PeerNumber, now: Instant) { members[peer]?.lateAt = now }
+    mutating func noteLate(_ peer: PeerNumber, now: Instant) {
+        members[peer]?.lateAt = now
+        refresh(peer)
+    }
 
     /// Records that data has come from a member's worker.
     mutating func recordProgress(of peer: PeerNumber, _ now: Instant) {
@@ -163,10 +183,11 @@ struct PeerDirectory: Sendable {
         return !isOverdue(last, context)
     }
 
-    /// Decides which members are late. Returns whether that has changed for any that the table names.
-    mutating func refreshLateness(_ context: Context) -> Bool {
-        var isChanged = false
-        for (number, peer) in members {
+    /// Decides which members are late. Returns those for which that has changed and that the table names, in no order.
+    mutating func refreshLateness(_ context: Context) -> [PeerNumber] {
+        var changed: [PeerNumber] = []
+        for number in watched {
+            guard let peer = members[number] else { continue }
             var isLate = false
             if let since = peer.unreachableSince { isLate = isOverdue(since, context) }
             if let at = peer.lateAt {
@@ -177,11 +198,12 @@ struct PeerDirectory: Sendable {
                 isLate = isLate || (!isOver && (peer.isLate || context.leaseUntil >= renewed))
                 if !isLate, !isOver { wantsLease = true }
             }
-            guard isLate != peer.isLate else { continue }
+            guard isLate != peer.isLate || peer.lateAt != nil else { continue }
             members[number]?.isLate = isLate
-            isChanged = isChanged || peer.slot != nil
+            refresh(number)
+            if isLate != peer.isLate, peer.slot != nil { changed.append(number) }
         }
-        return isChanged
+        return changed
     }
 
     /// Whether something has waited for a replica for too long, and it is not this node that is cut off: it has had its

@@ -5,8 +5,8 @@ package import SliceTable
 /// What the control plane tells the replication plane. Commands are carried out in order, some time later.
 package enum ReplicationCommand: Sendable {
     /// The arguments of `ShardPlane.setPeer`.
-    package struct Peer: Sendable {
-        var number: PeerNumber
+    package struct Peer: Equatable, Sendable {
+        package var number: PeerNumber
         var nodeGeneration: NodeGeneration
         var slot: NodeSlot?
         var isReachable: Bool

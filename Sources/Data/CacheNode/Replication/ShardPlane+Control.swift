@@ -20,7 +20,7 @@ extension ShardPlane {
     ) {
         // Of one that has ended it counts what it was.
         if let slot { readers.note(slot, isReader: readsReplicas && !isStopping) }
-        let isNamed = slot != nil || peers.slot(of: peer) != nil
+        let oldSlot = peers.slot(of: peer)
         let isChanged = peers.update(
             peer,
             nodeGeneration,
@@ -30,14 +30,14 @@ extension ShardPlane {
             now: now
         )
         if isChanged, isStopping { notePlannedStop(now: now) }
-        if isChanged, isNamed || leadsUnownedSlices { schedule.markAllDue() }
+        if isChanged { for slot in [oldSlot, slot] { schedule.markDue(peer, slot: slot) } }
     }
 
     /// A member's generation is over: nothing can come from it.
     package mutating func forgetPeer(_ peer: PeerNumber, _ turn: inout Turn) {
         peers.markUnreachable(peer)
         interrupt(peer, &turn)
-        if peers.slot(of: peer) != nil || leadsUnownedSlices { schedule.markAllDue() }
+        schedule.markDue(peer, slot: peers.slot(of: peer))
         peers.remove(peer)
     }
 
@@ -48,7 +48,7 @@ extension ShardPlane {
     package mutating func interrupt(_ peer: PeerNumber, _ turn: inout Turn) {
         guard let node = peers[peer]?.nodeGeneration.node else { return }
         let mayHaveStreams = peers.takeStreams(to: peer)
-        for local in 0..<slices.count where (mayHaveStreams && roles.leads(local)) || accesses.source(local) == peer {
+        for local in roles.involved where (mayHaveStreams && roles.leads(local)) || accesses.source(local) == peer {
             let state = states + local
             let slice = slices.lowerBound + local
             if state.pointee.source?.peer == peer { state.pointee.keeper.noteBreak(of: node, now: turn.now.instant) }
@@ -74,14 +74,6 @@ extension ShardPlane {
 
     /// Whether something waits for the node's lease to be renewed, once.
     package mutating func takeWantsLease() -> Bool { peers.takeWantsLease() }
-
-    /// Visits each slice with the version of its newest write, and whether a write still waits for replicas.
-    @inline(__always)
-    func newestWrites(_ visit: (_ slice: Int, _ version: UInt64, _ isPending: Bool) -> Void) {
-        for slice in slices {
-            visit(slice, store.row(slice).pointee.newest, replies.oldestVersion(slice - slices.lowerBound) != .max)
-        }
-    }
 
     /// What the slice wants recorded.
     package func proposal(of slice: Int) -> ServingState.Proposal? {
@@ -129,7 +121,7 @@ extension ShardPlane {
 
     func takeCensus(_ topology: Topology, _ desiredOwnerCount: Int) -> Census {
         var census = Census()
-        for local in 0..<slices.count {
+        for local in roles.involved {
             if roles.isEngaged(local) { census.engaged += 1 }
             if roles.isReplica(local) { census.storedSlices += 1 }
             guard services.epoch(local) > 0 else { continue }

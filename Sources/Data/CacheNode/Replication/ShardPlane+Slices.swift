@@ -11,18 +11,18 @@ extension ShardPlane {
     /// Entries of the log were applied that changed the slice's row, or what else the view shows.
     package mutating func apply(_ view: SliceView, to slice: Int, _ turn: inout Turn) {
         let state = states + (slice - slices.lowerBound)
+        counters.visitedSlices += 1
         guard view != state.pointee.view else { return }
         let hasServed = state.pointee.servingEpoch > 0
         noteLostReaders(slice, view, now: turn.now.instant)
         if state.pointee.isRecovered { state.pointee.adoptRecovered(view, configuration.rules) }
         let isEmptied = state.pointee.keeper.apply(view)
         state.pointee.view = view
+        if isEmptied { empty(slice, now: turn.now.instant) }
+        if !hasServed, isForeign(slice) { return }
         invalidateCensus()
-        if isEmptied {
-            empty(slice, now: turn.now.instant)
-            // It may serve again at once: that is a new beginning, or its writes would not count as any.
-            refreshService(slice - slices.lowerBound)
-        }
+        // It may serve again at once: that is a new beginning, or its writes would not count as any.
+        if isEmptied { refreshService(slice - slices.lowerBound) }
         if hasServed, state.pointee.servingEpoch == 0 { lose(slice, &turn) }
         state.pointee.streams.removeAll(except: state.pointee.keeper.followers)
         refreshReaders(slice, &turn)
@@ -32,6 +32,14 @@ extension ShardPlane {
             state.pointee.earlyOffer = nil
             take(offer, slice, target: .peer(offer.peer), &turn)
         }
+    }
+
+    /// Whether this node has nothing of a slice, and no part in it by either its old or its new view.
+    private func isForeign(_ slice: Int) -> Bool {
+        let local = slice - slices.lowerBound
+        let view = states[local].view
+        return !roles.involved[local] && view.own.map(view.row.inSync.contains) != true && !view.isPrevious
+            && states[local].earlyOffer == nil && store.row(slice).pointee.count == 0
     }
 
     /// The slice began with nothing: what was here before may never be seen again.
@@ -67,6 +75,7 @@ extension ShardPlane {
         let local = slice - slices.lowerBound
         let state = states + local
         var waiting = SliceSchedule.Waiting.nothing
+        counters.visitedSlices += 1
         refreshReaders(slice, &turn)
         let view = state.pointee.view
         if let own = view.own, view.isPrimary || view.isPrevious || state.pointee.servingEpoch > 0 {

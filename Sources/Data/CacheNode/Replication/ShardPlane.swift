@@ -123,6 +123,8 @@ package struct ShardPlane: ~Copyable {
         /// Another node's evictions that this node repeated, and those that it answered with the item.
         package var evictionsFollowed: UInt64 = 0
         package var evictionsOverruled: UInt64 = 0
+        /// How often a slice was given a new view, sampled for writes or asked for its next step.
+        package var visitedSlices: UInt64 = 0
 
         package init() {}
     }
@@ -178,12 +180,36 @@ package struct ShardPlane: ~Copyable {
         placement.follow(own: topology.own, ownerCount: topology.ownerCount, owners: topology.desired)
         store.recordsEvictions = sharesEvictions
         missing.keepSlices(where: placement.isOwner)
-        if !placement.isEquivalent(to: before, in: slices, peers) || leadsUnownedSlices { schedule.markAllDue() }
+        guard let changed = placement.changedSlices(since: before, in: slices, peers) else {
+            return schedule.markAllDue()
+        }
+        for slice in changed where mayHaveWork(slice) { schedule[slice - slices.lowerBound] = .time }
+        markDue(dependingOn: SliceSchedule.ChangedPeers())
     }
 
-    /// Only such slices depend on members that the table does not name. Otherwise, a member's restart needs no pass over all
-    /// slices until the log has recorded its new generation.
-    var leadsUnownedSlices: Bool { slices.contains { roles.leads($0 - slices.lowerBound) && !placement.isOwner($0) } }
+    /// Has the next tick look at the slices whose next step may depend on these members.
+    private mutating func markDue(dependingOn changed: SliceSchedule.ChangedPeers) {
+        for local in roles.involved where mayHaveWork(slices.lowerBound + local) {
+            let (slice, state) = (slices.lowerBound + local, states + local)
+            // A slice that this node gives away may go to any member.
+            let isDue =
+                !placement.isOwner(slice)
+                || (!changed.slots.isEmpty && placement.isOwner(slice, anyOf: changed.numbers))
+                || state.pointee.view.row.inSync.contains(where: changed.slots.contains)
+                || state.pointee.streams.all.contains { changed.slots.contains($0.replica) }
+            if isDue { schedule[local] = .time }
+        }
+    }
+
+    /// Visits the slices that may have been written since the previous call, each with the version of its newest write and
+    /// whether a write still waits for replicas.
+    mutating func newestWrites(_ visit: (_ slice: Int, _ version: UInt64, _ isPending: Bool) -> Void) {
+        for local in roles.takeWritable() {
+            let slice = slices.lowerBound + local
+            counters.visitedSlices += 1
+            visit(slice, store.row(slice).pointee.newest, replies.oldestVersion(local) != .max)
+        }
+    }
 
     /// The node has applied the log up to here; views follow.
     ///
@@ -337,7 +363,8 @@ package struct ShardPlane: ~Copyable {
     mutating func beginTick(late: inout Set<PeerNumber>, _ turn: inout Turn) -> SliceSchedule.Pass {
         resyncs.advance(to: turn.now.instant)
         advanceReplies(late: &late, &turn)
-        if peers.refreshLateness(turn.context) { schedule.markAllDue() }
+        for peer in peers.refreshLateness(turn.context) { schedule.markDue(peer, slot: peers.slot(of: peer)) }
+        if let changed = schedule.takeChangedPeers() { markDue(dependingOn: changed) }
         return SliceSchedule.Pass(visitsAll: schedule.beginTick(hasLease: turn.mayServe))
     }
 

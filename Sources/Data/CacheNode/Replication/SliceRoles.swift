@@ -11,13 +11,23 @@ struct SliceRoles: ~Copyable {
 
     private var roles: SliceColumn<UInt8>
     private var inSyncCounts: SliceColumn<UInt8>
+    /// The slices in which the node has any role, or follows a stream. In a large cluster they are few.
+    private(set) var involved: SliceSet
+    /// Those that have been involved at any time since `takeWritable`. At first all, because the store may be inherited.
+    private var writable: SliceSet
 
     init(slices: Int) {
         roles = SliceColumn(repeating: 0, count: slices)
         inSyncCounts = SliceColumn(repeating: 0, count: slices)
+        involved = SliceSet(slices: slices)
+        writable = involved
+        for local in 0..<slices { writable[local] = true }
     }
 
-    /// How many nodes have the slice by the log, the primary included.
+    /// The slices that may have been written since the previous call.
+    mutating func takeWritable() -> SliceSet { exchange(&writable, with: involved) }
+
+    /// How many nodes have an involved slice by the log, the primary included.
     func inSyncCount(_ local: Int) -> Int { Int(inSyncCounts[local]) }
 
     /// Whether the log names the node as the primary.
@@ -47,6 +57,8 @@ struct SliceRoles: ~Copyable {
         if state.pointee.source != nil, state.pointee.source?.resync == nil { bits |= Self.complete }
         if view.isPrimary { bits |= Self.primary }
         roles[local] = bits
+        involved[local] = bits != 0 || state.pointee.source != nil
+        if involved[local] { writable[local] = true }
         inSyncCounts[local] = UInt8(view.row.inSync.count)
     }
 }

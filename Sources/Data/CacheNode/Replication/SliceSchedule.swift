@@ -1,3 +1,6 @@
+import ClusterCore
+import SliceTable
+
 /// The slices of a shard that the next timer tick has to look at.
 struct SliceSchedule: ~Copyable {
     /// What in a slice the clock's next turn looks at.
@@ -15,22 +18,31 @@ struct SliceSchedule: ~Copyable {
         var start = 0
     }
 
+    /// Members whose status has changed, with their slots before and after. Few change between two ticks.
+    struct ChangedPeers {
+        var numbers: [PeerNumber] = []
+        var slots: [NodeSlot] = []
+    }
+
+    private var changedPeers = ChangedPeers()
+    private var waiting: SliceSet
     /// For each slice its `Waiting`, and for how many there is some.
     private var due: SliceColumn<Waiting>
     private var dueCount = 0
     /// How many wait for a resync slot, and where the search for the next one starts.
     private(set) var queuedCount = 0
     private var queueCursor = 0
-    /// The clock's next turn looks at all slices: the ring, a member or the node itself changed.
+    /// The clock's next turn looks at all slices: the node itself has changed.
     private var areAllDue = false
     /// Whether the node had a lease whenever a slice was looked at since the clock's last turn.
     private var couldServe = false
 
     init(slices: Int) {
         due = SliceColumn(repeating: .nothing, count: slices)
+        waiting = SliceSet(slices: slices)
     }
 
-    var isIdle: Bool { dueCount == 0 && !areAllDue }
+    var isIdle: Bool { dueCount == 0 && !areAllDue && changedPeers.numbers.isEmpty }
 
     subscript(local: Int) -> Waiting {
         get { due[local] }
@@ -38,10 +50,21 @@ struct SliceSchedule: ~Copyable {
             dueCount += (newValue == .nothing ? 0 : 1) - (due[local] == .nothing ? 0 : 1)
             queuedCount += (newValue == .place ? 1 : 0) - (due[local] == .place ? 1 : 0)
             due[local] = newValue
+            waiting[local] = newValue != .nothing
         }
     }
 
     mutating func markAllDue() { areAllDue = true }
+
+    /// The next tick looks at the slices that depend on this member.
+    mutating func markDue(_ peer: PeerNumber, slot: NodeSlot?) {
+        if !changedPeers.numbers.contains(peer) { changedPeers.numbers.append(peer) }
+        if let slot, !changedPeers.slots.contains(slot) { changedPeers.slots.append(slot) }
+    }
+
+    mutating func takeChangedPeers() -> ChangedPeers? {
+        changedPeers.numbers.isEmpty ? nil : exchange(&changedPeers, with: ChangedPeers())
+    }
 
     /// Records that a slice was looked at without a lease, so that it is looked at again with one.
     mutating func noteMissingLease() { couldServe = false }
@@ -62,12 +85,10 @@ struct SliceSchedule: ~Copyable {
     /// The first slice from `start` on that waits for time or, if `mayResync`, for a resync slot.
     func nextDue(from start: Int, mayResync: Bool) -> Int? {
         guard dueCount > 0 else { return nil }
-        for local in start..<due.count {
-            switch due[local] {
-            case .nothing: continue
-            case .place: if mayResync { return local }
-            case .time: return local
-            }
+        var start = start
+        while let local = waiting.first(from: start) {
+            if mayResync || due[local] == .time { return local }
+            start = local + 1
         }
         return nil
     }

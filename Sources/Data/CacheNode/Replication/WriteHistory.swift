@@ -18,10 +18,10 @@ struct WriteHistory: Sendable {
         if !isPending { versions[slice] = version }
     }
 
-    /// Call it after sampling all slices, before the shards see the new table.
+    /// Call it after sampling, before the shards see the new table.
     mutating func advance(to appliedIndex: UInt64) { index = appliedIndex }
 
-    /// The node joins a log whose indices are unrelated. Call it after sampling all slices.
+    /// The node joins a log whose indices are unrelated. Call it after sampling.
     mutating func reset() {
         indices = [UInt64](repeating: 0, count: Slice.count)
         index = 0

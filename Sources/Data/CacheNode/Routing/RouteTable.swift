@@ -37,6 +37,8 @@ struct RouteTable: ~Copyable {
 
     /// Whether any topology so far has named this node as a primary.
     private(set) var hasBeenPrimary = false
+    /// How many routes it has derived so far.
+    private(set) var visitedSlices: UInt64 = 0
 
     /// Whether a replica may respond to a write in the primary's place.
     var mayReplicasRespond: Bool { areAllConnected && !topology.needsPrimaryResponses }
@@ -54,7 +56,7 @@ struct RouteTable: ~Copyable {
         own = topology.own
         roles = .allocate(capacity: Slice.count)
         routes = .allocate(capacity: Slice.count)
-        refreshRoles()
+        refresh(0..<Slice.count)
     }
 
     deinit {
@@ -86,10 +88,14 @@ struct RouteTable: ~Copyable {
     func isConnected(to peer: PeerNumber) -> Bool { connected.contains(peer) }
 
     mutating func adopt(_ topology: Topology) {
-        self.topology = topology
+        let old = exchange(&self.topology, with: topology)
         (own, isCutOff) = (topology.own, topology.isCutOff)
-        refreshRoles()
-        refreshConnected()
+        if let changed = topology.changedSlices(since: old), reads != .nearest || topology.hasPlacement(of: old) {
+            refresh(changed)
+        } else {
+            refresh(0..<Slice.count)
+        }
+        if topology.peers != old.peers || own != old.own || !areAllConnected { refreshConnected() }
     }
 
     mutating func connect(_ peer: PeerNumber) {
@@ -102,25 +108,25 @@ struct RouteTable: ~Copyable {
         refreshConnected()
     }
 
-    private mutating func refreshRoles() {
+    private mutating func refresh(_ slices: some Collection<Int>) {
+        visitedSlices += UInt64(slices.count)
         let ownRole: SliceRole = reads == nil ? .none : .primary
         // Local copies, because the compiler reloads properties after every store through a pointer.
         let (primaries, epochs, own, roles, routes) = (topology.primaries, topology.epochs, own, roles, routes)
-        for slice in 0..<Slice.count {
+        for slice in slices {
             roles[slice] = primaries[slice] == own ? ownRole : .none
             routes[slice] = Route(primary: primaries[slice], epoch: epochs[slice])
         }
-        hasBeenPrimary = hasBeenPrimary || topology.primaries.contains(own)
+        hasBeenPrimary = hasBeenPrimary || slices.contains { primaries[$0] == own }
         guard reads == .nearest else { return }
-        for (place, owner) in topology.desired.enumerated() where owner == own {
-            let slice = place / topology.ownerCount
-            if roles[slice] == .none { roles[slice] = .replica }
+        for slice in slices where roles[slice] == .none && topology.desiredOwners(of: slice).contains(own) {
+            roles[slice] = .replica
         }
-        refreshZoneReplicas()
+        refreshZoneReplicas(slices)
     }
 
     /// Goes by the desired placement. A replica that is not in sync yet redirects its reads to the primary.
-    private func refreshZoneReplicas() {
+    private func refreshZoneReplicas(_ slices: some Collection<Int>) {
         guard let zone = topology.peer(own)?.zone, !zone.isEmpty else { return }
         var inZone = PeerSet()
         var readers = PeerSet()
@@ -128,9 +134,10 @@ struct RouteTable: ~Copyable {
             inZone.insert(peer.number)
             if peer.readsReplicas { readers.insert(peer.number) }
         }
-        for (place, owner) in topology.desired.enumerated() where readers.contains(owner) {
-            let slice = place / topology.ownerCount
-            if roles[slice] == .none, !inZone.contains(routes[slice].primary) { routes[slice].zoneReplica = owner }
+        for slice in slices where roles[slice] == .none && !inZone.contains(routes[slice].primary) {
+            for owner in topology.desiredOwners(of: slice) where readers.contains(owner) {
+                routes[slice].zoneReplica = owner
+            }
         }
     }
 
