@@ -24,7 +24,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
     private let resolver: Resolver
     private var plane: ControlPlane
     private var call: ControlCall
-    private lazy var linkTable = LinkTable(owner: self)
+    private lazy var linkTable = LinkTable(owner: self, traffic: shared.backgroundTraffic)
     private lazy var gossip = GossipIO(owner: self, loop: loop, shared: shared, datagrams: cluster.datagrams)
     private var messages: [ControlPort.Message] = []
     private var orders: [UInt64: @Sendable (OrderOutcome) -> Void] = [:]

@@ -199,7 +199,7 @@ final class Link: EventHandler {
         let sent = output.pointee.send(to: descriptor, through: encryption)
         if leavesZone {
             let bytes = UInt64(before - output.pointee.unsentBytes)
-            table.owner.shared.counters.crossZoneBytes.add(bytes, ordering: .relaxed)
+            table.traffic.crossZoneBytes.add(bytes, ordering: .relaxed)
         }
         switch sent {
         case .all:
@@ -222,6 +222,7 @@ final class LinkTable {
     /// Has the table, and so outlives it.
     unowned(unsafe) let owner: any LinkOwner
     fileprivate var rules: LinkRules
+    fileprivate let traffic: TrafficCounters
     private var links: [UInt32: Link] = [:]
     /// Links that have something for `flush`, and how much of it is urgent frames.
     private let dirty = ConnectionList<Link>()
@@ -234,7 +235,7 @@ final class LinkTable {
     /// Links to which frames went lately, by the bits of their target: most frames of a turn go to a few. All of them
     /// are in `links`. In memory of its own, as in `Link`.
     private let recent: UnsafeMutablePointer<(key: Int, link: Unmanaged<Link>)?>
-    private static let recentCount = 64
+    private static let recentCount = 1024
     private var counter: UInt32 = 0
     private var topology: Topology?
     private var refusals = NodeRefusals()
@@ -246,7 +247,8 @@ final class LinkTable {
         var encrypted = ByteBuffer(capacity: 0)
     }
 
-    init(owner: any LinkOwner) {
+    init(owner: any LinkOwner, traffic: TrafficCounters) {
+        self.traffic = traffic
         self.owner = owner
         rules = LinkRules(clusterName: owner.hello.clusterName)
         recent = .allocate(capacity: Self.recentCount)

@@ -12,7 +12,7 @@ final class ReplicationLoop: LinkOwner {
     private(set) var hello: Hello
     private var plane: ReplicationPlane
     private var turn: Turn
-    private lazy var links = LinkTable(owner: self)
+    private lazy var links = LinkTable(owner: self, traffic: shared.backgroundTraffic)
     private var messages: [ReplicationPort.Message] = []
     private var pages: HugePages?
     /// Nil without a disk tier.

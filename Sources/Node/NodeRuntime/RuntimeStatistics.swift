@@ -30,8 +30,8 @@ final class RuntimeStatistics: StatisticsSource {
         facts.acceptPausedMicroseconds = facts.acceptPauses * ListenerGroup.acceptPauseMilliseconds * 1000
         facts.idleTimeoutSeconds = UInt64(shared.idleTimeoutSeconds.load(ordering: .relaxed))
         facts.idleTimeouts = shared.counters.idleTimeouts.load(ordering: .relaxed)
-        facts.bytesRead = shared.counters.bytesRead.load(ordering: .relaxed)
-        facts.bytesWritten = shared.counters.bytesWritten.load(ordering: .relaxed)
+        facts.bytesRead = shared.traffic { $0.bytesRead.load(ordering: .relaxed) }
+        facts.bytesWritten = shared.traffic { $0.bytesWritten.load(ordering: .relaxed) }
         facts.workers = UInt64(configuration.workers)
         facts.memoryBytes = UInt64(configuration.memoryBytes)
         facts.itemBytesMax = UInt64(configuration.itemBytesMax)

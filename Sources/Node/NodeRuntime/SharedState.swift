@@ -33,6 +33,8 @@ package final class SharedState: Sendable {
     /// When the control loop last turned, for `/livez`.
     let controlTurnedAt = Atomic<UInt64>(0)
     let counters = RuntimeCounters()
+    /// Of the control and replication threads.
+    let backgroundTraffic = TrafficCounters()
     let watchers: WatchHub
     package let startedAt: Instant
     private let encryption: Mutex<EncryptionState>
@@ -119,6 +121,11 @@ package final class SharedState: Sendable {
 
     /// How long the requests of all workers' clients have taken.
     var latencies: Latencies { workers.reduce(into: Latencies()) { $0.add($1.counters.loadLatencies()) } }
+
+    /// The sum of a counter over all threads.
+    func traffic(_ count: (TrafficCounters) -> UInt64) -> UInt64 {
+        workers.reduce(count(backgroundTraffic)) { $0 &+ count($1.traffic) }
+    }
 
     /// What a gateway has to tell a node since the last call, which is on the same thread.
     func takeGatewayReport() -> GatewayReport? {
@@ -315,6 +322,7 @@ final class WorkerPort: Sendable {
     let waker: Waker
     /// The worker's counters, as of its last turn.
     let counters = CounterSlot()
+    let traffic = TrafficCounters()
     let turnedAt = Atomic<UInt64>(0)
     /// The last turn in which a node responded to a request.
     let respondedAt = Atomic<UInt64>(0)

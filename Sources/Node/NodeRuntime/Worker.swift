@@ -42,7 +42,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     /// Steps of handshakes that this turn still has time for.
     var handshakesLeft = Worker.handshakesPerTurnMax
     private var links: LinkTable { linkTable }
-    private lazy var linkTable = LinkTable(owner: self)
+    private lazy var linkTable = LinkTable(owner: self, traffic: port.traffic)
     /// Nil until a gateway has connected.
     private var gateways: GatewayConnections?
     /// Nil without a disk tier.
@@ -265,8 +265,8 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         if hasServedGateways { gateways?.flush() }
         disk?.startReads { plane.pointee.takeDiskRead() }
         if readBytes > 0 || writtenBytes > 0 || hasServedGateways {
-            shared.counters.bytesRead.add(readBytes, ordering: .relaxed)
-            shared.counters.bytesWritten.add(writtenBytes, ordering: .relaxed)
+            port.traffic.bytesRead.add(readBytes, ordering: .relaxed)
+            port.traffic.bytesWritten.add(writtenBytes, ordering: .relaxed)
             readBytes = 0
             writtenBytes = 0
             port.counters.store(plane.pointee.plainCounters)
@@ -309,7 +309,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         let now = bytes > 0 ? loop.readMonotonicClock() : began
         switch linkCork.endTurn(began: began, now: now, eventCount: isUrgent ? 0 : loop.eventCount, bytes: bytes) {
         case .wait: return true
-        case .limit: shared.counters.linkCorkLimits.add(1, ordering: .relaxed)
+        case .limit: port.traffic.linkCorkLimits.add(1, ordering: .relaxed)
         case .send: break
         }
         links.flush()

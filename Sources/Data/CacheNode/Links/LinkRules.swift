@@ -78,6 +78,8 @@ package struct LinkRules: Sendable {
     private var links: [UInt32: Link] = [:]
     /// Those on which this thread asks, or is about to.
     private var outgoing: [PeerNumber: UInt32] = [:]
+    /// Those on which threads of each member ask; usually one.
+    private var incoming: [PeerNumber: [UInt32]] = [:]
     private var serial: UInt64 = 0
     private var retryAt: [PeerNumber: Instant] = [:]
     /// When `overdue` or `due` may have something next, no later.
@@ -207,6 +209,7 @@ package struct LinkRules: Sendable {
         called.stage = .works
         if let sharing = hello.sharing { (called.caller, called.serial) = (hello.worker, sharing.serial) }
         links[link] = called
+        if called.caller != nil { incoming[called.peer, default: []].append(link) }
         return changes(of: link, isUp: true)
     }
 
@@ -252,6 +255,7 @@ package struct LinkRules: Sendable {
             serial: serial ?? 0
         )
         links[link]?.supported = hello.supportedVersion
+        incoming[peer, default: []].append(link)
         let own = restricted(own)
         guard serial != nil else { return (own, changes(of: link, isUp: true)) }
         precondition(outgoing[peer] == nil, "two connections with a twin")
@@ -262,7 +266,10 @@ package struct LinkRules: Sendable {
     /// A connection has ended, whoever ended it. That means nothing to others where it never worked.
     package mutating func ended(_ link: UInt32, now: Instant) -> [Change] {
         let changes = changes(of: link, isUp: false)
-        guard let ended = links.removeValue(forKey: link), outgoing[ended.peer] == link else { return changes }
+        guard let ended = links.removeValue(forKey: link) else { return changes }
+        incoming[ended.peer]?.removeAll { $0 == link }
+        if incoming[ended.peer] == [] { incoming[ended.peer] = nil }
+        guard outgoing[ended.peer] == link else { return changes }
         outgoing[ended.peer] = nil
         let again = now.advanced(byMilliseconds: Self.retryMilliseconds)
         retryAt[ended.peer] = again
@@ -309,7 +316,7 @@ package struct LinkRules: Sendable {
 
     /// The connection on which a member's worker asks.
     package func link(from peer: PeerNumber, caller: UInt8) -> UInt32? {
-        links.first { $0.value.peer == peer && $0.value.caller == caller }?.key
+        incoming[peer]?.first { links[$0]?.caller == caller }
     }
 
     // MARK: - Pauses

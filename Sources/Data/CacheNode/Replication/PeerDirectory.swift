@@ -52,7 +52,9 @@ struct PeerDirectory: Sendable {
     private var statistics: [PeerStatistics] = []
     /// Something is to go on without a replica, as soon as the voters have answered this node once more.
     private var wantsLease = false
-    private(set) var progress = ReplicaProgress()
+    /// What a worker has recorded in this shard, and what all had recorded by the last tick.
+    private(set) var recordedProgress = ReplicaProgress()
+    private var progress = ReplicaProgress()
     private let writeDeadlineMilliseconds: UInt64
     private let progressDeadlineMilliseconds: UInt64
     private let leaseMilliseconds: UInt64
@@ -171,10 +173,10 @@ struct PeerDirectory: Sendable {
 
     /// Records that data has come from a member's worker.
     mutating func recordProgress(of peer: PeerNumber, _ now: Instant) {
-        if let slot = slot(of: peer) { progress.record(slot, at: now) }
+        if let slot = slot(of: peer) { recordedProgress.record(slot, at: now) }
     }
 
-    mutating func adopt(_ other: ReplicaProgress) { progress.merge(other) }
+    mutating func adopt(_ other: ReplicaProgress) { progress = other }
 
     /// Whether a reply that has waited for so many milliseconds goes on waiting for a replica, because that is working
     /// through a queue. Removing it would not shorten the queue, and would leave the slice with a replica less.

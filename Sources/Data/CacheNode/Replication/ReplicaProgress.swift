@@ -22,28 +22,31 @@ package struct ReplicaProgress: Sendable {
     }
 }
 
-// The workers record progress in the first shard, and the replication plane passes it to the others with each tick.
+// Each worker records progress in a shard of its own, and the replication plane passes the sum to all with each tick.
 extension ShardTable {
-    package var replicaProgress: ReplicaProgress { withShard(0) { $0.peers.progress } }
+    package var replicaProgress: ReplicaProgress {
+        var all = ReplicaProgress()
+        withEach { all.merge($0.peers.recordedProgress) }
+        return all
+    }
 
-    func recordProgress(of peer: PeerNumber, now: Instant) { withShard(0) { $0.peers.recordProgress(of: peer, now) } }
+    func recordProgress(of peer: PeerNumber, by worker: UInt16 = 0, now: Instant) {
+        withShard(Int(worker) & (count - 1)) { $0.peers.recordProgress(of: peer, now) }
+    }
 }
 
 /// Passes a worker's reads from other nodes to `ReplicaProgress`, rarely enough that the lock costs nothing.
 struct ProgressReporter {
     private static let intervalMilliseconds: UInt64 = 5
 
-    /// The members that were reported in the present interval, and its end.
-    private var reported: [PeerNumber] = []
-    private var until = Instant(nanoseconds: 0)
+    /// When each member is to be reported again, by its number.
+    private var due: [Instant] = []
 
-    mutating func note(_ peer: PeerNumber, to shards: ShardTable, now: Instant) {
-        if until <= now {
-            reported.removeAll(keepingCapacity: true)
-            until = now.advanced(byMilliseconds: Self.intervalMilliseconds)
-        }
-        guard !reported.contains(peer) else { return }
-        reported.append(peer)
-        shards.recordProgress(of: peer, now: now)
+    mutating func note(_ peer: PeerNumber, by worker: UInt16, to shards: ShardTable, now: Instant) {
+        let index = Int(peer.value)
+        while due.count <= index { due.append(now) }
+        guard due[index] <= now else { return }
+        due[index] = now.advanced(byMilliseconds: Self.intervalMilliseconds)
+        shards.recordProgress(of: peer, by: worker, now: now)
     }
 }

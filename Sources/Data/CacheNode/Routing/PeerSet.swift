@@ -5,7 +5,7 @@ import ClusterCore
 /// A hash table costs a dozen nanoseconds a question. Most requests go to a few members, so the answer is mostly in a
 /// small table of members that are known to be in the set.
 struct PeerSet: ~Copyable {
-    private static let recentCount = 64
+    private static let recentCount = 512
 
     private var all: Set<PeerNumber> = []
     /// By the low bits of a member's number, one that is in the set; `none` where nobody is known to be.

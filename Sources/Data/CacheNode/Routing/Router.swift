@@ -617,7 +617,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     mutating func noteProgress(of peer: PeerNumber, now: Instant) {
         failover.hear(peer, now: now)
         // Only a primary needs it. After a hot restart, the shards are locked while this node already forwards.
-        if routes.hasBeenPrimary, let table { progress.note(peer, to: table, now: now) }
+        if routes.hasBeenPrimary, let table { progress.note(peer, by: worker, to: table, now: now) }
     }
 
     /// See `FramePrefetcher.expect`.
