@@ -48,7 +48,7 @@ import Testing
         #expect(peers[2].lateCount == 2)
     }
 
-    @Test func `a report is sent again after a change or a new connection`() {
+    @Test func `a report is sent again after a change, or if a new connection has got another`() {
         var peers = PeerTable.sample(members: 2)
         var sent = [peers.takeReportChange(), peers.takeReportChange()]
         var report = NodeReport()
@@ -57,7 +57,11 @@ import Testing
         sent.append(peers.takeReportChange())
         peers.setControlLane(2, isUp: true, now: .at(1))
         sent.append(peers.takeReportChange())
-        #expect(sent == [true, false, true, true])
+        peers.note(NodeReport(), of: PeerTable.ownIndex)
+        peers.setControlLane(2, isUp: true, now: .at(2))
+        peers.note(report, of: PeerTable.ownIndex)
+        sent.append(peers.takeReportChange())
+        #expect(sent == [true, false, true, false, true])
     }
 
     @Test func `unsettled slices count as reported from one sent report until the next`() {

@@ -32,6 +32,8 @@ package struct ClusterRules: RuleSet {
     package var detectsPauses = true
     /// A voter counts a node's silence only while it runs itself and is in touch with a quorum.
     package var discountsVoterPauses = true
+    /// A large cluster fences more slowly while several nodes are late.
+    package var stretchesFenceDelay = true
     /// A non-voter pulls the log from another voter as soon as its source misses a ping.
     package var replacesSilentLogSource = true
     /// A draining voter does not count voters that have just left or stopped towards the remaining quorum.

@@ -36,6 +36,8 @@ struct Branching: Sendable {
     var strangers: Set<NodeID> = []
     var inquiry: Inquiry?
     var inquiryCount: UInt64 = 0
+    /// Counts the rounds of questions to members that the table does not know.
+    var round = 0
     var lastTurn: Instant
     var nextCall: Instant
     /// It paused for longer than a lease lasts, and has had none since: others may serve now what it served.
@@ -137,8 +139,11 @@ extension ClusterLog {
     }
 
     /// Members that the table does not know may be in another branch: one that an operator had begun, too.
-    private func askStrangers(_ effects: inout [ClusterLogEffect]) {
-        for node in membersOutside { send(.inquiry(0), to: node, &effects) }
+    private mutating func askStrangers(_ effects: inout [ClusterLogEffect]) {
+        branching.round += 1
+        for member in addressees(inRound: branching.round) where table.slot(of: member) == nil {
+            send(.inquiry(0), to: member.node, &effects)
+        }
     }
 
     private var membersOutside: [NodeID] {

@@ -19,11 +19,16 @@ extension ClusterLog {
         // Without a log there is nobody who would tell of it by himself.
         let informed = isSurveying(now) && feed.incoming == nil ? survey.withQuorum(now: now) : []
         let wait =
-            appliedIndex > 0 && informed.isEmpty ? configuration.pullMilliseconds : configuration.lookMilliseconds
+            appliedIndex > 0 && informed.isEmpty ? configuration.pullMilliseconds : pace.searchMilliseconds
         feed.nextPull = now.advanced(byMilliseconds: wait)
         // The voters that this node remembers may all be gone. A member with a quorum is a voter or can name them.
         let named = informed.filter(feed.hearsay.contains)
         if let member = (named.isEmpty ? informed : named).randomElement(using: &random), !isInContact(with: member) {
+            // Any member may send the whole table, so only one is asked.
+            if appliedIndex == 0, pace.isLarge {
+                feed.source = member
+                return send(.pull(after: 0, snapshotIndex: 0, snapshotBytes: 0), to: member, &effects)
+            }
             send(.pull(after: appliedIndex, snapshotIndex: 0, snapshotBytes: 0), to: member, &effects)
         }
         if feed.source.map({ !isInContact(with: $0) }) ?? true {
@@ -49,10 +54,15 @@ extension ClusterLog {
     ///
     /// A silent source may be about to be fenced, and the failover needs this node to apply that entry. A removed voter never
     /// learns that its removal is committed, so a node that kept waiting for it would lose its lease.
-    mutating func replaceFailedSource(with voter: NodeID, among voters: VoterLists, _ now: Instant) {
-        guard let source = feed.source, feed.incoming == nil else { return }
+    ///
+    /// - Parameter isCurrent: whether that voter follows a leader.
+    mutating func replaceFailedSource(with voter: NodeID, among voters: VoterLists, isCurrent: Bool, _ now: Instant) {
+        guard let source = feed.source, feed.incoming == nil, !voters.current.isEmpty else { return }
         let isSilent = configuration.clusterRules.replacesSilentLogSource && isOverdue(source, now)
-        if isSilent || !voters.contains(source) { (feed.source, feed.nextPull) = (voter, now) }
+        // The nodes of a large cluster have all begun with the same few voters.
+        let preferred = voters.current[Int(UInt16(truncatingIfNeeded: id.low)) % voters.current.count]
+        let isUneven = pace.isLarge && voter == preferred && source != preferred && !isVoter && isCurrent
+        if isSilent || isUneven || !voters.contains(source) { (feed.source, feed.nextPull) = (voter, now) }
     }
 
     /// Whom to ask while no voter has answered: those that may be voters, else members, which can name them.
@@ -70,7 +80,11 @@ extension ClusterLog {
             apply(entry, at: segment.previousIndex + UInt64(offset) + 1, now)
         }
         feed.incoming = nil
-        if voter == feed.source { feed.nextPull = now }
+        guard voter == feed.source else { return }
+        // Long segments are those of a node that catches up.
+        let isBurst = now.milliseconds(since: feed.received) < 4 * pace.feedMilliseconds
+        let waits = isBurst && segment.entries.count < configuration.raft.messageEntriesMax
+        (feed.received, feed.nextPull) = (now, now.advanced(byMilliseconds: waits ? pace.feedMilliseconds : 0))
     }
 
     mutating func take(_ part: SnapshotPart, from voter: NodeID, _ now: Instant) {
@@ -81,6 +95,11 @@ extension ClusterLog {
         if let snapshot = incoming.take(part) {
             restore(snapshot)
             feed.incoming = nil
+            if pace.isLarge, !appliedVoters.contains(voter) {
+                // It has relayed the table, and has no entries.
+                forgetContact(voter)
+                (feed.source, feed.hearsay) = (nil, [])
+            }
             // It names the voters.
             renewLease()
         } else {
@@ -100,13 +119,14 @@ extension ClusterLog {
         _ effects: inout [ClusterLogEffect]
     ) {
         waiters.removeAll { $0.node == node || $0.until <= now }
+        let pull = PullFilter.Pull(after: index, snapshotIndex: snapshotIndex, snapshotBytes: snapshotBytes)
+        if index == 0, relaysTable(now) { return relayTable(pull, to: node, now, &effects) }
         guard isVoter else {
             let voters = appliedVoters.all.isEmpty ? feed.hearsay : appliedVoters.all
             if !voters.isEmpty { send(.voters(voters), to: node, &effects) }
             return
         }
-        let pull = PullFilter.Pull(after: index, snapshotIndex: snapshotIndex, snapshotBytes: snapshotBytes)
-        if index < raft.commitIndex, !pullFilter.admits(pull, from: node, now: now) { return }
+        if index < raft.commitIndex, !pullFilter.admits(pull, from: node, pace, now: now) { return }
         if let segment = raft.committedEntries(after: index) {
             send(.entries(segment), to: node, &effects)
         } else if index < raft.commitIndex {
@@ -117,6 +137,32 @@ extension ClusterLog {
             let until = now.advanced(byMilliseconds: configuration.pullMilliseconds * 4)
             waiters.append(Waiter(node: node, after: index, until: until))
         }
+    }
+
+    /// Whether this node sends its present table to nodes without a log. Earlier programs take any sender for a voter.
+    private func relaysTable(_ now: Instant) -> Bool {
+        pace.isLarge && table.profile?.version ?? .first >= .third && arrival == nil && !branching.isOver
+            && (isVoter || quorumUntil > now)
+    }
+
+    private mutating func relayTable(
+        _ pull: PullFilter.Pull,
+        to node: NodeID,
+        _ now: Instant,
+        _ effects: inout [ClusterLogEffect]
+    ) {
+        guard pullFilter.admits(pull, from: node, pace, now: now) else { return }
+        guard relay.admits(node, now: now) else {
+            return send(.voters((relay.served + [id]).sorted()), to: node, &effects)
+        }
+        let snapshot =
+            relay.snapshot
+            ?? LogSnapshot(index: appliedIndex, term: appliedTerm, voters: appliedVoters, state: Self.state(of: table))
+        relay.snapshot = snapshot
+        let start = pull.snapshotIndex == snapshot.index ? pull.snapshotBytes : 0
+        let part = snapshot.part(from: start, bytesMax: configuration.raft.messageBytesMax)
+        if part.isLast { relay.finish(node) }
+        send(.snapshot(part), to: node, &effects)
     }
 
     /// Tells those who wait of what was committed since.

@@ -97,7 +97,12 @@ extension ClusterLog {
             if let latest, latest.generation > nodeGeneration.generation {
                 // Nobody hears of a generation before the one before it has ended.
                 entries.append(.end(nodeGeneration, isOver: true, reassignments: reassignments(of: nodeGeneration)))
-            } else if leaderState.isSilent(nodeGeneration, for: fenceDelayMilliseconds, raft.newestVoters, now: now) {
+            } else if leaderState.isSilent(
+                nodeGeneration,
+                for: fenceDelayMilliseconds(of: nodeGeneration.node),
+                raft.newestVoters,
+                now: now
+            ) {
                 entries.append(.end(nodeGeneration, isOver: false, reassignments: reassignments(of: nodeGeneration)))
             }
         }
@@ -113,9 +118,13 @@ extension ClusterLog {
         }
     }
 
-    /// The log's value. At cluster version 1 it has none, and the leader uses its own.
-    private var fenceDelayMilliseconds: UInt64 {
-        newestProfile?.settings.fenceDelayMilliseconds ?? configuration.leases.fenceDelayMilliseconds
+    private func fenceDelayMilliseconds(of node: NodeID) -> UInt64 {
+        // At cluster version 1 the log has no value, and the leader uses its own.
+        let delay = newestProfile?.settings.fenceDelayMilliseconds ?? configuration.leases.fenceDelayMilliseconds
+        guard pace.isLarge, configuration.clusterRules.stretchesFenceDelay, member(node)?.isDown == false else {
+            return delay
+        }
+        return delay * overload.factor(for: node)
     }
 
     /// Commands that start slices empty at a time. Every member works on each, and a member that is too busy to ping is

@@ -127,11 +127,10 @@ extension ClusterLog {
     }
 
     /// Asks all live members for their state, if this node has no quorum.
-    func askMembers(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
+    mutating func askMembers(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
         guard isSurveying(now), !branching.isOver else { return }
-        for member in members where !member.isDown && member.nodeGeneration.node != id {
-            send(.inquiry(0), to: member.nodeGeneration.node, &effects)
-        }
+        survey.round += 1
+        for member in addressees(inRound: survey.round) { send(.inquiry(0), to: member.node, &effects) }
     }
 
     /// The members that have a quorum while this node has none.

@@ -81,6 +81,8 @@ package struct ClusterLog: ~Copyable, Sendable {
         /// Whom it asks.
         var source: NodeID?
         var nextPull: Instant
+        /// When entries last came.
+        var received = Instant(nanoseconds: 0)
         var incoming: IncomingSnapshot?
         /// Voters by the word of others, while no list of them is known here.
         var hearsay: [NodeID] = []
@@ -120,6 +122,7 @@ package struct ClusterLog: ~Copyable, Sendable {
 
     var leaseVoter: LeaseVoter
     private var silenceWatch: SilenceWatch
+    private(set) var overload = OverloadWatch()
     /// Until when this node, which began the log and votes alone, gives no lease that rests on it alone.
     private var foundingUntil: Instant?
     private var lease: ServingLease
@@ -132,6 +135,7 @@ package struct ClusterLog: ~Copyable, Sendable {
     var feed: Feed
     var waiters: [Waiter] = []
     var pullFilter = PullFilter()
+    var relay = SnapshotRelay()
 
     /// The members by gossip, this node among them, sorted by id; empty: not known yet.
     package internal(set) var members: [LogMember] = []
@@ -277,6 +281,8 @@ package struct ClusterLog: ~Copyable, Sendable {
 
     package var id: NodeID { nodeGeneration.node }
 
+    package var pace: ClusterPace { ClusterPace(members: members.count) }
+
     /// Whether somebody has spoken who has a log, while this node has none.
     package var hasHeardOfOthers: Bool { arrival != nil || !feed.hearsay.isEmpty || !contacts.isEmpty }
 
@@ -313,6 +319,14 @@ package struct ClusterLog: ~Copyable, Sendable {
                 || !configuration.clusterRules.discountsDepartedVoters
         }
         return isVoter && !hasItsVoters && !raft.newestVoters.isQuorum(stays)
+    }
+
+    /// The other live members that are to be asked in one of `ClusterPace.surveyRounds` rounds.
+    func addressees(inRound round: Int) -> [NodeGeneration] {
+        // Each node starts elsewhere, so that no member is asked by all at once.
+        let first = (round + Int(UInt16(truncatingIfNeeded: id.low))) % pace.surveyRounds
+        return stride(from: first, to: members.count, by: pace.surveyRounds)
+            .filter { !members[$0].isDown && members[$0].nodeGeneration.node != id }.map { members[$0].nodeGeneration }
     }
 
     /// The newest generation of a node that gossip knows.
@@ -361,6 +375,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         }
         if look.mayRun(at: now) {
             look.repeats(after: configuration.lookMilliseconds, from: now)
+            relay.advance(to: now)
             if savedSlices.expire(now: now) { mayHaveLostSlices = true }
             lookAfterBranch(now, &effects)
             lookAfterOwnLog(now, &effects)
@@ -402,6 +417,7 @@ package struct ClusterLog: ~Copyable, Sendable {
             withRaft(now, &effects) { $0.receive(message, from: sender.node, now: now, effects: &$1) }
         case .ping(let number, let isVoting, let isStranded):
             leaderState?.note(sender.node, isVoting: isVoting, now: now)
+            overload.notePing(of: sender.node, now: now)
             if let pong = answer(number, from: sender, isStranded: isStranded, now) {
                 send(.pong(pong), to: sender.node, &effects)
             }
@@ -423,7 +439,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         case .voters(let voters):
             feed.hearsay = voters
             // Not at once: those may know no better.
-            feed.nextPull = now.advanced(byMilliseconds: configuration.lookMilliseconds)
+            feed.nextPull = now.advanced(byMilliseconds: pace.searchMilliseconds)
         case .entries(let segment): take(segment, from: sender.node, now)
         case .snapshot(let part): take(part, from: sender.node, now)
         case .lonely(let index): receiveLonely(index, from: sender, now)
@@ -460,11 +476,16 @@ package struct ClusterLog: ~Copyable, Sendable {
     }
 
     /// The connection to a node has ended: its process may be gone. If it led, the voters need not wait for its silence.
-    package mutating func noteDisconnection(of node: NodeID, now: Instant) { raft.noteRefusal(of: node, now: now) }
+    package mutating func noteDisconnection(of node: NodeID, now: Instant) {
+        raft.noteRefusal(of: node, now: now)
+        if isVoter { overload.noteDisconnection(of: node, now: now) }
+    }
 
     /// The connection to a node works. A new generation pings and registers at once, because what it sent before was lost.
     package mutating func noteConnection(now: Instant) {
         guard appliedIndex > 0, table.slot(of: nodeGeneration) == nil else { return }
+        // In a large cluster, connections keep coming after the voters have answered.
+        if pace.isLarge, isLed { return }
         // Time for the other side to connect too, and then for its reply to name the leader.
         ping.hasten(to: now.advanced(byMilliseconds: 2))
         look.hasten(to: now.advanced(byMilliseconds: 5))
@@ -497,6 +518,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         noteMembers(returned: returned.map(\.nodeGeneration.node), now)
         branching.strangers.formIntersection(members.map(\.nodeGeneration.node))
         survey.keep(only: members)
+        survey.spreadMilliseconds = UInt64(pace.surveyRounds - 1) * configuration.leases.pingMilliseconds
         savedSlices.note(members)
         self.desired = desired
         mayHaveLostSlices = true
@@ -730,7 +752,9 @@ package struct ClusterLog: ~Copyable, Sendable {
         noteContact(voter, now)
         leaderByHearsay = pong.leader ?? leaderByHearsay
         if pong.leader != nil { leaderKnownAt = now }
-        if pong.voters.contains(voter) { replaceFailedSource(with: voter, among: pong.voters, now) }
+        if pong.voters.contains(voter) {
+            replaceFailedSource(with: voter, among: pong.voters, isCurrent: pong.leader != nil, now)
+        }
     }
 
     /// Whether a voter has left a ping unanswered.
@@ -742,6 +766,8 @@ package struct ClusterLog: ~Copyable, Sendable {
     func isInContact(with voter: NodeID) -> Bool { contacts.contains { $0.voter == voter } }
 
     var contactedVoters: [NodeID] { contacts.map(\.voter) }
+
+    mutating func forgetContact(_ node: NodeID) { contacts.removeAll { $0.voter == node } }
 
     mutating func noteContact(_ voter: NodeID, _ now: Instant) {
         if let index = contacts.firstIndex(where: { $0.voter == voter }) {
@@ -772,6 +798,7 @@ package struct ClusterLog: ~Copyable, Sendable {
                 .init(nodeGeneration: nodeGeneration, milliseconds: UInt32(clamping: silence), isEnding: false)
             )
         }
+        overload.advance(late: silences.filter { !$0.isEnding }.map(\.nodeGeneration.node), now: now)
         let report = SilenceReport(term: raft.term, silences: silences)
         if leader == id {
             leaderState?.receive(report, from: leader, now: now)

@@ -11,14 +11,13 @@ struct PullFilter: Sendable {
         var snapshotBytes: UInt64
     }
 
-    /// Shorter than the time between a node's repeats, so a lost reply is replaced as soon as without the filter.
-    static let windowMilliseconds: UInt64 = 40
-
     private var answered: [(node: NodeID, pull: Pull, at: Instant)] = []
 
     /// Whether the pull is to be answered. If so, it counts as answered.
-    mutating func admits(_ pull: Pull, from node: NodeID, now: Instant) -> Bool {
-        answered.removeAll { now.milliseconds(since: $0.at) >= Self.windowMilliseconds }
+    mutating func admits(_ pull: Pull, from node: NodeID, _ pace: ClusterPace, now: Instant) -> Bool {
+        // Shorter than the time between a node's repeats, so a lost reply is replaced as soon as without the filter.
+        let windowMilliseconds = pace.searchMilliseconds * 2 / 3
+        answered.removeAll { now.milliseconds(since: $0.at) >= windowMilliseconds }
         if answered.contains(where: { $0.node == node && $0.pull == pull }) { return false }
         answered.append((node, pull, now))
         return true

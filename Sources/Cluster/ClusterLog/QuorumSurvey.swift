@@ -25,6 +25,10 @@ struct QuorumSurvey: Sendable {
     /// How long an answer counts.
     static let freshMilliseconds: UInt64 = 700
 
+    /// Counts the rounds of questions.
+    var round = 0
+    /// How much later than in a small cluster a member is asked again. Answers count, and a recovery waits, that much longer.
+    var spreadMilliseconds: UInt64 = 0
     private var answers: [NodeID: Answer] = [:]
     /// Since when all members have been stuck.
     private var stuckSince: Instant?
@@ -52,13 +56,17 @@ struct QuorumSurvey: Sendable {
         answers = answers.filter { nodes.contains($0.key) }
     }
 
+    private var lifetimeMilliseconds: UInt64 { Self.freshMilliseconds + spreadMilliseconds }
+
     private func answer(of node: NodeID, _ now: Instant) -> Answer? {
-        answers[node].flatMap { now.milliseconds(since: $0.heard) < Self.freshMilliseconds ? $0 : nil }
+        answers[node].flatMap { now.milliseconds(since: $0.heard) < lifetimeMilliseconds ? $0 : nil }
     }
 
     /// The nodes that have a quorum, sorted.
     func withQuorum(now: Instant) -> [NodeID] {
-        answers.keys.filter { answer(of: $0, now)?.stamp.hasQuorum == true }.sorted()
+        answers.values.filter { $0.stamp.hasQuorum && now.milliseconds(since: $0.heard) < lifetimeMilliseconds }.map(
+            \.nodeGeneration.node
+        ).sorted()
     }
 
     func hasFork(now: Instant) -> Bool { answers.keys.contains { answer(of: $0, now)?.isForked == true } }
@@ -96,7 +104,7 @@ struct QuorumSurvey: Sendable {
         }
         let since = stuckSince ?? now
         stuckSince = since
-        guard now.milliseconds(since: since) >= waitMilliseconds else { return false }
+        guard now.milliseconds(since: since) >= waitMilliseconds + spreadMilliseconds else { return false }
         // The newest table, and of equal ones the lowest id.
         return others.allSatisfy { (answers[$0.node]?.stamp.applied.index ?? 0, own) < (appliedIndex, $0.node) }
     }

@@ -163,17 +163,7 @@ package struct Raft: Sendable {
 
     /// The newest snapshot from a byte of its state on, as much as a message carries.
     package func snapshotPart(from byte: UInt64) -> SnapshotPart {
-        let snapshot = log.snapshot
-        let offset = min(Int(clamping: byte), snapshot.state.count)
-        let end = min(snapshot.state.count, offset + configuration.messageBytesMax)
-        return SnapshotPart(
-            index: snapshot.index,
-            lastTerm: snapshot.term,
-            voters: snapshot.voters,
-            offset: UInt64(offset),
-            bytes: Array(snapshot.state[offset..<end]),
-            isLast: end == snapshot.state.count
-        )
+        log.snapshot.part(from: byte, bytesMax: configuration.messageBytesMax)
     }
 
     /// The log up to here is on this node's disk, and certainly the leader's: the leader counts on it.

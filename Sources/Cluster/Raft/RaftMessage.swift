@@ -104,3 +104,18 @@ package enum ProposalAnswer: Hashable, Sendable {
         case tooLarge
     }
 }
+
+extension LogSnapshot {
+    package func part(from byte: UInt64, bytesMax: Int) -> SnapshotPart {
+        let offset = min(Int(clamping: byte), state.count)
+        let end = min(state.count, offset + bytesMax)
+        return SnapshotPart(
+            index: index,
+            lastTerm: term,
+            voters: voters,
+            offset: UInt64(offset),
+            bytes: Array(state[offset..<end]),
+            isLast: end == state.count
+        )
+    }
+}

@@ -39,9 +39,7 @@ package struct ControlConfiguration: Sendable {
     package var workers = 1
     /// The largest item that this node can store; 0 if it stores none.
     package var itemBytesMax = 0
-    /// How often deadlines are looked at.
-    package var tickMilliseconds: UInt64 = 10
-    /// The same while nothing changes.
+    /// How often deadlines are looked at while nothing changes; otherwise see `ClusterPace`.
     package var quietTickMilliseconds: UInt64 = 60
     /// A turn that comes so much too late was a pause of the process.
     package var stallMilliseconds: UInt64 = 150

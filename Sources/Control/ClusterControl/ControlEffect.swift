@@ -14,6 +14,8 @@ package enum ControlEffect {
     case pull(from: Endpoint)
     /// Workers read this from now on, and connections follow its peers.
     case publish(Topology)
+    /// Build it on another thread, and answer with `ringBuilt`.
+    case buildRing(RingOrder)
     /// Pass this to the replication plane, in order.
     case command(ReplicationCommand)
     /// Until when this node may serve.

@@ -112,10 +112,21 @@ extension ControlPlane {
         switch change {
         case .none: return
         case .renumbered: useRing(&call)
-        case .remade:
-            useRing(&call)
-            call.effects.append(.log(.ringChanged(hash: ring.hash, members: fresh.count)))
+        case .remade: useNewRing(&call)
+        case .ordered(let order): call.effects.append(.buildRing(order))
         }
+    }
+
+    /// The answer to `buildRing`.
+    package mutating func ringBuilt(_ result: RingOrder.Result, _ call: inout ControlCall) {
+        ring.finish(result)
+        useNewRing(&call)
+        hasten(call.now.instant)
+    }
+
+    private mutating func useNewRing(_ call: inout ControlCall) {
+        useRing(&call)
+        call.effects.append(.log(.ringChanged(hash: ring.hash, members: ring.members.count)))
     }
 
     /// The records of those that the ring is to be made of, by id.

@@ -10,13 +10,24 @@ extension ControlPlane {
     mutating func tellNews(_ turn: inout Turn) {
         refreshReport()
         guard peers.takeReportChange() else { return }
+        let pace = log.pace
+        reports.noteSent(peers.own.report, pace, now: turn.context.now.instant)
         for index in peers.others { tellReport(to: index, &turn) }
+    }
+
+    /// The same at the cluster's pace. A drain is exempt, because an operator follows its progress.
+    mutating func reportIfDue(_ turn: inout Turn) {
+        if log.pace.isLarge, !drains.isRunning {
+            refreshReport()
+            guard reports.admits(peers.own.report, log.pace, now: turn.context.now.instant) else { return }
+        }
+        tellNews(&turn)
     }
 
     /// Reports the end of a rebalance at once, because restarts and `status --wait` wait for it.
     mutating func reportIfSettled(_ turn: inout Turn) {
         let census = replication.summary.census
-        if peers.hasReportedUnsettled, census.settled == census.primaries { tellNews(&turn) }
+        if peers.hasReportedUnsettled, census.settled == census.primaries { reportIfDue(&turn) }
     }
 
     func tellReport(to index: Int, _ turn: inout Turn) {

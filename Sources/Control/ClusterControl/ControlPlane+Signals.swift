@@ -13,7 +13,8 @@ extension ControlPlane {
         case .proposes(let proposal, let slice, let logNumber):
             guard logNumber == localLog.number else { return }
             if mayDefer(proposal, of: slice) {
-                localLog.deferred.add(proposal, of: slice, now: now)
+                let pace = log.pace
+                localLog.deferred.add(proposal, of: slice, pace, now: now)
             } else {
                 localLog.note(proposal, of: slice, now: now)
             }

@@ -37,6 +37,7 @@ package struct ControlPlane: ~Copyable {
     var drains = DrainLedger()
     var requests = AdminRequests()
     var keys = KeyExchange()
+    var reports = ReportPacer()
     /// For the slices that a starting node waits for.
     var awaitedSlice = SliceCursor()
 
@@ -235,7 +236,7 @@ package struct ControlPlane: ~Copyable {
         withMembership(&call) { $0.advance(to: $1, effects: &$2) }
         if reporting.mayRun(at: call.now.instant) {
             reporting.repeats(after: configuration.reportMilliseconds, from: call.now.instant)
-            tellNews(&call.turn)
+            reportIfDue(&call.turn)
         }
         if let checker = requests.checker, checker.nextRound <= call.now.instant { advanceDoctorCheck(&call) }
         if ticking.mayRun(at: call.now.instant) {
@@ -243,12 +244,15 @@ package struct ControlPlane: ~Copyable {
             if isQuiet(call.now.instant) {
                 ticking.repeats(after: configuration.quietTickMilliseconds, from: call.now.instant)
             } else {
-                ticking = Routine(due: call.now.instant.advanced(byMilliseconds: configuration.tickMilliseconds))
+                ticking = Routine(due: call.now.instant.advanced(byMilliseconds: tickMilliseconds))
             }
         }
         advanceLog(&call)
         publishIfDue(&call)
     }
+
+    /// Clients may wait for each step of a stop, and few nodes stop at a time.
+    private var tickMilliseconds: UInt64 { (lifecycle.isStopping ? ClusterPace() : log.pace).tickMilliseconds }
 
     /// Whether nothing is on its way that waits for ticks.
     private func isQuiet(_ now: Instant) -> Bool {
@@ -262,7 +266,7 @@ package struct ControlPlane: ~Copyable {
     /// Something has happened that ticks go on with.
     mutating func hasten(_ now: Instant, concernsMembers: Bool = true) {
         if concernsMembers { areMembersSettled = false }
-        ticking.hasten(to: now.advanced(byMilliseconds: configuration.tickMilliseconds))
+        ticking.hasten(to: now.advanced(byMilliseconds: tickMilliseconds))
     }
 
     private mutating func tick(_ call: inout ControlCall) {

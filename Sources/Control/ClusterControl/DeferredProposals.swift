@@ -3,10 +3,10 @@ import SliceTable
 
 /// Collects the proposals of a rebalance that no client waits for: new replicas, and the removal of surplus ones.
 ///
-/// Slices finish their resync one by one, and every entry of the log costs every node a pass over its slices. The longer a
+/// Slices finish their resync one by one, and every entry of the log costs every node some work. The longer a
 /// rebalance has lasted, the longer it collects, so a short one ends soon and a long one spends its time on data.
 struct DeferredProposals: Sendable {
-    static let delayMilliseconds: ClosedRange<UInt64> = 20...250
+    static let delayMillisecondsMax: UInt64 = 250
     /// The delay is this part of the time that the rebalance has lasted.
     private static let delayShare: UInt64 = 6
 
@@ -15,10 +15,15 @@ struct DeferredProposals: Sendable {
     private var lastBatch = Instant(nanoseconds: 0)
     private(set) var nextDeadline = Instant.distantFuture
 
-    mutating func add(_ proposal: ServingState.Proposal, of slice: Int, now: Instant) {
+    mutating func add(
+        _ proposal: ServingState.Proposal,
+        of slice: Int,
+        _ pace: ClusterPace = ClusterPace(),
+        now: Instant
+    ) {
         proposals.append((proposal, slice))
         guard proposals.count == 1 else { return }
-        let range = Self.delayMilliseconds
+        let range = pace.deferralMilliseconds...Self.delayMillisecondsMax
         if now.milliseconds(since: lastBatch) > range.upperBound { began = now }
         let delay = min(max(now.milliseconds(since: began) / Self.delayShare, range.lowerBound), range.upperBound)
         nextDeadline = now.advanced(byMilliseconds: delay)

@@ -5,11 +5,13 @@ import Membership
 
 /// Who should have each slice: the ring of the members, made anew at a pace, with a pause of removals.
 struct DesiredRing: Sendable {
-    enum Change {
+    enum Change: Equatable {
         case none
         /// The same members have other numbers, since one of them has restarted.
         case renumbered
         case remade
+        /// Have this built, and call `finish`. The present ring holds until then.
+        case ordered(RingOrder)
     }
 
     private var ring = Ring(members: [], replicas: 0)
@@ -18,6 +20,8 @@ struct DesiredRing: Sendable {
     /// `ownerCount` owners a slice, primary first; nobody where a member is missing.
     private(set) var owners: [PeerNumber] = Array(repeating: .none, count: Slice.count)
     private var pace: RingPace<[RingMember]>
+    /// The numbers for the ring that is being built.
+    private var orderedNumbers: [PeerNumber]?
     /// The ring as the log reads it; nil if it has to be made anew.
     private var cachedDesiredOwners: DesiredOwners?
     var rebalancePause: RebalancePause
@@ -33,7 +37,7 @@ struct DesiredRing: Sendable {
 
     var hash: UInt64 { ring.hash }
     /// Whether it is what it was last asked to be.
-    var isCurrent: Bool { pace.isSettled }
+    var isCurrent: Bool { pace.isSettled && orderedNumbers == nil }
     /// Whether it is, and nothing holds removals up.
     var isSettled: Bool { isCurrent && rebalancePause.isIdle }
     /// By id.
@@ -79,6 +83,7 @@ struct DesiredRing: Sendable {
 
     /// Follows the members, by id, if it is time.
     mutating func follow(_ members: [RingMember], _ numbers: [PeerNumber], replicas: Int, now: Instant) -> Change {
+        guard orderedNumbers == nil else { return .none }
         if members == ring.members, replicas == ring.replicas || members.isEmpty {
             pace.settle()
             if numbers == self.numbers { return .none }
@@ -86,11 +91,25 @@ struct DesiredRing: Sendable {
             return .renumbered
         }
         let (old, new) = (Set(ring.members), Set(members))
-        let differences = max(new.subtracting(old).count, old.subtracting(new).count)
+        let isLarge = ClusterPace(members: members.count).isLarge
+        // Every ring costs all members some work, so a large cluster waits for further joiners even after a single one.
+        let differences =
+            isLarge && old.isStrictSubset(of: new)
+            ? new.count : max(new.subtracting(old).count, old.subtracting(new).count)
         guard pace.isDue(members, differences: differences, now: now) else { return .none }
-        changes += 1
-        adopt(Ring(members: members, replicas: replicas), numbers)
+        let order = RingOrder(members: members, replicas: replicas)
+        orderedNumbers = numbers
+        if isLarge { return .ordered(order) }
+        finish(order.build())
         return .remade
+    }
+
+    mutating func finish(_ result: RingOrder.Result) {
+        guard let numbers = orderedNumbers.take() else {
+            preconditionFailure("ring \(result.ring.hash) was not ordered")
+        }
+        changes += 1
+        adopt(result.ring, numbers)
     }
 
     private mutating func adopt(_ ring: Ring, _ numbers: [PeerNumber]) {

@@ -17,10 +17,6 @@ struct LocalLog: ~Copyable {
         var isStored = false
     }
 
-    /// How long proposals are collected while slices move, because every entry costs every node some work. The removal of
-    /// a replica does not wait: writes wait for it.
-    static let batchMilliseconds: UInt64 = 5
-
     private let inPlace = InPlace()
     var log: ClusterLog
     /// Counts the logs that this node has had; what an earlier one wanted stored is void.
@@ -99,7 +95,7 @@ struct LocalLog: ~Copyable {
     mutating func takeDueProposals(of nodeGeneration: NodeGeneration, now: Instant) -> [TableEntry] {
         guard !isBeingReplaced, proposalsDue <= now else { return [] }
         for (proposal, slice) in deferred.takeDue(now: now) { note(proposal, of: slice, now: now) }
-        nextBatch = now.advanced(byMilliseconds: Self.batchMilliseconds)
+        nextBatch = now.advanced(byMilliseconds: log.pace.batchMilliseconds)
         return proposals.due(nodeGeneration, log.table, now: now)
     }
 

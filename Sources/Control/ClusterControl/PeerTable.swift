@@ -42,8 +42,9 @@ struct PeerTable: RandomAccessCollection, Sendable {
     private var latest: [NodeID: Int] = [:]
     /// One bit for each worker.
     private let allLanes: UInt64
-    /// The report that all peers have; nil if some may have another.
+    /// The last report that was sent to all peers, and whether one of them has got another since.
     private var sentReport: NodeReport?
+    private var doReportsDiffer = false
     /// When the members or their ring last changed.
     private(set) var changedAt: Instant
     /// When a gateway last reported timeouts to this node.
@@ -165,7 +166,7 @@ struct PeerTable: RandomAccessCollection, Sendable {
         if isUp != peers[index].isControlConnected { peers[index].disconnectedSince = isUp ? nil : now }
         peers[index].isControlConnected = isUp
         // A new connection gets the present report, which may be newer than the one that the others have.
-        if isUp { sentReport = nil }
+        if isUp, own.report != sentReport { doReportsDiffer = true }
     }
 
     mutating func setDataLane(_ index: Int, worker: UInt8, isUp: Bool) {
@@ -204,8 +205,8 @@ struct PeerTable: RandomAccessCollection, Sendable {
 
     /// Whether this node's report has to be sent to all peers. It counts as sent afterwards.
     mutating func takeReportChange() -> Bool {
-        guard own.report != sentReport else { return false }
-        sentReport = own.report
+        guard own.report != sentReport || doReportsDiffer else { return false }
+        (sentReport, doReportsDiffer) = (own.report, false)
         return true
     }
 

@@ -2,6 +2,7 @@ import Accounts
 import CacheNode
 import ClusterControl
 import ClusterCore
+import Dispatch
 import Encryption
 import Membership
 import PeerProtocol
@@ -22,6 +23,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
     private let cluster: ClusterSockets
     private let accepts: AcceptThread
     private let resolver: Resolver
+    private let ringQueue = DispatchQueue(label: "henge-ring")
     private var plane: ControlPlane
     private var call: ControlCall
     private lazy var linkTable = LinkTable(owner: self, traffic: shared.backgroundTraffic)
@@ -99,7 +101,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
             case .inquire(_, _, let reply): reply(.some(nil))
             case .restart(_, _, let reply): reply("\(AdminRefusal.nodeStopped)")
             case .signals, .connection, .interruption, .stored, .logStored, .logReplaced, .logFailed, .confirmed,
-                .answered, .begin, .stop, .stopByHandoff, .reload, .settings, .paused, .log:
+                .answered, .begin, .stop, .stopByHandoff, .reload, .settings, .paused, .log, .ringBuilt:
                 break
             }
         }
@@ -183,6 +185,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
         case .logStored(let number): tell { $0.logStored(number: number, &$1) }
         case .logReplaced: tell { $0.logReplaced(&$1) }
         case .logFailed: tell { $0.logFailed(&$1) }
+        case .ringBuilt(let result): tell { $0.ringBuilt(result, &$1) }
         case .confirmed:
             unconfirmed -= 1
             if unconfirmed == 0 {
@@ -280,6 +283,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
             shared.replicas.store(topology.replicas, ordering: .relaxed)
             for worker in shared.workers { worker.post(.topology(topology)) }
             shared.replication.post(.topology(topology))
+        case .buildRing(let order): ringQueue.async { [shared] in shared.control.post(.ringBuilt(order.build())) }
         case .command(let command): shared.replication.post(.command(command))
         case .lease(let until): shared.leaseUntil.store(until.nanoseconds, ordering: .releasing)
         case .adjustClock(let setting): shared.clock.store(setting)

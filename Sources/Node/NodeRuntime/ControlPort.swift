@@ -38,6 +38,7 @@ final class ControlPort: Sendable {
         case logStored(number: Int)
         case logReplaced
         case logFailed
+        case ringBuilt(RingOrder.Result)
         /// A worker has nothing under way that it answered before it was asked.
         case confirmed
         /// The node's next generation is on disk.

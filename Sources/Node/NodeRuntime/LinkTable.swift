@@ -250,7 +250,7 @@ final class LinkTable {
     init(owner: any LinkOwner, traffic: TrafficCounters) {
         self.traffic = traffic
         self.owner = owner
-        rules = LinkRules(clusterName: owner.hello.clusterName)
+        rules = LinkRules(clusterName: owner.hello.clusterName, isGateway: owner.hello.lane == .gateway)
         recent = .allocate(capacity: Self.recentCount)
         recent.initialize(repeating: nil, count: Self.recentCount)
         input = .allocate(capacity: 1)

@@ -17,6 +17,7 @@ enum ThreadMessage {
     /// Clients are paused for a hot restart.
     case endWaits
     case command(ReplicationCommand)
+    case ringBuilt(RingOrder.Result)
 }
 
 /// One TCP connection between two threads of two nodes, as both kernels see it.
@@ -93,11 +94,12 @@ final class SimulatedThread {
     var wakeAt: UInt64?
     var lastPost: UInt64 = 0
 
-    init(index: Int, role: Role, rules: NodeRules) {
+    init(index: Int, role: Role, isGateway: Bool = false, rules: NodeRules) {
         self.index = index
         self.role = role
         self.rules = LinkRules(
             clusterName: World.clusterName,
+            isGateway: isGateway,
             rules: rules.replication,
             clusterRules: rules.cluster
         )

@@ -206,6 +206,12 @@ extension ReplicationControl {
             breaks: .silentChanges,
             like: "late topologies"
         ),
+        ReplicationControl(
+            "stretchesFenceDelay",
+            NodeRules(cluster: .without(\.stretchesFenceDelay)),
+            breaks: .noNeedlessFencing,
+            like: "several nodes are late together"
+        ),
     ]
 
     /// A control whose schedule is a named scenario.

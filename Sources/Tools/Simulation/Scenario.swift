@@ -438,7 +438,7 @@ extension Scenario {
     private static let takeoverMillisecondsMax: UInt64 = 2000
 
     /// The scenarios that are run by name.
-    package static let all = basics + recoveries + restarts + ofGateways + cacheAside + diskTier
+    package static let all = basics + recoveries + restarts + ofGateways + cacheAside + diskTier + ofLargeClusters
 
     /// With clients that contend for few keys, and close their connection after 100 ms without a reply.
     private static func impatient(_ scenario: Scenario) -> Scenario {

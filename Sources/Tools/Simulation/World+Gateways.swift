@@ -96,8 +96,8 @@ extension World {
         process.workers = [WorkerBox(plane: plane)]
         process.workers[0].plane.closureProbe = closedConnections
         process.threads = [
-            SimulatedThread(index: 0, role: .control, rules: options.rules),
-            SimulatedThread(index: 1, role: .worker, rules: options.rules),
+            SimulatedThread(index: 0, role: .control, isGateway: true, rules: options.rules),
+            SimulatedThread(index: 1, role: .worker, isGateway: true, rules: options.rules),
         ]
         process.gateway = SimulatedGateway(follower, now: now)
         process.clockSetting = ClockSetting(origin: machine.now(at: time).origin)

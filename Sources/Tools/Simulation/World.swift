@@ -100,6 +100,8 @@ package final class World {
     /// The size of each value that a burst has stored.
     var burstValueBytes: [Int] = []
     var monitor = Monitor()
+    /// All nodes order the same rings.
+    private var rings: [RingOrder: RingOrder.Result] = [:]
 
     package init(_ options: WorldOptions) {
         self.options = options
@@ -372,6 +374,7 @@ package final class World {
             tell(process) { $0.connection(to: peer, lane: .data, worker: worker, isUp: isUp, &$1) }
         case .interruption(let peer):
             tell(process) { $0.interruption(from: peer, &$1) }
+        case .ringBuilt(let result): tell(process) { $0.ringBuilt(result, &$1) }
         case .drainClients:
             closeIdleClients(process, thread)
         case .endWaits:
@@ -573,6 +576,13 @@ package final class World {
             adopt(topology, process, thread)
             for index in 1..<process.threads.count { post(.topology(topology), to: index, of: process) }
         case .command(let command): post(.command(command), to: process.replicationThread.index, of: process)
+        case .buildRing(let order):
+            let result = rings[order] ?? order.build()
+            rings[order] = result
+            schedule(
+                .post(process, thread: 0, .ringBuilt(result)),
+                after: UInt64.random(in: 1...200, using: &random) * 1_000_000
+            )
         case .lease: break
         case .adjustClock(let setting): process.clockSetting = setting
         case .log(let event):

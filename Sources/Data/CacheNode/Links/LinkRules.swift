@@ -20,9 +20,11 @@ package import PeerProtocol
 
 /// The rules of one thread's connections with other members.
 package struct LinkRules: Sendable {
-    /// How long after the end of a connection, or of an attempt, a member is called again.
+    /// How long after the end of a connection, or of an attempt, a member is called again; see `RedialSchedule`.
     package static let retryMilliseconds: UInt64 = 50
     static let announcementMilliseconds: UInt64 = 5
+    /// Calls that begin in one event-loop iteration. With encryption each costs a key pair.
+    static let callsPerTurnMax = 16
     /// How long an attempt may take to reach the member's machine. A write waits a third of that for a replica, so
     /// nobody who is further away could be one. The kernel by itself would call again after one second, three and
     /// seven, and find the way open long after a cut was over.
@@ -81,14 +83,20 @@ package struct LinkRules: Sendable {
     /// Those on which threads of each member ask; usually one.
     private var incoming: [PeerNumber: [UInt32]] = [:]
     private var serial: UInt64 = 0
-    private var retryAt: [PeerNumber: Instant] = [:]
+    private var redials: RedialSchedule
     /// When `overdue` or `due` may have something next, no later.
     package private(set) var nextDeadline = Instant.distantFuture
 
-    package init(clusterName: String, rules: ReplicationRules = .all, clusterRules: ClusterRules = .all) {
+    package init(
+        clusterName: String,
+        isGateway: Bool = false,
+        rules: ReplicationRules = .all,
+        clusterRules: ClusterRules = .all
+    ) {
         self.clusterRules = clusterRules
         self.clusterName = clusterName
         self.rules = rules
+        redials = RedialSchedule(isGateway: isGateway)
     }
 
     // MARK: - Calling
@@ -99,7 +107,7 @@ package struct LinkRules: Sendable {
     package mutating func adopt(_ topology: Topology, now: Instant) -> [UInt32] {
         let old = exchange(&self.topology, with: topology)
         guard topology.peers != old?.peers || topology.clusterVersion != old?.clusterVersion else { return [] }
-        retryAt = retryAt.filter { topology.peer($0.key) != nil }
+        redials.adopt(topology)
         var gone = links.filter { $0.value.supported.map { $0 < topology.clusterVersion } ?? false }.map(\.key)
         for (number, link) in links where topology.peer(link.peer) == nil && !gone.contains(number) {
             if topology.peers.contains(where: { isOutlived(link, by: $0.nodeGeneration) }) {
@@ -135,8 +143,8 @@ package struct LinkRules: Sendable {
 
     /// Members that are to be called now.
     package mutating func due(_ now: Instant) -> [Topology.Peer] {
-        let due = unconnected.filter { (retryAt[$0.number] ?? now) <= now }
-        for peer in due { retryAt[peer.number] = now.advanced(byMilliseconds: Self.retryMilliseconds) }
+        let due = Array(unconnected.filter { redials[$0.number] <= now }.prefix(Self.callsPerTurnMax))
+        for peer in due { redials.postpone(peer.number, hasFailed: false, now: now) }
         refreshDeadline()
         return due
     }
@@ -148,7 +156,7 @@ package struct LinkRules: Sendable {
 
     private mutating func refreshDeadline() {
         nextDeadline = .distantFuture
-        for peer in unconnected { nextDeadline = min(nextDeadline, retryAt[peer.number] ?? Instant(nanoseconds: 0)) }
+        for peer in unconnected { nextDeadline = min(nextDeadline, redials[peer.number]) }
         for link in links.values { nextDeadline = min(nextDeadline, link.stage.end ?? .distantFuture) }
     }
 
@@ -209,6 +217,7 @@ package struct LinkRules: Sendable {
         called.stage = .works
         if let sharing = hello.sharing { (called.caller, called.serial) = (hello.worker, sharing.serial) }
         links[link] = called
+        redials.noteContact(with: called.peer)
         if called.caller != nil { incoming[called.peer, default: []].append(link) }
         return changes(of: link, isUp: true)
     }
@@ -256,6 +265,8 @@ package struct LinkRules: Sendable {
         )
         links[link]?.supported = hello.supportedVersion
         incoming[peer, default: []].append(link)
+        redials.noteContact(with: peer)
+        if serial == nil, outgoing[peer] == nil { nextDeadline = min(nextDeadline, redials[peer]) }
         let own = restricted(own)
         guard serial != nil else { return (own, changes(of: link, isUp: true)) }
         precondition(outgoing[peer] == nil, "two connections with a twin")
@@ -271,9 +282,8 @@ package struct LinkRules: Sendable {
         if incoming[ended.peer] == [] { incoming[ended.peer] = nil }
         guard outgoing[ended.peer] == link else { return changes }
         outgoing[ended.peer] = nil
-        let again = now.advanced(byMilliseconds: Self.retryMilliseconds)
-        retryAt[ended.peer] = again
-        nextDeadline = min(nextDeadline, again)
+        redials.postpone(ended.peer, hasFailed: changes.isEmpty, now: now)
+        nextDeadline = min(nextDeadline, redials[ended.peer])
         return changes
     }
 
@@ -294,8 +304,7 @@ package struct LinkRules: Sendable {
 
     /// After `outgoingLinks` were closed: calls again as soon as gossip has had time to announce the new generation.
     package mutating func callSoon(now: Instant) {
-        let soon = now.advanced(byMilliseconds: Self.announcementMilliseconds)
-        retryAt = retryAt.mapValues { min($0, soon) }
+        redials.hasten(to: now.advanced(byMilliseconds: Self.announcementMilliseconds))
         refreshDeadline()
     }
 
