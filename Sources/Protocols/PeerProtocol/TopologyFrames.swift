@@ -74,7 +74,7 @@ package struct TopologyUpdate: Hashable, Sendable {
     package var cacheAside = CacheAsideSettings()
     /// The slices that have changed, in order.
     package var routes: [Route] = []
-    /// The desired owners of those slices, `ownerCount` for each.
+    /// The desired owners of those slices, `ownerCount` for each. From cluster version 3 on, none if they have not changed.
     package var owners: [PeerNumber] = []
 
     package init() {}
@@ -86,7 +86,11 @@ package struct TopologyUpdate: Hashable, Sendable {
         buffer.appendInteger(clusterVersion.number)
         buffer.append(UInt8(ownerCount))
         buffer.appendInteger(UInt16(nodes.count))
-        if clusterVersion >= .third { buffer.append(cacheAside.isOn ? 1 : 0) }
+        let width = owners.isEmpty ? 0 : ownerCount
+        if clusterVersion >= .third {
+            buffer.append(cacheAside.isOn ? 1 : 0)
+            buffer.append(width > 0 ? 1 : 0)
+        }
         Frame.endFields(start, in: &buffer)
         for node in nodes {
             buffer.appendVarint(node.number.value)
@@ -101,7 +105,7 @@ package struct TopologyUpdate: Hashable, Sendable {
             next = route.slice + 1
             buffer.appendVarint(route.primary.value)
             buffer.appendVarint(route.epoch)
-            for place in index * ownerCount..<(index + 1) * ownerCount { buffer.appendVarint(owners[place].value) }
+            for place in index * width..<(index + 1) * width { buffer.appendVarint(owners[place].value) }
         }
         Frame.end(start, in: &buffer)
     }
@@ -134,11 +138,13 @@ package struct TopologyUpdate: Hashable, Sendable {
         if clusterVersion >= .third, try fields.integer(UInt8.self) != 0 {
             cacheAside = try CacheAsideSettings(&reader)
         }
+        var width = ownerCount
+        if clusterVersion >= .third, try fields.integer(UInt8.self) == 0 { width = 0 }
         while reader.remaining > 0 {
             let slice = (routes.last.map { $0.slice + 1 } ?? 0) + Int(try reader.varint())
             guard slice < Slice.count else { throw MalformedBytes() }
             routes.append(Route(slice: slice, primary: PeerNumber(try reader.varint()), epoch: try reader.varint()))
-            for _ in 0..<ownerCount { owners.append(PeerNumber(try reader.varint())) }
+            for _ in 0..<width { owners.append(PeerNumber(try reader.varint())) }
         }
     }
 }

@@ -7,7 +7,14 @@ struct GatewayRoutes {
 
     private let own: Topology.Peer
     private let clients: Topology.Clients
-    private var version: UInt64 = 0
+    /// The last that it has published.
+    private var topology: Topology?
+    /// The slices whose primary or epoch has changed since then; nil if the nodes or the owners have.
+    private var changedSlices: [Int]?
+    /// The gateway's number for each number of the node that is followed, sorted by the latter.
+    private var translation: [(theirs: PeerNumber, ours: PeerNumber)] = []
+    /// Nodes that are among the peers only as primaries, and so leave them with their last slice.
+    private var departing: [PeerNumber] = []
     /// The gateway's numbers for the nodes that it sends requests to. A number is never used again.
     private var numbers: [NodeGeneration: PeerNumber] = [:]
     private var lastNumber = Self.ownNumber
@@ -33,6 +40,7 @@ struct GatewayRoutes {
     }
 
     mutating func apply(_ update: TopologyUpdate) {
+        if update.nodes != nodes || update.ownerCount != ownerCount { changedSlices = nil }
         (nodes, clusterVersion, cacheAside) = (update.nodes, update.clusterVersion, update.cacheAside)
         if ownerCount != update.ownerCount {
             ownerCount = update.ownerCount
@@ -40,17 +48,62 @@ struct GatewayRoutes {
         }
         for (index, route) in update.routes.enumerated() {
             (primaries[route.slice], epochs[route.slice]) = (route.primary, route.epoch)
-            for place in 0..<ownerCount {
-                desired[route.slice * ownerCount + place] = update.owners[index * ownerCount + place]
+            changedSlices?.append(route.slice)
+            if route.primary != .none, translate(route.primary) == .none { changedSlices = nil }
+            for place in 0..<(update.owners.isEmpty ? 0 : ownerCount) {
+                let owner = update.owners[index * ownerCount + place]
+                if exchange(&desired[route.slice * ownerCount + place], with: owner) != owner { changedSlices = nil }
             }
         }
     }
 
     /// The next topology. It leaves out the nodes without slices, such as witnesses.
     mutating func publish(isCutOff: Bool) -> Topology {
+        var next: (peers: [Topology.Peer], primaries: [PeerNumber], desired: [PeerNumber])
+        if !departing.allSatisfy(primaries.contains) { changedSlices = nil }
+        if let topology, let changedSlices {
+            next = (topology.peers, topology.primaries, topology.desired)
+            for slice in changedSlices { next.primaries[slice] = translate(primaries[slice]) }
+        } else {
+            let peers = renumber()
+            next = (peers, primaries.map(translate), desired.map(translate))
+        }
+        let new = Topology(
+            version: (topology?.version ?? 0) + 1,
+            own: own.number,
+            ringHash: 0,
+            peers: next.peers,
+            primaries: next.primaries,
+            epochs: epochs,
+            changedSlices: exchange(&changedSlices, with: []),
+            ownerCount: ownerCount,
+            desired: next.desired,
+            clients: clients,
+            clusterVersion: clusterVersion,
+            replicas: ownerCount - 1,
+            // A replica has no link on which it could respond to a gateway unasked.
+            needsPrimaryResponses: true,
+            isCutOff: isCutOff,
+            cacheAside: cacheAside
+        )
+        topology = new
+        return new
+    }
+
+    private func translate(_ number: PeerNumber) -> PeerNumber {
+        let index = translation.partitionPoint { $0.theirs < number }
+        return index < translation.count && translation[index].theirs == number ? translation[index].ours : .none
+    }
+
+    /// Gives numbers to the nodes that have slices, and returns them with the gateway itself.
+    private mutating func renumber() -> [Topology.Peer] {
         var peers = [own]
-        var translation: [(theirs: PeerNumber, ours: PeerNumber)] = []
-        for node in nodes where primaries.contains(node.number) || desired.contains(node.number) {
+        (translation, departing) = ([], [])
+        for node in nodes {
+            if !desired.contains(node.number) {
+                guard primaries.contains(node.number) else { continue }
+                departing.append(node.number)
+            }
             let number = numbers[node.nodeGeneration] ?? PeerNumber(lastNumber.value + 1)
             lastNumber = max(lastNumber, number)
             translation.append((node.number, number))
@@ -65,25 +118,8 @@ struct GatewayRoutes {
                 )
             )
         }
+        translation.sort { $0.theirs < $1.theirs }
         numbers = Dictionary(peers.dropFirst().map { ($0.nodeGeneration, $0.number) }) { first, _ in first }
-        func translate(_ number: PeerNumber) -> PeerNumber { translation.first { $0.theirs == number }?.ours ?? .none }
-        version += 1
-        return Topology(
-            version: version,
-            own: own.number,
-            ringHash: 0,
-            peers: peers.sorted { $0.number < $1.number },
-            primaries: primaries.map(translate),
-            epochs: epochs,
-            ownerCount: ownerCount,
-            desired: desired.map(translate),
-            clients: clients,
-            clusterVersion: clusterVersion,
-            replicas: ownerCount - 1,
-            // A replica has no link on which it could respond to a gateway unasked.
-            needsPrimaryResponses: true,
-            isCutOff: isCutOff,
-            cacheAside: cacheAside
-        )
+        return peers
     }
 }

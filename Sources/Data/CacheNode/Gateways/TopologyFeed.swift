@@ -8,10 +8,8 @@ package struct TopologyFeed: Sendable {
     /// A request is answered after this long even if nothing has changed, which shows that the node is alive.
     static let heartbeatMilliseconds: UInt64 = 250
 
-    /// The topology up to which `changedIn` is current.
-    private var compared: Topology?
-    /// For each slice, the version in which it was last seen to have changed.
-    private var changedIn: [UInt64] = []
+    /// Empty until the first request.
+    private var history = RouteHistory()
     /// Requests for the present version, oldest first; one for each link.
     private var waiting: [(link: UInt32, until: Instant)] = []
 
@@ -22,7 +20,7 @@ package struct TopologyFeed: Sendable {
 
     package mutating func serve(_ request: TopologyRequest, link: UInt32, _ topology: Topology, _ turn: inout Turn) {
         end(link)
-        guard request.knownVersion == topology.version, topology === compared, turn.mayServe else {
+        guard request.knownVersion == topology.version, topology === history.topology, turn.mayServe else {
             return respond(on: link, since: request.knownVersion, topology, &turn)
         }
         waiting.append((link, turn.now.instant.advanced(byMilliseconds: Self.heartbeatMilliseconds)))
@@ -33,7 +31,8 @@ package struct TopologyFeed: Sendable {
 
     /// Call it at `nextDeadline`, and with each new topology before any request is served with that.
     package mutating func advance(_ topology: Topology, _ turn: inout Turn) {
-        guard let known = compared?.version else { return }
+        guard let known = history.topology?.version else { return }
+        history.follow(topology)
         let now = turn.now.instant
         let due = waiting.prefix { topology.version != known || $0.until <= now }
         waiting.removeFirst(due.count)
@@ -43,48 +42,13 @@ package struct TopologyFeed: Sendable {
     private mutating func respond(on link: UInt32, since known: UInt64, _ topology: Topology, _ turn: inout Turn) {
         var update = TopologyUpdate()
         if turn.mayServe {
-            compare(topology)
+            history.follow(topology)
             (update.version, update.clusterMilliseconds) = (topology.version, turn.now.unixMilliseconds)
             (update.clusterVersion, update.ownerCount) = (topology.clusterVersion, topology.ownerCount)
             if known != topology.version {
-                addChanges(since: known < topology.version ? known : 0, topology, to: &update)
+                history.addChanges(since: known < topology.version ? known : 0, to: &update)
             }
         }
         turn.send(to: .link(link)) { update.append(to: &$0) }
-    }
-
-    private func addChanges(since known: UInt64, _ topology: Topology, to update: inout TopologyUpdate) {
-        update.cacheAside = topology.cacheAside
-        update.nodes = topology.peers.map {
-            TopologyUpdate.Node(
-                number: $0.number,
-                nodeGeneration: $0.nodeGeneration,
-                name: $0.name,
-                cluster: $0.cluster,
-                zone: $0.zone,
-                readsReplicas: $0.readsReplicas
-            )
-        }
-        for slice in changedIn.indices where changedIn[slice] > known {
-            update.routes.append(.init(slice: slice, primary: topology.primaries[slice], epoch: topology.epochs[slice]))
-            update.owners += topology.desiredOwners(of: slice)
-        }
-    }
-
-    private mutating func compare(_ topology: Topology) {
-        guard topology !== compared else { return }
-        defer { compared = topology }
-        guard let old = compared, old.ownerCount == topology.ownerCount else {
-            changedIn = Array(repeating: topology.version, count: Slice.count)
-            return
-        }
-        for slice in changedIn.indices
-        where old.primaries[slice] != topology.primaries[slice] || old.epochs[slice] != topology.epochs[slice] {
-            changedIn[slice] = topology.version
-        }
-        guard old.desired != topology.desired else { return }
-        for place in topology.desired.indices where old.desired[place] != topology.desired[place] {
-            changedIn[place / topology.ownerCount] = topology.version
-        }
     }
 }

@@ -49,9 +49,9 @@ package struct TopologyFollower {
     /// How long a node may take to connect, or to send its heartbeat.
     private static let responseMilliseconds = TopologyFeed.heartbeatMilliseconds + 150
     /// While slices move, changes are collected for this long. It bounds the work of a node with many gateways.
-    private static let updateMilliseconds: UInt64 = 10
-    /// The pause after a round in which no node had a lease.
-    private static let roundMilliseconds: UInt64 = 100
+    private static let updateMilliseconds: UInt64 = 50
+    /// The pause after a round in which no node had a lease. It is random, so that gateways do not call together.
+    private static let roundMilliseconds: ClosedRange<UInt64> = 50...100
     /// A gateway is cut off only when it has heard nothing for this long, so it outlasts the hot restart of a single node.
     private static let cutOffMilliseconds: UInt64 = 500
     /// A delayed update shows too early a cluster time, so the latest of so many counts.
@@ -208,7 +208,7 @@ package struct TopologyFollower {
 
     /// No node has sent a topology.
     private mutating func end(_ round: Round, _ now: Instant, _ effects: inout [Effect]) {
-        state = .idle(until: now.advanced(byMilliseconds: Self.roundMilliseconds))
+        state = .idle(until: now.advanced(byMilliseconds: UInt64.random(in: Self.roundMilliseconds, using: &random)))
         var next = condition
         if round.hasFoundNodeWithoutLease {
             next = .withoutQuorum
