@@ -284,6 +284,9 @@ package struct DataPlane: ~Copyable {
 
     package func isConnected(to peer: PeerNumber) -> Bool { router.isConnected(to: peer) }
 
+    /// How many routes this worker has derived from topologies.
+    package var visitedSlices: UInt64 { router.visitedSlices }
+
     /// Bytes have come from a member, even if they are only part of a frame. Writes do not give up on a replica that sends.
     package mutating func noteProgress(of peer: PeerNumber, now: Instant) { router.noteProgress(of: peer, now: now) }
 

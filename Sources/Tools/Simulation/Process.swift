@@ -144,6 +144,8 @@ final class Process {
     /// Nil without the disk tier.
     var disk: DiskDriver?
     var tierWatch = TierWatch()
+    /// The frames and datagrams that it has received.
+    var received = NodeWork()
     var threads: [SimulatedThread] = []
     /// The present turn of the workers, which have theirs together, in virtual time, where turns take some.
     var workersTurn: Range<UInt64> = 0..<0

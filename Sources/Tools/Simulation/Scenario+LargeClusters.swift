@@ -1,6 +1,17 @@
 // Scenarios with more members than `ClusterPace.smallMembersMax`.
 
 extension Scenario {
+    package static let nodesMax = 256
+
+    /// The loss of a zone, and then random faults.
+    package static func random(nodes: Int, seed: UInt64, links: Bool) -> Scenario {
+        var scenario = random(seed: seed, links: links, isPlain: true, size: nodes)
+        scenario.zones = 3
+        scenario.steps =
+            [.loseZone(Int(seed % 3)), .awaitService(15_000), .run(1000), .startAll, .settle(90_000)] + scenario.steps
+        return scenario
+    }
+
     static let ofLargeClusters: [Scenario] = [
         Scenario(
             "several nodes are late together",

@@ -13,6 +13,8 @@ package struct Scenario: Sendable {
         case addNode
         case crash(Int)
         case powerLoss(Int)
+        /// All machines of a zone lose their power. With a replica, that excuses no lost item.
+        case loseZone(Int)
         case pause(Int)
         case resume(Int)
         case partition([Int], [Int])
@@ -322,6 +324,7 @@ extension Scenario {
         case .start(let index): world.start(index)
         case .addNode: world.start(world.addNode())
         case .crash(let index): world.crash(index)
+        case .loseZone(let zone): world.loseZone(zone)
         case .powerLoss(let index): world.crash(index, isPowerLoss: true)
         case .pause(let index): world.pause(index)
         case .resume(let index): world.resume(index)
@@ -654,9 +657,9 @@ extension Scenario {
 
     /// A schedule of faults drawn from the seed; with `links`, of losses and delays on connections among them. `isPlain`:
     /// with the usual clients and nodes; else those are drawn too.
-    package static func random(seed: UInt64, links: Bool = false, isPlain: Bool = false) -> Scenario {
+    package static func random(seed: UInt64, links: Bool = false, isPlain: Bool = false, size: Int? = nil) -> Scenario {
         var random = Xoshiro256(seed: seed ^ 0x7363_656e_6172_696f)
-        var nodes = [3, 5, 5, 5, 6, 7].randomElement(using: &random) ?? 5
+        var nodes = size ?? [3, 5, 5, 5, 6, 7].randomElement(using: &random) ?? 5
         let shape = isPlain ? nil : Shape(seed: seed, nodes: &nodes)
         let replicas = [0, 1, 1, 1, 2].randomElement(using: &random) ?? 1
         let workers = Int.random(in: 1...2, using: &random)

@@ -125,7 +125,7 @@ package struct Schedule: Sendable {
             return bytes
         }
         switch parts[0] {
-        case "nodes": scenario.nodes = try count(1...64)
+        case "nodes": scenario.nodes = try count(1...Scenario.nodesMax)
         case "replicas": scenario.replicas = try count(0...7)
         case "witness": scenario.hasWitness = try flag()
         case "workers": scenario.workers = try count(1...16)

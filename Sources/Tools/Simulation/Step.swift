@@ -12,6 +12,7 @@ extension Scenario.Step {
         case .settle(let limit): "settle \(limit)"
         case .start(let node): "start \(name(node))"
         case .addNode: "addNode"
+        case .loseZone(let zone): "loseZone \(zone)"
         case .crash(let node): "crash \(name(node))"
         case .powerLoss(let node): "powerLoss \(name(node))"
         case .pause(let node): "pause \(name(node))"
@@ -109,6 +110,7 @@ extension Scenario.Step {
         case "settle": self = .settle(try words.number("a time"))
         case "start": self = .start(try words.node())
         case "addNode": self = .addNode
+        case "loseZone": self = .loseZone(Int(try words.number("a zone", in: 0...63)))
         case "crash": self = .crash(try words.node())
         case "powerLoss": self = .powerLoss(try words.node())
         case "pause": self = .pause(try words.node())
@@ -231,7 +233,8 @@ extension Scenario.Step {
         case .cut(let left, let right), .reset(let left, let right), .forget(let left, let right),
             .copyDisk(let left, let right):
             [left, right]
-        case .run, .settle, .addNode, .heal, .flushAll, .flushOther, .flushLater, .loss, .lossOfAll, .slow, .late,
+        case .run, .settle, .addNode, .heal, .loseZone, .flushAll, .flushOther, .flushLater, .loss, .lossOfAll, .slow,
+            .late,
             .beginStrict,
             .endStrict, .beginTimes, .endTimes, .startAll, .removeClones, .allowSecondCluster, .awaitService,
             .keepLeases, .awaitVersion, .awaitReplicas, .bearLoad, .watchResync, .compareReplicas,

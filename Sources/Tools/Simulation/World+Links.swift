@@ -257,6 +257,7 @@ extension World {
                 {
                     offset += count
                     frames[Int(kind.rawValue)] += 1
+                    process.received.addMessage(bytes: count)
                     if frames[Int(kind.rawValue)] <= options.samplesPerKind {
                         samples.append(Array(raw[(offset - count)..<offset]))
                     }

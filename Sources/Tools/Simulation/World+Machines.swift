@@ -168,6 +168,14 @@ extension World {
         if isPowerLoss { nodes[index].disk?.losePower() }
     }
 
+    /// No slice has two of its nodes in one zone, so this counts as the loss of one node.
+    func loseZone(_ zone: Int) {
+        let lost = members.map(\.index).filter { options.zones > 0 && $0 % options.zones == zone }
+        let unhurt = lost.filter { !monitor.impaired.contains($0) }
+        for index in lost { crash(index, isPowerLoss: true) }
+        if options.zones > monitor.replicas { monitor.impaired.subtract(unhurt.dropFirst()) }
+    }
+
     /// A node that was to come back with its items has lost some.
     func noteLostStore(of index: Int) {
         monitor.stopped.remove(index)

@@ -203,6 +203,7 @@ package final class World {
         case .datagram(let from, let index, let bytes, let isStreamed):
             guard let process = nodes[index].process, isRunning(process, kind) else { return }
             note(1, UInt64(index), KeyHash.hash(bytes))
+            process.received.addMessage(bytes: bytes.count)
             bytes.withUnsafeBytes { bytes in
                 tell(process) { $0.receive(datagram: bytes, from: from, isStreamed: isStreamed, &$1) }
             }

@@ -11,7 +11,7 @@ struct HengeSim: ParsableCommand {
         abstract: "Runs deterministic cluster simulations in virtual time, driven by random seeds.",
         subcommands: [
             Cluster.self, ReplicationControls.self, MembershipCampaign.self, MembershipControls.self,
-            MembershipBenchmarks.self, LogCampaign.self, Fuzz.self,
+            MembershipBenchmarks.self, LogCampaign.self, Fuzz.self, Scale.self,
         ],
         defaultSubcommand: Cluster.self
     )
@@ -83,6 +83,11 @@ struct Cluster: ParsableCommand {
     @Option(help: "Read mode of the nodes: primary or nearest.")
     var reads: ReadPlace?
 
+    @Option(
+        help: "Number of nodes in the random fault schedules, which then begin with the loss of one of three zones."
+    )
+    var nodes: Int?
+
     @Option(help: "Number of zones that the nodes are spread over.")
     var zones: Int?
 
@@ -98,6 +103,11 @@ struct Cluster: ParsableCommand {
     func validate() throws {
         if let scenario, !Scenario.all.contains(where: { $0.name == scenario }) {
             throw ValidationError("unknown scenario '\(scenario)'; --help lists the scenarios")
+        }
+        if let nodes, !(6...Scenario.nodesMax).contains(nodes) || scenario != nil || scenarios || schedule != nil {
+            throw ValidationError(
+                "--nodes must be from 6 to \(Scenario.nodesMax), and applies only to random schedules"
+            )
         }
         if let zones, zones < 0 { throw ValidationError("--zones must not be negative") }
         if let gateways, gateways < 0 { throw ValidationError("--gateways must not be negative") }
@@ -126,6 +136,8 @@ struct Cluster: ParsableCommand {
                 chosen = Scenario.all
             } else if let scenario {
                 chosen = Scenario.all.filter { $0.name == scenario }
+            } else if let nodes {
+                chosen = [Scenario.random(nodes: nodes, seed: seed, links: links)]
             } else {
                 chosen = [Scenario.random(seed: seed, links: links, isPlain: plain)]
             }

@@ -66,6 +66,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     }
 
     var topology: Topology { routes.topology }
+    var visitedSlices: UInt64 { routes.visitedSlices }
 
     /// The clients' requests that have no result yet, and other processes' reads that wait for their items.
     @inline(__always)
