@@ -59,6 +59,7 @@ import Testing
             "client.unix-socket": "/run/henge.sock", "client.unix-mode": "0770", "client.users-file": "/etc/users",
             "client.idle-timeout": "5m", "client.read-timeout": "150ms", "client.write-timeout": "150ms",
             "cluster.name": "prod", "cluster.key-file": "/etc/key", "cluster.gateways-file": "/etc/gateways",
+            "cluster.max-gateway-links": "9",
             "cluster.insecure": "", "witness": "", "cluster.gossip": "tcp",
             "cluster.listen": "10.0.0.7", "cluster.advertise": "10.0.0.8", "cluster.seeds": "a,b",
             "cluster.replicas": "2", "cluster.partition": "safe", "cluster.reads": "nearest",

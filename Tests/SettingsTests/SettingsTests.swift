@@ -40,7 +40,7 @@ private let others: [(key: String, text: String, toml: String)] = [
     ("client.read-timeout", "150ms", "\"150ms\""),
     ("client.write-timeout", "150ms", "\"150ms\""),
     ("cluster.name", "prod", "\"prod\""), ("cluster.key-file", "/etc/key", "\"/etc/key\""),
-    ("cluster.gateways-file", "/etc/gateways", "\"/etc/gateways\""),
+    ("cluster.gateways-file", "/etc/gateways", "\"/etc/gateways\""), ("cluster.max-gateway-links", "9", "9"),
     ("cluster.gateway-key-file", "/etc/web.key", "\"/etc/web.key\""),
     ("cluster.insecure", "true", "true"), ("cluster.gossip", "tcp", "\"tcp\""),
     ("cluster.listen", "10.0.0.7", "\"10.0.0.7\""), ("cluster.advertise", "10.0.0.8", "\"10.0.0.8\""),

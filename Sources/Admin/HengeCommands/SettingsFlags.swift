@@ -38,6 +38,7 @@ struct SettingsFlags: ParsableArguments {
     @Option(name: .customLong("cluster-key-file"), help: help("cluster.key-file", "FILE"), completion: .file())
     var clusterKeyFile: String?
     @Option(name: .long, help: help("cluster.gateways-file", "FILE"), completion: .file()) var gatewaysFile: String?
+    @Option(name: .long, help: help("cluster.max-gateway-links", "N")) var maxGatewayLinks: String?
     @Option(name: .long, help: help("cluster.gossip", "TRANSPORT")) var gossip: String?
     @Flag(name: .long, help: help("cluster.insecure", "")) var insecure = false
     @Option(name: .long, help: help("cluster.listen", "ADDR")) var cluster: String?
@@ -144,6 +145,7 @@ struct SettingsFlags: ParsableArguments {
         add("cluster.name", "--cluster-name", clusterName)
         add("cluster.key-file", "--cluster-key-file", clusterKeyFile)
         add("cluster.gateways-file", "--gateways-file", gatewaysFile)
+        add("cluster.max-gateway-links", "--max-gateway-links", maxGatewayLinks)
         add("cluster.gossip", "--gossip", gossip)
         add("cluster.insecure", "--insecure", insecure ? "true" : nil)
         add("cluster.listen", "--cluster", cluster)

@@ -86,6 +86,7 @@ package struct NodeSettings: Hashable, Sendable {
     package var clusterKeyFile: String?
     /// The file with the keys of the gateways that may connect, the same on all nodes.
     package var gatewaysFile: String?
+    package var maxGatewayLinks = 16_384
     /// The file with a gateway's own key.
     package var gatewayKeyFile: String?
     /// Whether these are the settings of `henge gateway`.
@@ -241,6 +242,7 @@ package struct NodeSettings: Hashable, Sendable {
     /// Takes what may change while a node runs.
     package mutating func takeLive(from newer: NodeSettings) {
         maxConnections = newer.maxConnections
+        maxGatewayLinks = newer.maxGatewayLinks
         idleTimeoutSeconds = newer.idleTimeoutSeconds
         rereplicationDelaySeconds = newer.rereplicationDelaySeconds
         rebalanceBytesPerSecond = newer.rebalanceBytesPerSecond

@@ -304,6 +304,17 @@ package enum SettingsTable {
             apply: { value, settings throws(SettingsError) in settings.gatewaysFile = try value.asOptionalString() }
         ),
         Setting(
+            "cluster.max-gateway-links",
+            "--max-gateway-links",
+            .integer,
+            unit: "connections",
+            help: "maximum number of connections from gateways; each worker of a gateway has one to every node",
+            show: { String($0.maxGatewayLinks) },
+            apply: { value, settings throws(SettingsError) in
+                settings.maxGatewayLinks = try value.asInteger(in: 1...1_000_000)
+            }
+        ),
+        Setting(
             "cluster.gateway-key-file",
             "--gateway-key-file",
             .text,

@@ -4,7 +4,7 @@ extension ClusterCondition {
     /// Those that `status` and `doctor` both show.
     package var warnings: [String] {
         diskWarnings + (settingsBeingAdopted == nil ? settingsWarnings : []) + zoneWarnings + gatewayWarnings
-            + openMissWarnings + diskTierWarnings
+            + openMissWarnings + diskTierWarnings + descriptorWarnings
     }
 
     /// The live members whose files or settings differ from this node's. `doctor` has findings for them instead.
@@ -59,6 +59,17 @@ extension ClusterCondition {
     private var openMissWarnings: [String] {
         let overflowing = members.filter { $0.isLiving && $0.hasOpenMissOverflow }
         return overflowing.isEmpty ? [] : [Self.openMissWarning(on: Self.list(overflowing))]
+    }
+
+    private var descriptorWarnings: [String] {
+        let short = members.filter { $0.isLiving && $0.isShortOfDescriptors }
+        if short.isEmpty { return [] }
+        return [
+            """
+            the open file limit on \(Self.list(short)) is too low for client.max-connections and the connections between \
+            nodes: raise LimitNOFILE or ulimit -n and restart, or lower client.max-connections
+            """
+        ]
     }
 
     private var gatewayWarnings: [String] {

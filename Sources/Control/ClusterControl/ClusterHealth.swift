@@ -68,6 +68,8 @@ package struct ClusterCondition: Hashable, Sendable {
         package var hasGatewayTimeouts = false
         /// Its table of open cache-aside misses has recently dropped one.
         package var hasOpenMissOverflow = false
+        /// Its limit on open files is below what its clients and the members may need.
+        package var isShortOfDescriptors = false
         /// In which files and settings it differs from this node.
         var differingGroups: [CommonSettings.Group] = []
         var diskTier: DiskTierReport?

@@ -40,6 +40,7 @@ extension ControlPlane {
             member.differingGroups = differingGroups(index, record)
             member.hasGatewayTimeouts = peer.report.diagnostics?.hasGatewayTimeouts ?? false
             member.hasOpenMissOverflow = peer.report.diagnostics?.hasOpenMissOverflow ?? false
+            member.isShortOfDescriptors = peer.report.diagnostics?.isShortOfDescriptors ?? false
             member.diskTier = peer.report.diskTier
             member.isStuckJoining =
                 record.lifecycle == .joining && !member.isStopping && peer.report.storedSlices == 0

@@ -16,6 +16,8 @@ extension ControlPlane {
 
     package mutating func noteOpenMisses(areOverflowing: Bool) { peers.noteOpenMisses(areOverflowing: areOverflowing) }
 
+    package mutating func noteDescriptors(areShort: Bool) { peers.noteDescriptors(areShort: areShort) }
+
     package mutating func note(diskTier: DiskTierReport) { peers.note(diskTier: diskTier) }
 
     /// Whether the cluster version is known, and too low for disk tiers to take items.
@@ -30,6 +32,7 @@ extension ControlPlane {
         diagnostics.hasGatewayTimeouts =
             peers.gatewayTimeoutsAt.map { now.milliseconds(since: $0) < Self.gatewayTimeoutMilliseconds } ?? false
         diagnostics.hasOpenMissOverflow = peers.hasOpenMissOverflow
+        diagnostics.isShortOfDescriptors = peers.isShortOfDescriptors
         return diagnostics
     }
 

@@ -51,6 +51,8 @@ struct PeerTable: RandomAccessCollection, Sendable {
     private(set) var gatewayTimeoutsAt: Instant?
     /// Whether this node's table of open cache-aside misses overflows.
     private(set) var hasOpenMissOverflow = false
+    /// Whether this node's limit on open files is too low.
+    private(set) var isShortOfDescriptors = false
     /// This node's disk tier; nil without one.
     private(set) var diskTier: DiskTierReport?
 
@@ -189,6 +191,8 @@ struct PeerTable: RandomAccessCollection, Sendable {
     mutating func noteGatewayTimeouts(now: Instant) { gatewayTimeoutsAt = now }
 
     mutating func noteOpenMisses(areOverflowing: Bool) { hasOpenMissOverflow = areOverflowing }
+
+    mutating func noteDescriptors(areShort: Bool) { isShortOfDescriptors = areShort }
 
     mutating func note(diskTier: DiskTierReport) { self.diskTier = diskTier }
 

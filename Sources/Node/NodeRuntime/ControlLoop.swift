@@ -38,6 +38,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
     private var unconfirmed = 0
     private var end = NodeEnd.stopped
     private var pause: ClientPause
+    private var descriptors: DescriptorBudget
 
     init(
         loop: EventLoop,
@@ -60,6 +61,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
         pause = ClientPause(shared.workers)
         resolver = try Resolver(waking: loop.waker)
         let configuration = shared.configuration
+        descriptors = DescriptorBudget(settings: configuration.live, workers: configuration.workers)
         hello = Hello(
             clusterName: configuration.clusterName,
             node: configuration.own.id,
@@ -68,6 +70,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
             worker: 0
         )
         self.plane.setStopAction(configuration.onStop)
+        budgetDescriptors()
         try gossip.start()
         if configuration.opensPortFirst, !configuration.startsAlone { self.plane.queueClients(now: loop.now.instant) }
     }
@@ -198,8 +201,8 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
         case .caller(let arriving): arriving.dispatch(by: self, shared)
         case .reload(let requester): shared.reload(for: requester, by: observer.reload)
         case .settings(let settings):
-            Node.raiseDescriptorLimit(for: settings, observer.log)
-            shared.gateways.linksMax.store(Node.makeRoomForGateways(beside: settings), ordering: .relaxed)
+            descriptors.settings = settings
+            budgetDescriptors(observer.log)
             tell { plane, _ in plane.adopt(settings.control) }
         case .inquire(let node, let target, let reply):
             if let id = tell({ $0.ask(node: node, target, &$1) }) { inquiries[id] = reply } else { reply(nil) }
@@ -215,6 +218,12 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
             reply(obstacle)
         case .stop: stop()
         }
+    }
+
+    private func budgetDescriptors(_ log: (NodeEvent) -> Void = { _ in }) {
+        let limit = descriptors.raiseLimit(log)
+        shared.gateways.linksMax.store(descriptors.gatewayLinksMax(limit: limit), ordering: .relaxed)
+        plane.noteDescriptors(areShort: limit < descriptors.neededCount)
     }
 
     private func tellOfRefusedLogins() {
@@ -279,6 +288,8 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
             }
         case .pull(let endpoint): gossip.pull(from: endpoint)
         case .publish(let topology):
+            let members = max(1, topology.peers.count)
+            if Swift.exchange(&descriptors.members, with: members) != members { budgetDescriptors() }
             linkTable.adopt(topology)
             shared.replicas.store(topology.replicas, ordering: .relaxed)
             for worker in shared.workers { worker.post(.topology(topology)) }

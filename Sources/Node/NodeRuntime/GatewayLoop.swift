@@ -93,7 +93,7 @@ final class GatewayLoop {
         case .log(let event): observer.log(event)
         case .reload(let requester): shared.reload(for: requester, by: observer.reload)
         case .settings(let settings):
-            Node.raiseDescriptorLimit(for: settings, observer.log)
+            DescriptorBudget(settings: settings).raiseLimit(observer.log)
             stopDelayMilliseconds = settings.control.stopDelayMilliseconds
             if let key = settings.gatewayKey { shared.adopt(KeyRing(key)) }
         // The others concern a node's control plane.

@@ -7,8 +7,6 @@ import Synchronization
 
 /// Which gateways a node admits, and how many it serves. Any thread may use it.
 package final class GatewayRegister: Sendable {
-    /// Links from gateways at a time, unless the limit on open files allows fewer.
-    static let linksMaxDefault = 16_384
 
     package struct Statistics: Sendable {
         package var gateways: Int
@@ -21,7 +19,7 @@ package final class GatewayRegister: Sendable {
     /// Each gateway's first worker has a link to every node that has slices.
     let gatewayCount = Atomic<Int>(0)
     let linkCount = Atomic<Int>(0)
-    let linksMax = Atomic<Int>(GatewayRegister.linksMaxDefault)
+    let linksMax = Atomic<Int>(0)
     /// Links that were closed because of the limit, or because of a frame that a gateway may not send.
     let refusedCount = Atomic<UInt64>(0)
     private let keys = Mutex<[ClusterKey: GatewayKey]>([:])

@@ -65,9 +65,6 @@ package final class Node: Restartable {
     private let control: ThreadHandle
     private let outcome: Outcome
 
-    /// Descriptors beside those of clients: links, listeners, files, HTTP.
-    private static let descriptorsReserved = 1024
-
     /// After a hot restart, waiting clients get the processor before the shards do, unless they need those.
     private static let restoreDelayMicroseconds: UInt32 = 25_000
 
@@ -98,20 +95,7 @@ package final class Node: Restartable {
     /// Sets up the process for a node. To be called before the node's sockets are opened.
     package static func prepareProcess(for settings: LiveSettings, _ log: (NodeEvent) -> Void) {
         SignalWatcher.ignoreBrokenPipes()
-        raiseDescriptorLimit(for: settings, log)
-    }
-
-    static func raiseDescriptorLimit(for settings: LiveSettings, _ log: (NodeEvent) -> Void) {
-        let wanted = settings.connectionsMax + descriptorsReserved
-        let limit = Descriptors.raiseLimit(to: wanted)
-        if limit < wanted { log(.fewDescriptors(limit: limit, wanted: wanted)) }
-    }
-
-    /// Raises the limit on open files further, and returns how many links from gateways it leaves room for.
-    static func makeRoomForGateways(beside settings: LiveSettings) -> Int {
-        let others = settings.connectionsMax + descriptorsReserved
-        let spare = Descriptors.raiseLimit(to: others + GatewayRegister.linksMaxDefault) - others
-        return min(max(spare, descriptorsReserved / 4), GatewayRegister.linksMaxDefault)
+        DescriptorBudget(settings: settings).raiseLimit(log)
     }
 
     /// Starts the threads; `prepareProcess` comes first. Throws where a thread or its event loop cannot be created.
@@ -146,7 +130,6 @@ package final class Node: Restartable {
             replication: ReplicationPort(waker: replicationLoop.waker),
             logins: loginLoop.flatMap { loop in configuration.dataPlane.users.map { Logins($0, waker: loop.waker) } }
         )
-        shared.gateways.linksMax.store(Self.makeRoomForGateways(beside: configuration.live), ordering: .relaxed)
         let replicationParcel = Parcel(replicationLoop)
         let shardsLocked = Promise<Void>()
         let (arena, store) = (inheritance.arena, inheritance.store)

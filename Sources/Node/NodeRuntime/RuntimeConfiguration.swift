@@ -19,6 +19,8 @@ package struct LiveSettings: Sendable {
     package var users: Users?
     /// What clients are shown that connect by TLS; there is one where a place is `secured`.
     package var certificates: TLSContext?
+    /// Links from gateways at a time, unless the limit on open files allows fewer.
+    package var gatewayLinksMax = 16_384
     /// Which gateways a node admits. Nil: there is no gateways file.
     package var gatewayKeys: GatewayKeys?
     /// A gateway's own key.

@@ -111,6 +111,7 @@ package final class SharedState: Sendable {
         self.startedAt = SystemClock.monotonic()
         encryption = Mutex(EncryptionState(ring: configuration.keyRing))
         gateways.adopt(configuration.live.gatewayKeys)
+        gateways.linksMax.store(configuration.live.gatewayLinksMax, ordering: .relaxed)
     }
 
     /// The cluster time, by which items expire.

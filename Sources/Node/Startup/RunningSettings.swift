@@ -131,6 +131,7 @@ package final class RunningSettings: Sendable {
             connectionsMax: settings.maxConnections,
             idleTimeoutSeconds: settings.idleTimeoutSeconds
         )
+        live.gatewayLinksMax = settings.maxGatewayLinks
         live.users = access.users
         live.certificates = access.certificates
         (live.gatewayKeys, live.gatewayKey) = (access.gatewayKeys, access.gatewayKey)

@@ -25,9 +25,9 @@ package struct UserSwitch {
         guard entry.pw_uid != 0 else { return }
         let accountHome = String(cString: entry.pw_dir)
         // Only root can raise the hard limit on open files. The node reports a shortfall when it starts.
-        Node.prepareProcess(for: LiveSettings(connectionsMax: given.settings.maxConnections, idleTimeoutSeconds: 0)) {
-            _ in
-        }
+        var live = LiveSettings(connectionsMax: given.settings.maxConnections, idleTimeoutSeconds: 0)
+        live.gatewayLinksMax = given.settings.maxGatewayLinks
+        Node.prepareProcess(for: live) { _ in }
         // glibc applies each call to all threads.
         guard setgroups(0, nil) == 0, setgid(entry.pw_gid) == 0, setuid(entry.pw_uid) == 0 else {
             let error = SystemError.last(.other("become the user \(name)"))

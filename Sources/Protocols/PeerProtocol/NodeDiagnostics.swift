@@ -15,13 +15,16 @@ package struct NodeDiagnostics: Hashable, Sendable {
     package var hasGatewayTimeouts = false
     /// Its table of open cache-aside misses has recently dropped one.
     package var hasOpenMissOverflow = false
+    /// Its limit on open files is below what its clients and the members may need.
+    package var isShortOfDescriptors = false
 
     package init() {}
 
     func appendFields(to buffer: inout ByteBuffer) {
         for digest in digests + [followedDigest] { buffer.appendInteger(digest) }
         buffer.appendInteger(savedSliceWaitSeconds)
-        buffer.append((hasGatewayTimeouts ? 1 : 0) | (hasOpenMissOverflow ? 2 : 0))
+        let flags: [UInt8] = [hasGatewayTimeouts ? 1 : 0, hasOpenMissOverflow ? 2 : 0, isShortOfDescriptors ? 4 : 0]
+        buffer.append(flags.reduce(0, |))
     }
 
     init(_ fields: inout ByteReader) throws(MalformedBytes) {
@@ -30,5 +33,6 @@ package struct NodeDiagnostics: Hashable, Sendable {
         savedSliceWaitSeconds = try fields.integer()
         let flags = try fields.integer(UInt8.self)
         (hasGatewayTimeouts, hasOpenMissOverflow) = (flags & 1 != 0, flags & 2 != 0)
+        isShortOfDescriptors = flags & 4 != 0
     }
 }
