@@ -19,6 +19,8 @@ package struct BufferLimits: Hashable, Sendable {
     package let responseBacklogBytes: Int
     /// Unsent bytes for one replica, beyond which writes to its slices wait.
     package let entryBacklogBytes: Int
+    /// Unsent bytes for all nodes and gateways together; see `LinkBacklog.isFull`.
+    package let totalBacklogBytes: Int
     /// Values in one shard's replies that wait for replicas.
     package let pendingValueBytes: Int
     /// Reads that wait for their item, beyond which further ones miss.
@@ -37,6 +39,7 @@ package struct BufferLimits: Hashable, Sendable {
         windowBytes = workerBytes / 16
         responseBacklogBytes = workerBytes / 16
         entryBacklogBytes = workerBytes / 4
+        totalBacklogBytes = workerBytes / 2
         pendingValueBytes = workerBytes / 16
         pendingLookupBytes = workerBytes / 16
         diskReadBytes = workerBytes / 8

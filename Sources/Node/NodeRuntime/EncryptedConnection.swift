@@ -53,6 +53,12 @@ final class EncryptedConnection {
     /// Bytes that are encrypted and that the kernel has not taken.
     var unsentBytes: Int { output.unsentBytes }
 
+    /// Frees the memory beyond `bytes` of each buffer that is empty.
+    func trim(to bytes: Int) {
+        if input.isEmpty { input.removeAll(shrinkingTo: bytes) }
+        if output.buffer.isEmpty { output.buffer.removeAll(shrinkingTo: bytes) }
+    }
+
     /// Reads at most `max` bytes and decrypts what is complete into `plain`. Throws where the other side is no member.
     func receive(
         _ descriptor: Int32,

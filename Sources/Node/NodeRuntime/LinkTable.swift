@@ -203,6 +203,10 @@ final class Link: EventHandler {
         }
         switch sent {
         case .all:
+            if let bytes = table.idleBytesMax {
+                output.pointee.trim(to: bytes)
+                encryption?.trim(to: bytes)
+            }
             reportBacklog()
             table.owner.loop.change(registration, interest: .readable)
         case .wouldBlock:
@@ -236,6 +240,8 @@ final class LinkTable {
     /// are in `links`. In memory of its own, as in `Link`.
     private let recent: UnsafeMutablePointer<(key: Int, link: Unmanaged<Link>)?>
     private static let recentCount = 1024
+    /// What a buffer of an idle link may keep: its part of 512 KiB. Nil while that is no less than it keeps anyway.
+    fileprivate private(set) var idleBytesMax: Int?
     private var counter: UInt32 = 0
     private var topology: Topology?
     private var refusals = NodeRefusals()
@@ -269,6 +275,8 @@ final class LinkTable {
     /// Follows the members: new ones are called, those that are gone are let go.
     func adopt(_ topology: Topology) {
         if exchange(&self.topology, with: topology)?.peers != topology.peers {
+            let share = max(4096, (512 << 10) / max(1, topology.peers.count))
+            idleBytesMax = share < TransmitBuffer.idleBytesMax ? share : nil
             // A link to a member that has left keeps its zone until it closes.
             for link in links.values where !link.leavesZone { link.leavesZone = topology.isInOtherZone(link.peer) }
         }

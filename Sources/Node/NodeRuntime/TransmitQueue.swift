@@ -36,6 +36,10 @@ struct TransmitQueue: ~Copyable {
         append(block: ByteBuffer(capacity: max(bytes, Self.blockBytes)))
     }
 
+    /// Frees the memory beyond `bytes`, if all is sent.
+    @inline(__always)
+    mutating func trim(to bytes: Int) { if last.buffer.isEmpty { last.buffer.removeAll(shrinkingTo: bytes) } }
+
     /// Appends whole frames without copying them.
     mutating func append(block bytes: consuming ByteBuffer) {
         if !last.isEmpty {

@@ -2,6 +2,9 @@ package import ClusterCore
 
 /// The bytes that a thread has for other nodes and that the kernel has not taken. The shell keeps it current.
 package struct LinkBacklog: Sendable {
+    /// So few links are left to their own limits, so that a node which fails does not stop the traffic to the others.
+    static let independentLinksMax = 4
+
     /// For all nodes together.
     package private(set) var totalBytes = 0
     /// Only nodes with a backlog; usually none.
@@ -19,4 +22,7 @@ package struct LinkBacklog: Sendable {
     }
 
     func bytes(for peer: PeerNumber) -> Int { totalBytes == 0 ? 0 : bytesByPeer[peer] ?? 0 }
+
+    /// Whether no large value may be added to any link. The limit of a single link admits one more, which many links multiply.
+    func isFull(limit: Int) -> Bool { totalBytes >= limit && bytesByPeer.count > Self.independentLinksMax }
 }

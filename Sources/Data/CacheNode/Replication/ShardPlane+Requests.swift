@@ -182,6 +182,11 @@ extension ShardPlane {
         guard configuration.rules.boundsLinkBacklog else { return false }
         // The entry of an append carries the whole item.
         let entryBytes = frame.value.count + (frame.verb == .append || frame.verb == .prepend ? itemBytes : 0)
+        if entryBytes > configuration.buffers.smallBytes,
+            turn.backlog.isFull(limit: configuration.buffers.totalBacklogBytes)
+        {
+            return true
+        }
         // Small writes have headroom, so that large ones do not stop them.
         let limit = configuration.buffers.entryBacklogBytes * (entryBytes > configuration.buffers.smallBytes ? 1 : 2)
         return states[local].streams.all.contains { $0.isFlowing && turn.isCongested($0.peer, limit: limit) }

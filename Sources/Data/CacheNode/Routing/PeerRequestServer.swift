@@ -24,6 +24,7 @@ struct PeerRequestServer {
     private let worker: UInt16
     private let shards: LocalShards?
     private let backlogBytesMax: Int
+    private let buffers: BufferLimits
     private let allowsFlush: Bool
     private let allowsListings: Bool
     private let returnsDiskWrites: Bool
@@ -32,6 +33,7 @@ struct PeerRequestServer {
         backlogBytesMax = configuration.rules.boundsLinkBacklog ? configuration.buffers.responseBacklogBytes : .max
         (allowsFlush, allowsListings) = (configuration.allowsFlush, configuration.listings != .none)
         returnsDiskWrites = configuration.rules.returnsDiskWrites
+        buffers = configuration.buffers
         self.worker = worker
         self.shards = shards
     }
@@ -158,7 +160,7 @@ struct PeerRequestServer {
         let index = shards.index(of: slice)
         let shard = shards.lock(index)
         defer { shards.unlock(index) }
-        if turn.unsentBytes >= backlogBytesMax, deferValue(frame, hash: hash, shard, peer, link, &turn) {
+        if turn.unsentBytes >= backlogBytesMax, deferValue(frame, hash: hash, shard, peer, link, routes, &turn) {
             return .refused
         }
         if frame.verb == .get, !frame.cacheAside.isAfterWait {
@@ -305,8 +307,16 @@ struct PeerRequestServer {
         _ shard: UnsafeMutablePointer<ShardPlane>,
         _ peer: PeerNumber,
         _ link: UInt32,
+        _ routes: borrowing RouteTable,
         _ turn: inout Turn
     ) -> Bool {
+        if frame.returnsValue, turn.backlog.isFull(limit: buffers.totalBacklogBytes),
+            shard.pointee.valueBytes(hash: hash, key: frame.key, now: turn.now) ?? 0 > buffers.smallBytes
+        {
+            shard.pointee.counters.throttledRequests += 1
+            redirect(frame.id, slice: Slice.index(of: hash), hint: .none, link, routes, &turn)
+            return true
+        }
         guard frame.returnsValue, frame.allowanceBytes > 0, turn.isCongested(peer, limit: backlogBytesMax),
             let bytes = shard.pointee.valueBytes(hash: hash, key: frame.key, now: turn.now),
             bytes > frame.allowanceBytes
