@@ -37,7 +37,7 @@ package struct ReplicationConfiguration: Hashable, Sendable {
     package var resyncWindowBytes = (256 << 10)...(4 << 20)
     /// After this long, a replica asks again for a part of a slice.
     package var pullMilliseconds: UInt64 = 5000
-    /// Writes and evictions that a node's primaries remember for replicas that return; a power of two. Each takes 24 bytes.
+    /// Writes and evictions that a node's primaries remember for replicas that return. Each takes 24 bytes.
     package var changedKeysMax = 1 << 18
     /// Writes that they remember to judge abandoned ones; a power of two. Each takes 16 bytes.
     package var recentWritesMax = 1 << 17
@@ -60,4 +60,9 @@ package struct ReplicationConfiguration: Hashable, Sendable {
     package var clusterRules: ClusterRules = .all
 
     package init() {}
+
+    /// Gives the changed keys a 512th of a large node's memory: the more items it has, the longer it takes to compare them all.
+    package mutating func growChangedKeys(memoryBytes: Int) {
+        changedKeysMax = max(changedKeysMax, memoryBytes / 512 / 24)
+    }
 }

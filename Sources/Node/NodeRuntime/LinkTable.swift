@@ -373,7 +373,7 @@ final class LinkTable {
         return link
     }
 
-    private func close(_ numbers: [UInt32]) {
+    func close(_ numbers: [UInt32]) {
         for number in numbers { if let link = links[number] { close(link) } }
     }
 

@@ -15,6 +15,7 @@ final class ReplicationLoop: LinkOwner {
     private lazy var links = LinkTable(owner: self, traffic: shared.backgroundTraffic)
     private var messages: [ReplicationPort.Message] = []
     private var pages: HugePages?
+    private let resyncs: ResyncBatch?
     /// Nil without a disk tier.
     private let disk: DiskReader?
 
@@ -23,8 +24,10 @@ final class ReplicationLoop: LinkOwner {
         self.loop = loop
         self.shared = shared
         self.plane = plane
-        turn = Turn(Context(now: loop.now, leaseUntil: Instant(nanoseconds: 0)))
+        let context = Context(now: loop.now, leaseUntil: Instant(nanoseconds: 0))
+        turn = Turn(context)
         let configuration = shared.configuration
+        resyncs = shared.shards.flatMap { ResyncBatch(shards: $0, workers: configuration.workers, context) }
         disk = shared.disk.map { DiskReader($0, on: loop, configuration) }
         hello = Hello(
             clusterName: configuration.clusterName,
@@ -53,6 +56,7 @@ final class ReplicationLoop: LinkOwner {
     }
 
     private func advance() -> Instant {
+        runResyncs()
         let port = shared.replication
         port.mailbox.drain(into: &messages)
         // Writes wait while their slice is handed off, so its frames must not wait for the rest of this iteration.
@@ -111,7 +115,19 @@ final class ReplicationLoop: LinkOwner {
         }
     }
 
-    private func deliver() {
+    private func runResyncs() {
+        guard let resyncs, !resyncs.isEmpty else { return }
+        // The replies to earlier frames go first.
+        deliver()
+        refreshContext()
+        let malformed = resyncs.run(like: turn) { deliver(&$0) }
+        links.close(malformed)
+        links.reportBacklogs()
+    }
+
+    private func deliver() { deliver(&turn) }
+
+    private func deliver(_ turn: inout Turn) {
         guard !turn.isEmpty else { return }
         links.send(turn)
         if !turn.signals.isEmpty { shared.control.post(.signals(turn.signals)) }
@@ -132,6 +148,11 @@ final class ReplicationLoop: LinkOwner {
         from peer: PeerNumber,
         link: UInt32
     ) throws(MalformedBytes) {
+        if let resyncs {
+            let isBatched = try resyncs.add(kind, body, from: peer, link: link)
+            if !isBatched || resyncs.isFull { runResyncs() }
+            if isBatched { return }
+        }
         guard try shared.shards?.receive(kind, body, from: peer, link: link, isBackground: true, &turn) == true else {
             throw MalformedBytes()
         }

@@ -34,6 +34,7 @@ extension RuntimeConfiguration {
         control.replication.fenceDelayMilliseconds = settings.fenceDelayMilliseconds
         control.replication.reads = settings.reads
         control.replication.buffers = BufferLimits(workerBytes: settings.workerBufferBytes)
+        control.replication.growChangedKeys(memoryBytes: settings.memoryBytes)
         control.workers = settings.workers
         control.itemBytesMax = settings.isWitness ? 0 : settings.itemBytesMax
         control.usesDatagrams = settings.gossip != .tcp
