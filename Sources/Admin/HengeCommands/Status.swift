@@ -95,7 +95,10 @@ struct Status: ContextCommand {
         case .tsv: context.output(StatusText.tabSeparated(status))
         case .table, .wide:
             let (now, columns) = (context.unixMilliseconds(), context.size().columns)
-            context.show(StatusText(status: status, now: now, columns: columns, isWide: output == .wide).lines())
+            // Scripts get every row.
+            let isShortened = context.screen != nil && output == .table && status.members.count > StatusText.membersMax
+            let text = StatusText(status: status, now: now, columns: columns, isWide: output == .wide)
+            context.show(text.lines(rowsMax: isShortened ? max(context.size().rows - 1, 20) : .max))
         }
     }
 }

@@ -4,6 +4,9 @@ import Settings
 
 /// `henge status` as text.
 struct StatusText {
+    /// A terminal shows a row for each of so many members, however few rows it has.
+    static let membersMax = 24
+
     let status: ClusterStatus
     /// Milliseconds since 1970.
     let now: UInt64
@@ -16,8 +19,18 @@ struct StatusText {
         let (head, foot) = (head, foot)
         let room = rowsMax - head.count - foot.count - 1
         if status.members.count <= room { return head + table(status.members) + foot }
-        let shown = (status.members.filter { !$0.isUp } + status.members.filter(\.isUp)).prefix(max(0, room - 1))
-        return head + table(Array(shown)) + [Line("and \(status.members.count - shown.count) more")] + foot
+        let members = status.members.filter(\.needsAttention) + status.members.filter { !$0.needsAttention }
+        let count = max(0, room - 1)
+        return head + table(Array(members.prefix(count))) + [summary(of: members.dropFirst(count))] + foot
+    }
+
+    private func summary(of members: ArraySlice<MemberStatus>) -> Line {
+        guard status.members.count > Self.membersMax else { return Line("and \(members.count) more") }
+        let states = Dictionary(grouping: members, by: Self.state).sorted { $0.key < $1.key }.map {
+            "\($1.count) \($0)"
+        }
+        return Line("and \(members.count) more: \(states.joined(separator: ", ")); 'henge status -o wide' lists all")
+            .cut(to: columns)
     }
 
     private var head: [Line] {
@@ -159,10 +172,11 @@ struct StatusText {
     }
 
     private static func rebalancePauseText(_ brake: RebalancePauseStatus) -> String {
+        let names = brake.lost.count > 5 ? brake.lost.prefix(4) + ["\(brake.lost.count - 4) more"] : brake.lost[...]
         let reason =
             brake.lost.isEmpty
             ? "this node is unhealthy"
-            : "\(brake.lost.joined(separator: ", ")) (of \(brake.members) members) went down together"
+            : "\(names.joined(separator: ", ")) (of \(brake.members) members) went down together"
         guard let left = brake.left else { return reason + "; removal of down members from the ring is delayed" }
         return reason + "; resumes in \((left + 999) / 1000) s, or run 'henge brake release'"
     }
@@ -177,4 +191,8 @@ struct StatusText {
 extension MemberStatus {
     /// Whether it has arrived, lives, and is to stay.
     var isUp: Bool { lifecycle == .up && liveness == .alive && stopped != true }
+
+    fileprivate var needsAttention: Bool {
+        lifecycle != .left && (!isUp || damped || diskFailed || diskTier?.isImpaired == true)
+    }
 }
