@@ -57,4 +57,23 @@ import Testing
         let ring = ring([2, 4, 6])
         #expect((0...7).filter { ring.contains(NodeID(high: 0, low: $0)) } == [2, 4, 6])
     }
+
+    @Test func `a large cluster waits for further joiners, and keeps its ring until the next is built`() throws {
+        var ring = ring(Array(1...8))
+        func follow(_ count: UInt64, after milliseconds: UInt64) -> DesiredRing.Change {
+            let numbers = (1...count).map { PeerNumber(UInt32($0 * 10)) }
+            return ring.follow(
+                members(Array(1...count)),
+                numbers,
+                replicas: 1,
+                now: Self.start.advanced(byMilliseconds: 60_000 + milliseconds)
+            )
+        }
+        #expect([follow(9, after: 0), follow(10, after: 100), follow(10, after: 299)] == [.none, .none, .none])
+        let order = RingOrder(members: members(Array(1...10)), replicas: 1)
+        #expect([follow(10, after: 300), follow(10, after: 9000)] == [.ordered(order), .none])
+        #expect(ring.members.count == 8 && !ring.isCurrent)
+        ring.finish(order.build())
+        #expect(ring.members.count == 10 && ring.isCurrent)
+    }
 }
