@@ -74,7 +74,7 @@ class ManyNodes(ClusterTest):
         # The long delay keeps the paused nodes in the cluster, so that the others go on sending to them.
         cluster = self.form(24, workers=4, arguments=("--fence-delay", "10s"))
         generator = Generator(pathlib.Path(cluster.henge).parent)
-        voters = cluster.status("n1")["log"]["voters"]
+        voters = [name for name in cluster.clients() if cluster.metrics(name)["henge_voting"]]
         paused = [name for name in cluster.clients() if name not in voters][:16]
         active = {name: address for name, address in cluster.clients().items() if name in voters[:2]}
         # Unused memory of the store would hide as much overhead.

@@ -106,7 +106,7 @@ extension ClusterLog {
                 entries.append(.end(nodeGeneration, isOver: false, reassignments: reassignments(of: nodeGeneration)))
             }
         }
-        if entries.isEmpty, mayHaveLostSlices {
+        if entries.isEmpty, mayHaveLostSlices, !awaitsOwners(now) {
             let assignments = emptyStarts()
             mayHaveLostSlices = !assignments.isEmpty
             entries = stride(from: 0, to: assignments.count, by: configuration.assignmentsMax).map { start in
@@ -128,8 +128,21 @@ extension ClusterLog {
     }
 
     /// Commands that start slices empty at a time. Every member works on each, and a member that is too busy to ping is
-    /// fenced, so a large cluster gets one at a time. Slow disks need them together.
-    private var emptyStartsMax: Int { max(1, 24 / max(1, members.count), Int(clamping: syncMilliseconds / 10)) }
+    /// fenced, so a large cluster gets what fits one message. Slow disks need them together.
+    private var emptyStartsMax: Int {
+        max(pace.isLarge ? 4 : 24 / max(1, members.count), Int(clamping: syncMilliseconds / 10))
+    }
+
+    /// For how long a new log waits until the owners of the slices have it.
+    private static let ownerMillisecondsMax: UInt64 = 10_000
+
+    /// Whether a large cluster has not assigned any slice yet, and some owner still lacks the log. That node would count as
+    /// silent, and be dropped as a replica.
+    private func awaitsOwners(_ now: Instant) -> Bool {
+        pace.isLarge && isBegunHere && table.unassignedCount == table.sliceCount
+            && now.milliseconds(since: started) < Self.ownerMillisecondsMax
+            && desired.owners.contains { table.slot(of: $0) == nil && member($0.node)?.isDown == false }
+    }
 
     /// Generations that the leader ends at a time.
     private static let endsMax = 16

@@ -170,6 +170,8 @@ package struct ClusterLog: ~Copyable, Sendable {
     let isBegunHere: Bool
 
     private var ping: Routine
+    private var pingedAt = Instant(nanoseconds: 0)
+    private var nextExtraPing = Instant(nanoseconds: 0)
     private var look: Routine
     private var nextOwnProposal: Instant
 
@@ -495,6 +497,17 @@ package struct ClusterLog: ~Copyable, Sendable {
     /// Asks for the lease now: somebody wants to know whether the voters still answer.
     package mutating func renewLease() { ping.hasten(to: Instant(nanoseconds: 0)) }
 
+    /// The same for a caller that may ask in every tick. Slow voters make all members ask, so a large cluster allows one extra
+    /// ping for each regular one, and none while the voters have not answered the last.
+    package mutating func renewLeaseIfAffordable(now: Instant) {
+        if pace.isLarge {
+            let isAnswered = leaseGiven >= pingedAt.advanced(byMilliseconds: configuration.leases.leaseMilliseconds)
+            guard isAnswered, nextExtraPing <= now else { return }
+            nextExtraPing = now.advanced(byMilliseconds: configuration.leases.pingMilliseconds)
+        }
+        renewLease()
+    }
+
     /// Asks whether this node has applied every entry that is committed by now. Without a quorum there is no answer.
     package mutating func confirm(_ request: ReadConfirmation) {
         readIndex.add(request)
@@ -687,6 +700,7 @@ package struct ClusterLog: ~Copyable, Sendable {
     private mutating func pingVoters(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
         contacts.removeAll { now.milliseconds(since: $0.heard) > configuration.pullMilliseconds * 2 }
         let number = lease.ping(now: now)
+        pingedAt = now
         forks.notePing(number)
         readIndex.notePing(number, now: now)
         let isVoting = isVoter

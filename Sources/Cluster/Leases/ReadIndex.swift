@@ -37,6 +37,7 @@ package struct ReadIndex<Request: Sendable>: Sendable {
 
     package mutating func notePing(_ number: UInt64, now: Instant) {
         lastPing = (number, now)
+        if isEmpty { return }
         requests.removeAll { $0.after + Self.pingsMax < number }
         forgetAnswers()
     }

@@ -12,6 +12,7 @@ extension ControlPlane {
     /// The member list changed: numbers, voters and ring follow.
     mutating func refreshMembers(_ call: inout ControlCall) {
         let members = membership.members
+        recovery.areMembersAccountedFor = nil
         var living: Set<PeerNumber> = []
         for record in members {
             let nodeGeneration = NodeGeneration(node: record.id, generation: record.generation)

@@ -57,8 +57,9 @@ extension ControlPlane {
         guard membership.isJoined, !localLog.isBeingReplaced else { return }
         guard leaseUntil > call.now.instant else {
             // A blank node that is about to bootstrap must not find that another has recovered at the same time.
-            let hasLostQuorum = log.membersWithQuorum(now: call.now.instant).isEmpty
-            localLog.log.areMembersAccountedFor = !isFounder && hasLostQuorum && missingMembers.isEmpty
+            let areAccountedFor = recovery.areMembersAccountedFor ?? missingMembers.isEmpty
+            recovery.areMembersAccountedFor = areAccountedFor
+            localLog.log.areMembersAccountedFor = !isFounder && areAccountedFor
             foundLog(&call)
             forceBootstrapIfDue(&call)
             return

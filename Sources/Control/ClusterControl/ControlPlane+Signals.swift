@@ -21,7 +21,7 @@ extension ControlPlane {
         case .late(let peer):
             localLog.deferred.hasten(now: now)
             if peers.noteLate(peer, now: now) { call.effects.append(.log(.late(name: peers[peer].name))) }
-        case .wantsLease: localLog.log.renewLease()
+        case .wantsLease: localLog.log.renewLeaseIfAffordable(now: now)
         case .wantsReadRound(let round):
             if localLog.isBeingReplaced { return }
             localLog.log.confirm(ReadConfirmation(owner: round.firstSlice, number: round.number))

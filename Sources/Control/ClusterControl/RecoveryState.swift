@@ -20,6 +20,8 @@ struct RecoveryState: Sendable {
     /// `memory` drops an absent member that is no voter. This keeps its name.
     let membersAtStart: [RememberedMember]
     private var basis: Basis?
+    /// Whether no member may be running out of reach; nil after a change of the members.
+    var areMembersAccountedFor: Bool?
     /// Whether this node formed the cluster, with others or alone.
     private(set) var hasFormed = false
     /// When the operator forced a bootstrap that has not happened yet.
@@ -48,7 +50,7 @@ struct RecoveryState: Sendable {
     /// - Parameter members: evaluated only if the basis has changed.
     /// - Returns: whether `memory` has changed and must be stored.
     mutating func noteLease(_ basis: Basis, own: NodeID, members: @autoclosure () -> [MemberRecord]) -> Bool {
-        forcedAt = nil
+        (forcedAt, areMembersAccountedFor) = (nil, nil)
         guard basis != self.basis else { return false }
         self.basis = basis
         let before = memory

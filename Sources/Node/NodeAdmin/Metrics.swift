@@ -368,6 +368,8 @@ enum Metrics {
         page.sample("henge_ring_info", [("hash", hexadecimal(snapshot.ringHash))], 1)
         page.gauge("henge_ring_members", "Members in the hash ring, as this node sees it.", UInt64(snapshot.ringSize))
         page.gauge("henge_voters", "Members that vote in the cluster log (Raft).", UInt64(snapshot.voters.count))
+        let isVoter = snapshot.members.contains { $0.isOwn && snapshot.voters.contains($0.record.name) }
+        page.gauge("henge_voting", "1 if this node is one of the voters, otherwise 0.", UInt64(isVoter ? 1 : 0))
         page.gauge("henge_log_index", "Index of the last cluster log entry that this node applied.", snapshot.logIndex)
         page.counter(
             "henge_lives_ended_total",

@@ -38,6 +38,8 @@ package struct ReplicationPlane: ~Copyable {
     private var firstShard = 0
 
     private var isBusy = true
+    /// The time between ticks while it is busy.
+    private var busyIntervalMilliseconds = Self.busyMilliseconds
     private var tickedAt = Instant(nanoseconds: 0)
     private var workersActiveAt = Instant(nanoseconds: 0)
     private var due = (
@@ -99,7 +101,7 @@ package struct ReplicationPlane: ~Copyable {
         case .itemRules(let rules): shards.withEach { $0.store.itemRules = rules }
         case .table(let table, let slices, let logNumber):
             if !hasCheckpoint { follow(table, slices, logNumber: logNumber, &turn) }
-        case .leaseGained: break
+        case .leaseGained: busyIntervalMilliseconds = Self.busyMilliseconds
         case .stop:
             isStopping = true
             shards.withEach { $0.stop() }
@@ -235,7 +237,7 @@ package struct ReplicationPlane: ~Copyable {
     package var nextDeadline: Instant { min(nextTick, diskWork?.nextDeadline ?? .distantFuture) }
 
     private var nextTick: Instant {
-        let interval = isBusy ? Self.busyMilliseconds : isIdle ? Self.idleMilliseconds : Self.activeMilliseconds
+        let interval = isBusy ? busyIntervalMilliseconds : isIdle ? Self.idleMilliseconds : Self.activeMilliseconds
         return tickedAt.advanced(byMilliseconds: interval)
     }
 
@@ -271,7 +273,7 @@ package struct ReplicationPlane: ~Copyable {
         let now = turn.now.instant
         tickedAt = now
         var late: Set<PeerNumber> = []
-        var (wantsLease, isQuiet) = (false, true)
+        var (wantsLease, isQuiet, doClientsWait, pace) = (false, true, false, ClusterPace())
         var fresh = ShardSummary()
         fresh.tables = tableCount
         let (progress, areClientsSlow, ring) = (shards.replicaProgress, latency.areClientsSlow, ring)
@@ -286,6 +288,8 @@ package struct ReplicationPlane: ~Copyable {
         shards.withEach { shard in
             wantsLease = shard.takeWantsLease() || wantsLease
             isQuiet = isQuiet && shard.isQuiet
+            doClientsWait = doClientsWait || shard.replies.count > 0
+            pace = ClusterPace(members: shard.peers.members.count + 1)
             shard.count(topology: ring, desiredOwnerCount: ring.ownerCount, into: &fresh.census)
             let statistics = shard.store.statistics
             fresh.items += statistics.items
@@ -298,7 +302,11 @@ package struct ReplicationPlane: ~Copyable {
         if wantsLease { turn.signals.append(.wantsLease) }
         // Slices that change now will probably change again in a moment.
         let isMoving = fresh.tables != summary.tables || fresh.census != summary.census
-        isBusy = shards.balanceMemory(now: turn.now) || !isQuiet || isMoving
+        let isBalancing = shards.balanceMemory(now: turn.now)
+        isBusy = isBalancing || !isQuiet || isMoving
+        // Without a lease no slice gets further, and the cause may be that all members are busy.
+        let unhurried = pace.isLarge && !turn.mayServe ? Self.idleMilliseconds : pace.tickMilliseconds
+        busyIntervalMilliseconds = isBalancing || (doClientsWait && turn.mayServe) ? Self.busyMilliseconds : unhurried
         if isMoving || (fresh != summary && due.summary <= now) {
             summary = fresh
             due.summary = now.advanced(byMilliseconds: Self.summaryMilliseconds)
