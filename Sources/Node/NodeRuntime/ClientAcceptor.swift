@@ -8,6 +8,8 @@ final class ClientAcceptor {
     /// How long idle connections are held back after a hot restart. A worker needs about 8 ms for a thousand, which would
     /// add to the pause of the clients that are already waiting.
     static let idleDelayMilliseconds: UInt64 = 15
+    /// How many of them each worker gets after each such delay.
+    static let idleBatchCount = 512
     /// Leaves the loop time for its other work during a flood of connections.
     static let acceptsPerTurnMax = 256
 
@@ -47,27 +49,38 @@ final class ClientAcceptor {
     /// Takes the connections of the previous process, even beyond the limit. Idle ones reach the workers with `advance`.
     func adopt(_ connections: [KeptConnection], now: Instant) {
         shared.connections.add(connections.count, ordering: .relaxed)
-        var requests = connections.map { pollfd(fd: $0.descriptor, events: Int16(POLLIN), revents: 0) }
-        // After an error all count as idle, which only delays them.
-        _ = poll(&requests, nfds_t(requests.count), 0)
-        idle.reserveCapacity(connections.count)
-        for (connection, request) in zip(connections, requests) {
-            if request.revents == 0, connection.input.isEmpty, connection.output.isEmpty {
-                idle.append(connection)
-            } else {
-                assign(ArrivingClient(descriptor: connection.descriptor, way: .kept(connection)))
-            }
-        }
-        if !idle.isEmpty { nextDeadline = now.advanced(byMilliseconds: Self.idleDelayMilliseconds) }
+        idle = connections
+        assignWaiting(now: now)
     }
 
     func advance(to now: Instant) {
-        if nextDeadline <= now { assignIdle() }
+        guard nextDeadline <= now else { return }
+        let count = min(idle.count, Self.idleBatchCount * shared.workers.count)
+        for connection in idle.suffix(count) { assign(connection) }
+        idle.removeLast(count)
+        assignWaiting(now: now)
+    }
+
+    /// Gives the workers those of the connections that have something to do.
+    private func assignWaiting(now: Instant) {
+        var requests = idle.map { pollfd(fd: $0.descriptor, events: Int16(POLLIN), revents: 0) }
+        // After an error all count as idle, which only delays them.
+        _ = poll(&requests, nfds_t(requests.count), 0)
+        let waiting = idle.indices.filter {
+            requests[$0].revents != 0 || !idle[$0].input.isEmpty || !idle[$0].output.isEmpty
+        }
+        for index in waiting { assign(idle[index]) }
+        for index in waiting.reversed() {
+            idle.swapAt(index, idle.count - 1)
+            idle.removeLast()
+        }
+        nextDeadline = now.advanced(byMilliseconds: Self.idleDelayMilliseconds)
+        if idle.isEmpty { (idle, nextDeadline) = ([], .distantFuture) }
     }
 
     /// Gives the workers the connections that are held back. Call it before they pause for another restart.
     func assignIdle() {
-        for connection in idle { assign(ArrivingClient(descriptor: connection.descriptor, way: .kept(connection))) }
+        for connection in idle { assign(connection) }
         (idle, nextDeadline) = ([], .distantFuture)
     }
 
@@ -110,6 +123,10 @@ final class ClientAcceptor {
             }
             assign(ArrivingClient(descriptor: descriptor, way: way))
         }
+    }
+
+    private func assign(_ kept: KeptConnection) {
+        assign(ArrivingClient(descriptor: kept.descriptor, way: .kept(kept)))
     }
 
     private func assign(_ client: ArrivingClient) {
