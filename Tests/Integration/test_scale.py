@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import contextlib
 import json
+import os
 import pathlib
+import subprocess
 import time
 
+import skips
 import support
-from harness import load, nodes
+from harness import load, namespaces, nodes
 from harness.checker import Checker
 from harness.flood import flood
 from harness.full_cache import FullCache, Values
@@ -32,6 +35,19 @@ class ManyNodes(ClusterTest):
             for node in cluster.nodes[:count]:
                 cluster.start(node.name)
         return cluster
+
+    def shrink_socket_buffers(self):
+        """In a network namespace of this test. The usual buffers would take megabytes of each backlog."""
+        home = namespaces.current()
+        self.addCleanup(os.close, home)
+        try:
+            os.close(namespaces.make())
+        except OSError as refused:
+            raise skips.forced(f"no network namespace: {refused}") from None
+        self.addCleanup(namespaces.enter, home)
+        subprocess.run(["ip", "link", "set", "lo", "up", "mtu", "9000"], check=True)
+        for name in ("tcp_rmem", "tcp_wmem"):
+            pathlib.Path("/proc/sys/net/ipv4", name).write_text("4096 131072 131072")
 
     @contextlib.contextmanager
     def change(self, cluster, title):
@@ -71,6 +87,7 @@ class ManyNodes(ClusterTest):
     @support.long
     @support.quiet
     def test_24_nodes_stay_within_their_memory_while_peers_do_not_read(self):
+        self.shrink_socket_buffers()
         # The long delay keeps the paused nodes in the cluster, so that the others go on sending to them.
         cluster = self.form(24, workers=4, arguments=("--fence-delay", "10s"))
         generator = Generator(pathlib.Path(cluster.henge).parent)
@@ -96,7 +113,7 @@ class ManyNodes(ClusterTest):
                 cluster.resume(name)
             cluster.wait_settled(timeout=PATIENCE_SECONDS)
         over = memory.peak_bytes - MEMORY_BYTES
-        reports.append(f"{over // MIB} MiB over --memory")
+        reports.append(f"{over // MIB} MiB over --memory; backlog of at least {max(backlogs) // MIB:.0f} MiB")
         self.assertLessEqual(over // MIB, OVERHEAD_BYTES // MIB)
 
 
