@@ -429,12 +429,8 @@ extension Membership {
     ) {
         guard joinPull == nil else { return }
         let nonce = makeSequence()
-        joinPull = StatePull(
-            peer: peer,
-            endpoint: endpoint,
-            nonce: nonce,
-            deadline: now.advanced(byMilliseconds: configuration.seedRetryMilliseconds)
-        )
+        let wait = configuration.wasMember ? configuration.rejoinRetryMilliseconds : configuration.seedRetryMilliseconds
+        joinPull = StatePull(peer: peer, endpoint: endpoint, nonce: nonce, deadline: now.advanced(byMilliseconds: wait))
         send(.pull(nonce: nonce, hash: 0, sums: []), to: endpoint, target: peer, effects: &effects)
     }
 

@@ -74,6 +74,8 @@ package struct MembershipConfiguration: Hashable, Sendable {
     package var downProbeIntervalMilliseconds: UInt64 = 30_000
     /// First retry of an unanswered seed; doubles, jittered.
     package var seedRetryMilliseconds: UInt64 = 250
+    /// First retry of a former member's request for the state. After a hot restart, clients wait for it.
+    package var rejoinRetryMilliseconds: UInt64 = 25
     /// Where doubling ends; names are resolved again at this interval while the node is alone.
     package var seedRetryMostMilliseconds: UInt64 = 5000
     /// A member calls the seeds that are not among the living at this interval, jittered. It is shorter than the time
