@@ -13,6 +13,7 @@ import support
 import test_disks
 import test_upgrade
 from harness import clocks, nodes, ports
+from harness.bench_restarts import allow_connections
 from harness.gateways import Gateway
 from harness.nodes import Cluster
 from released import directories
@@ -108,6 +109,24 @@ class LimitedKernelTest(HotRestarts):
         mappings = pathlib.Path(f"/proc/{node.process.pid}/smaps").read_text()
         flags = re.findall(r"memfd:henge-store.*?VmFlags:([^\n]*)", mappings, re.S)
         self.assertEqual({"dd" in each.split() for each in flags}, {True})
+
+
+class ManyConnectionsTest(HotRestarts):
+    def test_idle_connections_survive_restarts_in_a_row_and_no_event_loop_is_left(self) -> None:
+        allow_connections(3000)
+        cluster = self.cluster(1, arguments=("--max-connections", "3100"))
+        talks = [self.talk(cluster.node("n1").client) for _ in range(3000)]
+        self.assertTrue(all(map(answers, talks)))
+
+        def event_loops() -> int:
+            process = cluster.process_ids()["n1"]
+            return sum("eventpoll" in str(link.resolve()) for link in pathlib.Path(f"/proc/{process}/fd").iterdir())
+
+        before = event_loops()
+        for _ in range(3):
+            self.restart(cluster)
+        self.assertTrue(all(map(answers, talks)))
+        nodes.poll("the end of the old event loops", time.monotonic() + 10, lambda: event_loops() <= before)
 
 
 class ChangedListenersTest(HotRestarts):

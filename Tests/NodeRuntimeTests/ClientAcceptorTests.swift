@@ -117,7 +117,7 @@ private final class Port {
         let port = try Port()
         let now = port.node.loop.now.instant
         let waiting = try [port.kept(sent: "mn\r\n"), port.kept(input: "mn\r\n"), port.kept(output: "MN\r\n")]
-        port.acceptor.adopt(try [port.kept(), port.kept()] + waiting, now: now)
+        port.acceptor.adopt(InheritedConnections(try [port.kept(), port.kept()] + waiting), now: now)
         port.acceptor.advance(to: now)
         let open = port.node.shared.connections.load(ordering: .relaxed)
         #expect(open == 5)
@@ -130,9 +130,21 @@ private final class Port {
 
     @Test func `a stop just after a hot restart leaves no idle connection behind`() throws {
         let port = try Port()
-        port.acceptor.adopt([try port.kept()], now: port.node.loop.now.instant)
+        port.acceptor.adopt(InheritedConnections([try port.kept()]), now: port.node.loop.now.instant)
         port.acceptor.close()
         #expect(port.takeClients() == [1])
+    }
+
+    @Test func `deferred connections come after the pause, and idle ones go on to the next restart`() throws {
+        let port = try Port()
+        let deferred = try [port.kept(), port.kept(sent: "mn\r\n")]
+        port.acceptor.adopt(InheritedConnections { deferred }, now: port.node.loop.now.instant)
+        #expect(port.takeClients() == [0])
+        port.acceptor.advance(to: port.acceptor.nextDeadline)
+        #expect(port.takeClients() == [1])
+        port.acceptor.endForRestart()
+        #expect(port.node.shared.unassigned.wait().map(\.descriptor) == [deferred[0].descriptor])
+        Socket.close(deferred[0].descriptor)
     }
 
     @Test func `opening reports the error of the listener source`() throws {

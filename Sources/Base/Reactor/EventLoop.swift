@@ -88,7 +88,7 @@ public final class EventLoop {
     /// How many descriptors are watched.
     package private(set) var registrationCount = 0
 
-    private let epoll: Int32
+    package let epoll: Int32
     private let registrationsMax: Int
     private let events: UnsafeMutablePointer<clinux_event>
     /// In memory of its own: a stored property of a class is checked for overlapping accesses each time.

@@ -37,7 +37,7 @@ final class AcceptThread {
         shared: SharedState,
         clusterListener: Int32,
         clients source: any ClientListenerSource,
-        kept: [KeptConnection]
+        kept: InheritedConnections
     ) throws(SystemError) {
         let loop = try EventLoop()
         waker = loop.waker

@@ -20,6 +20,7 @@ final class ClientAcceptor {
     private var nextWorker = 0
     /// Connections of the previous process that no worker has yet.
     private var idle: [KeptConnection] = []
+    private var deferred: (@Sendable () -> [KeptConnection])?
     /// When `advance` has something to do.
     private(set) var nextDeadline = Instant.distantFuture
 
@@ -47,10 +48,15 @@ final class ClientAcceptor {
     }
 
     /// Takes the connections of the previous process, even beyond the limit. Idle ones reach the workers with `advance`.
-    func adopt(_ connections: [KeptConnection], now: Instant) {
-        shared.connections.add(connections.count, ordering: .relaxed)
-        idle = connections
+    func adopt(_ connections: InheritedConnections, now: Instant) {
+        deferred = connections.deferred
+        hold(connections.prompt)
         assignWaiting(now: now)
+    }
+
+    private func hold(_ connections: [KeptConnection]) {
+        shared.connections.add(connections.count, ordering: .relaxed)
+        idle += connections
     }
 
     func advance(to now: Instant) {
@@ -58,6 +64,7 @@ final class ClientAcceptor {
         let count = min(idle.count, Self.idleBatchCount * shared.workers.count)
         for connection in idle.suffix(count) { assign(connection) }
         idle.removeLast(count)
+        hold(deferred.take()?() ?? [])
         assignWaiting(now: now)
     }
 
@@ -75,18 +82,21 @@ final class ClientAcceptor {
             idle.removeLast()
         }
         nextDeadline = now.advanced(byMilliseconds: Self.idleDelayMilliseconds)
-        if idle.isEmpty { (idle, nextDeadline) = ([], .distantFuture) }
+        if idle.isEmpty, deferred == nil { (idle, nextDeadline) = ([], .distantFuture) }
     }
 
-    /// Gives the workers the connections that are held back. Call it before they pause for another restart.
-    func assignIdle() {
-        for connection in idle { assign(connection) }
-        (idle, nextDeadline) = ([], .distantFuture)
+    private func takeIdle() -> [KeptConnection] {
+        hold(deferred.take()?() ?? [])
+        nextDeadline = .distantFuture
+        return exchange(&idle, with: [])
     }
+
+    /// Leaves the connections that are still held back to the next process, and the listeners too.
+    func endForRestart() { shared.unassigned.fulfill(takeIdle()) }
 
     /// Closes the listeners. Connections that were accepted belong to the workers.
     func close() {
-        assignIdle()
+        for connection in takeIdle() { assign(connection) }
         for listener in listeners {
             group.remove(listener.descriptor)
             listener.close()

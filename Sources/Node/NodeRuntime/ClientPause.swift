@@ -7,7 +7,6 @@ struct ClientPause {
 
     init(_ workers: [WorkerPort]) { self.workers = workers }
 
-    /// Call `ClientAcceptor.assignIdle` first.
     mutating func begin(closesStuck: Bool) {
         (number, busyWorkers) = (number + 1, workers.count)
         for worker in workers { worker.post(.pauseClients(number: number, closesStuck: closesStuck)) }

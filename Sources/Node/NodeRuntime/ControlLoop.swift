@@ -46,7 +46,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
         plane: consuming ControlPlane,
         cluster: ClusterSockets,
         clients source: any ClientListenerSource,
-        kept: [KeptConnection],
+        kept: InheritedConnections,
         storage: any NodeStorage,
         observer: any NodeObserver
     ) throws(SystemError) {
@@ -334,9 +334,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
             observer.answer(target) { [shared] answer in
                 shared.control.post(.answered(id: id, answer, to: peer))
             }
-        case .pauseClients(let closesStuck):
-            accepts.withClients { $0.assignIdle() }
-            pause.begin(closesStuck: closesStuck)
+        case .pauseClients(let closesStuck): pause.begin(closesStuck: closesStuck)
         case .resumeClients: pause.end()
         case .checkpointed(let checkpoint): observer.checkpointed(checkpoint)
         case .restart(let routes):
@@ -443,9 +441,12 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
         observer.clientsOpened()
     }
 
-    /// The next process of a hot restart takes the listeners over.
     private func stopAccepting() {
-        if case .restarting = end {} else { accepts.withClients { $0.close() } }
+        if case .restarting = end {
+            accepts.withClients { $0.endForRestart() }
+        } else {
+            accepts.withClients { $0.close() }
+        }
         accepts.stop()
     }
 

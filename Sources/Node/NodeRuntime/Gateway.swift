@@ -22,7 +22,7 @@ package final class Gateway: Restartable {
     package enum End: Sendable {
         case stopped
         case failed(String)
-        /// The listeners are open, and `keptConnections` has the clients.
+        /// The listeners are open, and `SharedState.keptClients` has the clients.
         case restarting(KnownNodes)
     }
 
@@ -40,7 +40,7 @@ package final class Gateway: Restartable {
     package init(
         _ configuration: RuntimeConfiguration,
         clients: any ClientListenerSource,
-        kept: [KeptConnection],
+        kept: InheritedConnections,
         previous: KnownNodes,
         observer: any GatewayObserver
     ) throws(SystemError) {
@@ -134,8 +134,6 @@ package final class Gateway: Restartable {
             shared.control.post(.restart(keepsStore: false, mayLoseItems: true) { continuation.resume(returning: $0) })
         }
     }
-
-    package func keptConnections() -> [KeptConnection] { shared.workers.flatMap { $0.kept.wait() } }
 
     package func stopByHandoff() { shared.control.post(.stop) }
 }

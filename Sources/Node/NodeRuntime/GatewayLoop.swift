@@ -31,7 +31,7 @@ final class GatewayLoop {
         shared: SharedState,
         follower: TopologyFollower,
         clients source: any ClientListenerSource,
-        kept: [KeptConnection],
+        kept: InheritedConnections,
         progress: Gateway.Progress,
         observer: any GatewayObserver
     ) throws(SystemError) {
@@ -154,13 +154,12 @@ final class GatewayLoop {
             case .closeClients:
                 clients.close()
                 for worker in shared.workers { worker.post(.drainClients) }
-            case .pauseClients(let closesStuck):
-                clients.assignIdle()
-                pause.begin(closesStuck: closesStuck)
+            case .pauseClients(let closesStuck): pause.begin(closesStuck: closesStuck)
             case .resumeClients: pause.end()
             case .finish: finish(.stop)
             case .restart:
                 end = .restarting(follower.knownNodes)
+                clients.endForRestart()
                 finish(.restart)
             case .abort: observer.endsAtOnce()
             }

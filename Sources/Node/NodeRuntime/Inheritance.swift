@@ -33,7 +33,7 @@ package struct Inheritance: Sendable {
     package var disk: DiskTier?
     /// Nil unless a hot restart has started the process.
     package var routes: KeptRoutes?
-    package var connections: [KeptConnection] = []
+    package var connections = InheritedConnections()
 
     package init() {}
 }

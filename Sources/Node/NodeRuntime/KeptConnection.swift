@@ -15,6 +15,15 @@ package struct KeptConnection: Sendable {
 }
 
 extension KeptConnection {
+    /// The `activeAt` of an encoded connection.
+    package static func activeAt(of state: [UInt8]) -> Instant? {
+        try? state.withUnsafeBytes { bytes in
+            var reader = ByteReader(bytes)
+            _ = try reader.integer(UInt8.self)
+            return Instant(nanoseconds: try reader.integer())
+        }
+    }
+
     /// Other releases read this, so fields may only be appended.
     package func append(to buffer: inout ByteBuffer) {
         buffer.append(isLocal ? 1 : 0 as UInt8)
@@ -34,4 +43,25 @@ extension KeptConnection {
         output = Array(try reader.block())
         if input.isEmpty { session.noteInputEmpty() }
     }
+}
+
+/// The client connections of the previous process.
+package struct InheritedConnections: Sendable {
+    /// Up to so many cost little enough to be handled within the clients' pause.
+    package static let promptCountMax = 1024
+
+    var prompt: [KeptConnection]
+    /// Decodes the others, which is left until after the pause. Call it once.
+    var deferred: (@Sendable () -> [KeptConnection])?
+
+    package init(_ prompt: [KeptConnection] = [], deferred: (@Sendable () -> [KeptConnection])? = nil) {
+        (self.prompt, self.deferred) = (prompt, deferred)
+    }
+}
+
+/// What a thread or a process leaves of its clients in a hot restart.
+package struct KeptClients: Sendable {
+    package var connections: [KeptConnection] = []
+    /// The epoll descriptors that watch them. Closing one takes time for each connection.
+    package var eventLoops: [Int32] = []
 }

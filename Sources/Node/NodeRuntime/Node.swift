@@ -54,7 +54,7 @@ package enum NodeEnd: Sendable {
     case failed(String)
     /// Its data directory must be reset, and the process started again.
     case needsNewIdentity(NewIdentity)
-    /// The next process is to take over. The listeners are open, and `Node.keptConnections` has the clients.
+    /// The next process is to take over. The listeners are open, and `SharedState.keptClients` has the clients.
     case restarting(KeptRoutes)
 }
 
@@ -260,10 +260,6 @@ package final class Node: Restartable {
             needsEqualSettings: snapshot.upgrade.version == .first && snapshot.members.count > 1,
             willHandOff: snapshot.replicas > 0 && snapshot.ringSize > 1 && turn == .restart
         )
-    }
-
-    package func keptConnections() -> [KeptConnection] {
-        shared.workers.flatMap { $0.kept.wait() }
     }
 
     package func restart(keepsStore: Bool, mayLoseItems: Bool) async -> String? {

@@ -8,8 +8,6 @@ package protocol Restartable: AnyObject, Sendable {
     func restartObstacle(keepsStore: Bool, mayLoseItems: Bool) async -> String?
     /// Begins a hot restart; returns why not. The arguments are those of `ControlPlane.restartObstacle`.
     func restart(keepsStore: Bool, mayLoseItems: Bool) async -> String?
-    /// After it has ended for a restart: waits for the workers, and returns the client connections. Call it once.
-    func keptConnections() -> [KeptConnection]
     /// Stops in order, without a drain.
     func stopByHandoff()
 }

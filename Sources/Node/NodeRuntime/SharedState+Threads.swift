@@ -23,4 +23,13 @@ extension SharedState {
         }
         return threads
     }
+
+    /// After the process has ended for a restart: waits for the workers, and returns the clients. Call it once.
+    package func keptClients() -> KeptClients {
+        let shares = workers.map { $0.kept.wait() }
+        return KeptClients(
+            connections: shares.flatMap(\.connections) + unassigned.wait(),
+            eventLoops: shares.flatMap(\.eventLoops)
+        )
+    }
 }

@@ -36,6 +36,8 @@ package final class SharedState: Sendable {
     /// Of the control and replication threads.
     let backgroundTraffic = TrafficCounters()
     let watchers: WatchHub
+    /// At a hot restart: the connections from the restart before it that no worker has got yet.
+    let unassigned = Promise<[KeptConnection]>()
     package let startedAt: Instant
     private let encryption: Mutex<EncryptionState>
     /// Nil where there is no users file.
@@ -332,7 +334,7 @@ final class WorkerPort: Sendable {
     let open = OpenConnections()
     /// The raw value of `WatchQueues.topics`. A message could arrive after a request that a new watcher must see.
     let watchedTopics = Atomic<UInt8>(0)
-    let kept = Promise<[KeptConnection]>()
+    let kept = Promise<KeptClients>()
 
     init(waker: Waker) {
         self.waker = waker

@@ -150,6 +150,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             return min(dueAt, now.instant.advanced(byMilliseconds: AbandonmentWatch.sleepMillisecondsMax))
         }
         var kept: [KeptConnection] = []
+        kept.reserveCapacity(connections.count)
         // Backwards, because the last connection takes the place of one that is closed.
         for connection in connections.reversed() {
             connection.noteNoInput(self)
@@ -159,7 +160,10 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         links.closeAll()
         gateways?.flush()
         gateways?.closeAll()
-        port.kept.fulfill(kept)
+        guard keepsClients else { return }
+        // The process ends in a moment. Freeing the connections would only lengthen the pause.
+        _ = Unmanaged.passRetained(self)
+        port.kept.fulfill(KeptClients(connections: kept, eventLoops: [loop.epoll]))
     }
 
     /// For a call of the data plane or the shards at this moment.

@@ -15,7 +15,7 @@ package struct RestartManifest: Sendable {
 
     private enum Tag: UInt8 {
         case node = 1
-        case socket, lock, store, routes, connection, tasks, flags, nodes, seed, diskFile
+        case socket, lock, store, routes, connection, tasks, flags, nodes, seed, diskFile, eventLoop
     }
 
     /// The store's memory and its checkpoint.
@@ -45,6 +45,8 @@ package struct RestartManifest: Sendable {
     package var routes: KeptRoutes?
     /// Encoded `KeptConnection`s.
     package var connections: [(descriptor: Int32, state: [UInt8])] = []
+    /// Epoll descriptors, which the next process closes after the clients' pause.
+    package var eventLoops: [Int32] = []
     /// The restart tasks, as JSON.
     package var tasks: [UInt8] = []
     /// Of a gateway.
@@ -92,6 +94,7 @@ package struct RestartManifest: Sendable {
         }
         if let routes { field(.routes) { routes.append(to: &$0) } }
         for (descriptor, state) in connections { field(.connection, descriptor) { $0.append(state) } }
+        for descriptor in eventLoops { field(.eventLoop, descriptor) }
         field(.tasks) { $0.appendBlock { $0.append(tasks) } }
         for node in knownNodes.addresses { field(.nodes) { $0.appendShortText(node.description) } }
         for seed in knownNodes.seeds { field(.seed) { $0.appendBlock { $0.append(seed) } } }
@@ -135,6 +138,7 @@ package struct RestartManifest: Sendable {
                 sockets[try field.text()] = socket
             case .lock: lock = try descriptor()
             case .diskFile: diskFile = try descriptor()
+            case .eventLoop: eventLoops.append(try descriptor())
             case .store:
                 let (arena, checkpoint) = (try descriptor(), try descriptor())
                 store = Store(
@@ -160,7 +164,7 @@ package struct RestartManifest: Sendable {
 
     package var descriptors: [Int32] {
         Array(sockets.values) + [lock, diskFile, store?.arena, store?.checkpoint].compactMap(\.self)
-            + connections.map(\.descriptor)
+            + connections.map(\.descriptor) + eventLoops
     }
 }
 

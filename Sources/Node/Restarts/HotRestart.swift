@@ -146,7 +146,7 @@ package final class HotRestart: Sendable {
         manifest.tasks = tasks(nil)
         manifest.store = memory?.forManifest
         manifest.flags = plan.reply.flags.map { (image.program.arguments, $0) }
-        manifest.keep(process.keptConnections())
+        manifest.keep(process.shared.keptClients())
         files?.finishSaving()
         manifest.isGenerationUnused = plan.generation == manifest.nodeGeneration.generation
         manifest.sockets = listeners.inUse

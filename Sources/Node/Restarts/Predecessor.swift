@@ -1,5 +1,6 @@
 import CacheNode
 import ClusterCore
+import Dispatch
 import FoundationEssentials
 import Glibc
 package import Logging
@@ -15,6 +16,8 @@ package struct Predecessor: Sendable {
     static let storedName = "bundle"
     /// Clients give up on their requests after about this long, and their writes must not take effect later.
     private static let connectionMillisecondsMax: UInt64 = 5000
+    /// A client that has been silent for this long probably does not wait for the restart.
+    private static let idleMilliseconds: UInt64 = 250
 
     private let bundle: DescriptorBundle?
     /// Nil if there is no bundle, or it cannot be read.
@@ -48,7 +51,10 @@ package struct Predecessor: Sendable {
         } catch {
             problem = error is MalformedBytes ? "the restart manifest is damaged or of an unknown version" : "\(error)"
         }
-        for descriptor in Set(descriptors).subtracting(manifest?.descriptors ?? []) { close(descriptor) }
+        let known = manifest?.descriptors ?? []
+        if known.count != descriptors.count {
+            for descriptor in Set(descriptors).subtracting(known) { close(descriptor) }
+        }
         // It would keep the ports and the data directory's lock.
         if manifest == nil { while recv(bundle.socket, nil, 0, Int32(MSG_DONTWAIT | MSG_TRUNC)) > 0 {} }
     }
@@ -75,26 +81,54 @@ package struct Predecessor: Sendable {
     }
 
     /// The client connections that can be continued, and that this process would accept. The others are closed.
-    package func connections(for configuration: RuntimeConfiguration, logger: Logger) -> [KeptConnection] {
-        guard let manifest else { return [] }
-        let age = SystemClock.monotonic().milliseconds(since: manifest.madeAt)
-        let kept = manifest.connections.compactMap { descriptor, state in
-            let connection = try? ByteReader.read(state) { reader throws(MalformedBytes) in
-                try KeptConnection(&reader, descriptor: descriptor, itemBytesMax: configuration.itemBytesMax)
-            }
-            let isAdmitted = Self.hasListener(for: descriptor, among: configuration.clientPlaces)
-            if let connection, isAdmitted, age <= Self.connectionMillisecondsMax { return connection }
-            close(descriptor)
-            return nil as KeptConnection?
+    package func connections(for configuration: RuntimeConfiguration, logger: Logger) -> InheritedConnections {
+        guard let manifest else { return InheritedConnections() }
+        for descriptor in manifest.eventLoops {
+            DispatchQueue.global().asyncAfter(deadline: .now() + .seconds(1)) { close(descriptor) }
         }
+        let age = SystemClock.monotonic().milliseconds(since: manifest.madeAt)
+        let places = age <= Self.connectionMillisecondsMax ? configuration.clientPlaces : []
+        let itemBytesMax = configuration.itemBytesMax
+        var all = manifest.connections
+        let areMany = all.count > InheritedConnections.promptCountMax && !places.isEmpty
+        let promptCount = all.partition { _, state in
+            guard areMany, let activeAt = KeptConnection.activeAt(of: state) else { return false }
+            return manifest.madeAt.milliseconds(since: activeAt) >= Self.idleMilliseconds
+        }
+        let (kept, idle) = (Self.decode(all[..<promptCount], places, itemBytesMax: itemBytesMax), all[promptCount...])
         logger.notice(
             "took over from the previous process",
             metadata: [
-                "connections": "\(kept.count)", "closed": "\(manifest.connections.count - kept.count)",
+                "connections": "\(kept.count + idle.count)", "closed": "\(promptCount - kept.count)",
                 "milliseconds": "\(age)", "interim": "\(isInterim)",
             ]
         )
-        return kept
+        if idle.isEmpty { return InheritedConnections(kept) }
+        return InheritedConnections(kept) {
+            let kept = Self.decode(idle, places, itemBytesMax: itemBytesMax)
+            if kept.count < idle.count {
+                logger.notice(
+                    "cannot continue some idle connections",
+                    metadata: ["closed": "\(idle.count - kept.count)"]
+                )
+            }
+            return kept
+        }
+    }
+
+    private static func decode(
+        _ connections: ArraySlice<(descriptor: Int32, state: [UInt8])>,
+        _ places: [ClientPlace],
+        itemBytesMax: Int
+    ) -> [KeptConnection] {
+        connections.compactMap { descriptor, state in
+            let connection = try? ByteReader.read(state) { reader throws(MalformedBytes) in
+                try KeptConnection(&reader, descriptor: descriptor, itemBytesMax: itemBytesMax)
+            }
+            if let connection, hasListener(for: descriptor, among: places) { return connection }
+            close(descriptor)
+            return nil as KeptConnection?
+        }
     }
 
     /// Whether one of the places accepts unencrypted connections at the address that this one came to.

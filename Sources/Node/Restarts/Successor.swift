@@ -68,7 +68,9 @@ struct Successor: Sendable {
     private func dropSurplusConnections(of manifest: inout RestartManifest) {
         let wanted = manifest.descriptors.count
         guard let room = try? DescriptorBundle.capacity(upTo: wanted), room < wanted else { return }
-        let surplus = min(wanted - room, manifest.connections.count)
+        manifest.eventLoops = []
+        let surplus = min(manifest.descriptors.count - room, manifest.connections.count)
+        guard surplus > 0 else { return }
         manifest.connections.removeLast(surplus)
         logger.warning("too many client connections for a restart; closing some", metadata: ["closed": "\(surplus)"])
     }
@@ -101,9 +103,10 @@ struct Successor: Sendable {
 }
 
 extension RestartManifest {
-    mutating func keep(_ kept: [KeptConnection]) {
+    mutating func keep(_ kept: KeptClients) {
+        if kept.connections.count > InheritedConnections.promptCountMax { eventLoops = kept.eventLoops }
         var buffer = ByteBuffer()
-        for connection in kept {
+        for connection in kept.connections {
             buffer.removeAll()
             connection.append(to: &buffer)
             connections.append((connection.descriptor, buffer.array()))
