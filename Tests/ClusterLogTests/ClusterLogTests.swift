@@ -110,10 +110,52 @@ import Testing
         // That a node's next generation is there proves that the last one is over: who waited for that may begin.
         var third = NodeGeneration(node: NodeID(high: 0, low: 3), generation: 1)
         _ = apply(.begin(third), &log)
-        #expect(apply(.end(third, isOver: false, reassignments: []), &log) == nil)
+        _ = apply(.startEmpty([SliceAssignment(9..<10, to: [third, primary])], knownIndex: .max), &log)
+        #expect(apply(.end(third, isOver: false, reassignments: []), &log)?.slices == [9])
         third.generation = 2
         let assignment = SliceAssignment(10..<11, to: [third])
-        #expect(apply(.startEmpty([assignment], knownIndex: .max), &log)?.concernsAll == true)
+        let news = try #require(apply(.startEmpty([assignment], knownIndex: .max), &log))
+        #expect(Set(news.slices) == [9, 10] && news.concernsGenerations && !news.concernsAll)
+    }
+
+    @Test func `a large cluster limits extra pings, and sends none to silent voters`() throws {
+        let nodes = try Nodes(voters: 1, others: 11)
+        nodes.pass(3000)
+        func pings() -> Int {
+            nodes.sent = []
+            for _ in 0..<100 {
+                nodes.wantLease(at: 11)
+                nodes.pass(10)
+            }
+            return nodes.sent.count { if case (11, .ping, 0) = $0 { true } else { false } }
+        }
+        #expect((5...11).contains(pings()))
+        nodes.cuts = Set((0..<11).map { [$0, 11] })
+        nodes.pass(300)
+        #expect(pings() <= 7)
+    }
+
+    @Test func `a node of a large cluster asks four members in a round, and all in turn`() throws {
+        let nodes = try Nodes(voters: 1, others: 19)
+        let rounds = (0..<5).map { nodes[0].addressees(inRound: $0) }
+        #expect(rounds.allSatisfy { $0.count <= 4 })
+        #expect(rounds.joined().sorted() == Array(nodes.nodeGenerations[1...]))
+    }
+
+    @Test func `a large cluster assigns its first slices when their owners have the log`() throws {
+        let nodes = try Nodes(voters: 1, others: 11)
+        nodes.cuts = Set((0..<11).map { [$0, 11] })
+        nodes.desired = DesiredOwners(
+            owners: nodes.nodeGenerations,
+            width: 1,
+            places: (0..<Slice.count).map { UInt16($0 * 12 / Slice.count) }
+        )
+        nodes.pass(3000)
+        let before = nodes[0].table.unassignedCount
+        nodes.cuts = []
+        nodes.pass(3000)
+        let after = nodes[0].table.unassignedCount
+        #expect(before == Slice.count && after == 0)
     }
 
     /// It would wait for itself, and never go over to those who have a log.
@@ -383,6 +425,9 @@ private final class Nodes {
     private let boxes: [Box]
     private var now = Instant(nanoseconds: 0)
     var cuts: Set<Set<Int>> = []
+    var desired = DesiredOwners.none { didSet { tellMembers() } }
+    /// Including those that a cut has dropped.
+    var sent: [(from: Int, content: ClusterLogContent, to: Int)] = []
 
     /// The voters form the cluster, the others come to it.
     init(voters: Int, others: Int = 0) throws {
@@ -409,9 +454,11 @@ private final class Nodes {
 
     private func tellMembers() {
         for box in boxes {
-            box.log.update(members: nodeGenerations.map { LogMember(nodeGeneration: $0) }, desired: .none, now: now)
+            box.log.update(members: nodeGenerations.map { LogMember(nodeGeneration: $0) }, desired: desired, now: now)
         }
     }
+
+    func wantLease(at index: Int) { boxes[index].log.renewLeaseIfAffordable(now: now) }
 
     func propose(_ entry: TableEntry, at index: Int) {
         var effects: [ClusterLogEffect] = []
@@ -440,9 +487,9 @@ private final class Nodes {
                 boxes[index].log.stored(now: now, effects: &next)
                 queue += next.map { (index, $0) }
             case .send(let message, let receiver):
-                guard let other = nodeGenerations.firstIndex(where: { $0.node == receiver }),
-                    !cuts.contains([index, other])
-                else { continue }
+                guard let other = nodeGenerations.firstIndex(where: { $0.node == receiver }) else { continue }
+                sent.append((index, message.content, other))
+                if cuts.contains([index, other]) { continue }
                 boxes[other].log.receive(message, from: nodeGenerations[index], now: now, effects: &next)
                 queue += next.map { (other, $0) }
             case .ended:

@@ -45,7 +45,8 @@ import Testing
     @Test func `where rows are short, who is in trouble is shown`() {
         let status = cluster("n1", (1...40).map { member("n\($0)", .up, $0 == 40 ? .down : .alive) })
         let lines = StatusText(status: status, now: sampleNow, columns: 80).lines(rowsMax: 23).map(\.text)
-        #expect(lines.count == 23 && lines[3].hasPrefix("n40   down") && lines[21] == "and 22 more")
+        #expect(lines.count == 23 && lines[3].hasPrefix("n40   down"))
+        #expect(lines[21] == "and 22 more: 22 up; 'henge status -o wide' lists all")
     }
 
     @Test(arguments: [(true, "", true), (true, "1", false), (false, "", false)])

@@ -64,9 +64,8 @@ struct QuorumSurvey: Sendable {
 
     /// The nodes that have a quorum, sorted.
     func withQuorum(now: Instant) -> [NodeID] {
-        answers.values.filter { $0.stamp.hasQuorum && now.milliseconds(since: $0.heard) < lifetimeMilliseconds }.map(
-            \.nodeGeneration.node
-        ).sorted()
+        answers.values.filter { $0.stamp.hasQuorum && now.milliseconds(since: $0.heard) < lifetimeMilliseconds }
+            .map(\.nodeGeneration.node).sorted()
     }
 
     func hasFork(now: Instant) -> Bool { answers.keys.contains { answer(of: $0, now)?.isForked == true } }

@@ -7,7 +7,6 @@ import Synchronization
 
 /// Which gateways a node admits, and how many it serves. Any thread may use it.
 package final class GatewayRegister: Sendable {
-
     package struct Statistics: Sendable {
         package var gateways: Int
         package var links: Int
