@@ -130,13 +130,14 @@ package struct ReplicationControl: Sendable {
             breaks: .nothingStale,
             in: "nodes=3 replicas=1 clients=40; crash n1; run 1500"
         ),
+        // These two run the first program, whose nodes do not tell each other what they evict.
         ReplicationControl(
             "absentDeletesReachCopies",
             NodeRules(.without(\.replicatesAbsentDeletes)),
             breaks: .nothingStale,
-            in: "nodes=3 replicas=1 clients=24 keys=200 values=32000 memory=1500000 lag=50; run 500; crash n1; run 1000"
+            in:
+                "nodes=3 replicas=1 program=1 clients=24 keys=200 values=32000 memory=1500000 lag=50; run 500; crash n1; run 1000"
         ),
-        // With the first program, whose nodes do not tell each other what they evict.
         ReplicationControl(
             "replicatesRefusals",
             NodeRules(.without(\.replicatesRefusals)),
