@@ -183,7 +183,7 @@ import Testing
                 buffer.appendInteger(UInt32(3))
             }
             let isResponse = response.withUnsafeBytes { (try? ResponseFrame($0)) != nil }
-            #expect(isResponse == (1...24).contains(status), "status \(status)")
+            #expect(isResponse == (1...26).contains(status), "status \(status)")
         }
     }
 

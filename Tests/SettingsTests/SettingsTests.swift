@@ -67,6 +67,7 @@ private let others: [(key: String, text: String, toml: String)] = [
     ("cache-aside.window", "1m", "\"1m\""), ("cache-aside.max-open-misses", "2000", "2000"),
     ("disk.path", "/ssd", "\"/ssd\""), ("disk.size", "2G", "\"2G\""), ("disk.min-item", "1024", "1024"),
     ("disk.read-timeout", "100ms", "\"100ms\""), ("disk.write-budget", "1T", "\"1T\""),
+    ("store.near-memory", "8M", "\"8M\""), ("store.near-min-item", "100", "100"),
 ]
 
 private func expectOthers(_ settings: NodeSettings) {

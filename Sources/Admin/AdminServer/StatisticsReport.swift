@@ -43,6 +43,8 @@ package struct StatisticsReport: Codable, Hashable, Sendable {
         package var hits: UInt64 = 0
         package var misses: UInt64 = 0
         package var writes: UInt64 = 0
+        /// Of values that their near caches had; nil from older nodes.
+        package var savedBytes: UInt64?
         /// As reported by the gateways that follow this node, whichever node executed them: failures, and all requests in
         /// the buckets of `bounds`.
         package var errors: UInt64 = 0
@@ -129,6 +131,8 @@ package struct Rates: Codable, Hashable, Sendable {
     /// Reads that the disk tier answered, and bytes written to it; nil without one.
     package var diskHits: Double?
     package var diskWrittenBytes: Double?
+    /// Bytes that gateways' near caches kept off the network; nil if there have never been any.
+    package var nearSavedBytes: Double?
 
     package init() {}
 
@@ -149,6 +153,7 @@ package struct Rates: Codable, Hashable, Sendable {
             let (found, missed) = (rate(before.hits, after.hits), rate(before.misses, after.misses))
             (hits, misses, reads) = (hits + found, misses + missed, reads + found + missed)
             writes += rate(before.writes, after.writes)
+            if let saved = after.savedBytes, saved > 0 { nearSavedBytes = rate(before.savedBytes ?? 0, saved) }
             errors += rate(before.errors, after.errors)
             for (bucket, count) in zip(buckets.indices, zip(before.counts, after.counts).map(rate)) {
                 buckets[bucket] += count
@@ -184,6 +189,7 @@ package struct Rates: Codable, Hashable, Sendable {
             processor += part.processor
             if let hits = part.diskHits { diskHits = (diskHits ?? 0) + hits }
             if let bytes = part.diskWrittenBytes { diskWrittenBytes = (diskWrittenBytes ?? 0) + bytes }
+            if let bytes = part.nearSavedBytes { nearSavedBytes = (nearSavedBytes ?? 0) + bytes }
         }
         hitRatio = mean(\.hitRatio, by: \.reads)
         evictedAgeSeconds = mean(\.evictedAgeSeconds, by: \.evictions)
@@ -196,6 +202,7 @@ package struct Rates: Codable, Hashable, Sendable {
             self[keyPath: path] = self[keyPath: path].shortened
         }
         hitRatio = hitRatio?.shortened
+        nearSavedBytes = nearSavedBytes?.shortened
         evictedAgeSeconds = evictedAgeSeconds?.shortened
         (diskHits, diskWrittenBytes) = (diskHits?.shortened, diskWrittenBytes?.shortened)
     }

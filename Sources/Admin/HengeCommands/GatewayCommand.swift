@@ -7,7 +7,7 @@ struct GatewayCommand: ContextCommand {
         commandName: "gateway",
         abstract: "Run a gateway: a local address for an application, which outlasts the loss of any node.",
         discussion: """
-            A gateway stores nothing and is no member of the cluster. It sends each request to the node that serves it. \
+            A gateway is no member of the cluster. It sends each request to the node that serves it. \
             Flags override environment variables, which override the --config file; the names are those of a node.
             """
     )
@@ -72,6 +72,14 @@ struct GatewayCommand: ContextCommand {
     ) var bufferMemory: String?
     @Option(help: ArgumentHelp("maximum size of an item; set it as on the nodes", valueName: "SIZE")) var maxItemSize:
         String?
+    @Option(
+        help: ArgumentHelp(
+            "memory for copies of hot values; 0 for none (default 64M, at most a quarter of the cgroup's limit)",
+            valueName: "SIZE"
+        )
+    ) var nearMemory: String?
+    @Option(help: ArgumentHelp("smallest value that is kept there (default 1K)", valueName: "SIZE")) var nearMinItem:
+        String?
     @Option(help: help("cache-aside.max-open-misses", "N")) var maxOpenMisses: String?
     // Accepted only to be refused with the reason: a gateway follows the cluster's values.
     @Option(help: .private) var cacheAside: String?
@@ -118,6 +126,7 @@ struct GatewayCommand: ContextCommand {
             ("log.level", logLevel), ("client.disable-watch", disableWatch ? "true" : nil),
             ("cache-aside.max-open-misses", maxOpenMisses), ("cache-aside.prefixes", cacheAside),
             ("cache-aside.wait", cacheAsideWait), ("cache-aside.window", cacheAsideWindow),
+            ("store.near-memory", nearMemory), ("store.near-min-item", nearMinItem),
         ]
         var flags = NodeFlags()
         (flags.isGateway, flags.file) = (true, config)

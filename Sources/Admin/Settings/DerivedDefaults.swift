@@ -23,6 +23,7 @@ struct DerivedDefaults {
             if hasMoved { host.runtimeDirectory = nil }
             settings.adminSocket = host.adminSocket(dataDirectory: settings.dataDirectory)
         }
+        if origins["store.near-memory"] == nil, !settings.hasRoomForNearCaches { settings.nearMemoryBytes = 0 }
         fitMemoryOption()
     }
 

@@ -68,7 +68,7 @@ extension NodeSettings {
         list.check(!isGateway || !seeds.isEmpty, "a gateway needs the cluster addresses of some nodes: pass --seeds")
         // The highest number in a hello is that of the link for the topology.
         list.check(!isGateway || workers < Self.workersMax, "a gateway has at most \(Self.workersMax - 1) workers")
-        if !isGateway { checkDisk(&list) }
+        if isGateway { checkNearCache(&list) } else { checkDisk(&list) }
         checkListeners(&list)
         checkAdmin(&list)
         checkAdvertised(&list)
@@ -123,6 +123,20 @@ extension NodeSettings {
             client.unix-socket is \(pathBytes) bytes long, but the limit for a socket path is \
             \(Self.socketPathBytesMax): choose a shorter path
             """
+        )
+    }
+
+    var hasRoomForNearCaches: Bool { nearMemoryBytes / Self.nearWorkerBytesMin >= workers }
+
+    private func checkNearCache(_ list: inout FaultList) {
+        let size = "near-memory \(Units.text(bytes: nearMemoryBytes))"
+        list.check(
+            nearMemoryBytes == 0 || hasRoomForNearCaches,
+            "\(size) leaves a worker less than \(Units.text(bytes: Self.nearWorkerBytesMin)): raise it, or set it to 0"
+        )
+        list.check(
+            nearMemoryBytes <= memoryBytesAvailable,
+            "\(size) is more than this machine or the process's cgroup limit allows: lower --near-memory"
         )
     }
 

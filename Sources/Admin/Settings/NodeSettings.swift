@@ -89,6 +89,11 @@ package struct NodeSettings: Hashable, Sendable {
     package var maxGatewayLinks = 16_384
     /// The file with a gateway's own key.
     package var gatewayKeyFile: String?
+    /// A gateway's near cache, for all workers together; 0 is none.
+    package var nearMemoryBytes = 64 << 20
+    package var nearItemBytesMin = 1024
+    /// A worker's share must be at least this.
+    package static let nearWorkerBytesMin = 256 << 10
     /// Whether these are the settings of `henge gateway`.
     package let isGateway: Bool
 
@@ -201,6 +206,7 @@ package struct NodeSettings: Hashable, Sendable {
         adminSocketMode = host.runtimeDirectory == nil ? 0o600 : 0o660
         workers = min(max(host.processors, 1), Self.workersMax)
         guard isGateway else { return }
+        nearMemoryBytes = min(nearMemoryBytes, memoryBytesUnthrottled / 4)
         (workers, clientListen) = (1, [HostAndPort(host: "127.0.0.1", port: 11211)])
         // A gateway has no directory of its own, so it has no socket either.
         if host.runtimeDirectory == nil { adminSocket = "" }

@@ -16,7 +16,7 @@ package enum SettingsTable {
         switch setting.key {
         case "client.listings", "admin.prefix-separator", "admin.hide-keys": false
         case "name", "workers", "zone", "cluster.name", "cluster.gateway-key-file", "cluster.seeds",
-            "store.buffer-memory", "cache-aside.max-open-misses",
+            "store.buffer-memory", "cache-aside.max-open-misses", "store.near-memory", "store.near-min-item",
             "store.max-item-size", "stop.delay", "log.level":
             true
         default: setting.section == "client" || setting.section == "admin"
@@ -517,6 +517,31 @@ package enum SettingsTable {
             show: { quoted(Units.text(bytes: $0.bufferBytes)) },
             apply: { value, settings throws(SettingsError) in
                 settings.bufferBytes = try value.asBytes(in: NodeSettings.workerBufferBytesMin...(1 << 40))
+            }
+        ),
+        Setting(
+            "store.near-memory",
+            "--near-memory",
+            .bytes,
+            unit: "bytes",
+            help: """
+                for 'henge gateway' only: memory for copies of hot values, which a node validates on every read; 0 turns \
+                this near cache off; the default is at most a quarter of the cgroup's limit
+                """,
+            show: { quoted(Units.text(bytes: $0.nearMemoryBytes)) },
+            apply: { value, settings throws(SettingsError) in
+                settings.nearMemoryBytes = try value.asBytes(in: 0...(64 << 30))
+            }
+        ),
+        Setting(
+            "store.near-min-item",
+            "--near-min-item",
+            .bytes,
+            unit: "bytes",
+            help: "for 'henge gateway' only: smallest value that the near cache keeps",
+            show: { quoted(Units.text(bytes: $0.nearItemBytesMin)) },
+            apply: { value, settings throws(SettingsError) in
+                settings.nearItemBytesMin = try value.asBytes(in: 0...(128 << 20))
             }
         ),
         Setting(

@@ -120,6 +120,27 @@ package struct ReplicationRules: RuleSet {
     /// A replica holds entries back while its disk is far behind.
     package var replicasWaitForDisk = true
 
+    // MARK: The near cache
+
+    /// A validator derives from the item's version, not from its CAS unique.
+    package var validatesVersions = true
+    /// It changes with the slice's epoch.
+    package var validatesEpochs = true
+    /// It changes with the primary's id and generation, and so with the cluster.
+    package var validatesPrimaries = true
+    /// Only plain reads carry a validator.
+    package var validatesPlainReadsOnly = true
+    /// All of a reply but the value comes from the node's response.
+    package var takesFactsFromNodes = true
+    /// A read is repeated if the entry that the node has confirmed is gone.
+    package var repeatsReadsOfLostEntries = true
+    /// Concurrent reads of a large value fetch it once.
+    package var sharesFetches = true
+    /// A read that has waited for a fetch sends its own request.
+    package var validatesAfterFetches = true
+    /// The key of an entry includes its tenant.
+    package var separatesNearTenants = true
+
     // MARK: Cache-aside
 
     /// A refill is not stored if its key was invalidated after its miss.

@@ -31,14 +31,51 @@ extension Metrics {
             "Connections of this gateway's workers that a node closed during the handshake.",
             facts.refusalsByNodes
         )
+        nearCache(facts, limitBytes: configuration.dataPlane.near.memoryBytes * configuration.workers, &page)
         traffic(facts, &page)
         page.add(shared.openMisses.statistics(now: SystemClock.monotonic()))
         process(allowedBytes: HostFacts.current(environment: [:]).memoryBytes, &page)
         return page.text
     }
 
+    private static func nearCache(_ facts: NodeStatistics, limitBytes: Int, _ page: inout Page) {
+        page.counter("henge_near_hits_total", "Reads whose value came from the near cache.", facts.commands.nearHits)
+        page.counter(
+            "henge_near_saved_bytes_total",
+            "Bytes of values that came from the near cache.",
+            facts.commands.nearSavedBytes
+        )
+        page.counter(
+            "henge_near_fetched_bytes_total",
+            "Bytes of values that were long enough for the near cache, and came from a node.",
+            facts.commands.nearFetchedBytes
+        )
+        page.counter(
+            "henge_near_waits_total",
+            "Reads that waited while another read fetched their value.",
+            facts.commands.nearWaits
+        )
+        page.counter(
+            "henge_near_repeats_total",
+            "Requests that were repeated, because a large value had changed or an entry was gone.",
+            facts.commands.nearRepeats
+        )
+        page.gauge(
+            "henge_near_bytes",
+            "Memory that the entries of the near cache take, in bytes.",
+            UInt64(facts.buffers.nearBytes)
+        )
+        page.gauge("henge_near_limit_bytes", "The size of the near cache, in bytes.", UInt64(limitBytes))
+    }
+
     /// A node's view of the gateways.
-    static func gateways(_ statistics: GatewayRegister.Statistics, _ commands: CommandCounters, _ page: inout Page) {
+    static func gateways(_ statistics: GatewayRegister.Statistics, _ facts: NodeStatistics, _ page: inout Page) {
+        let commands = facts.commands
+        page.counter(
+            "henge_gateway_saved_bytes_total",
+            "Bytes of values that this node did not send, because a gateway's near cache had them.",
+            facts.omittedBytes
+        )
         page.gauge("henge_gateways", "Gateways that are connected to this node.", UInt64(statistics.gateways))
         page.gauge("henge_gateway_links", "Connections from gateways to this node.", UInt64(statistics.links))
         page.gauge(

@@ -58,7 +58,7 @@ enum Metrics {
         aliases(snapshot, facts, counters, &page)
         peers(snapshot.members.filter { !$0.isOwn }, shared, &page)
         task(snapshot.ownDrain, &page)
-        gateways(shared.gateways.statistics, facts.commands, &page)
+        gateways(shared.gateways.statistics, facts, &page)
         page.add(shared.cacheAsideReports)
         if let disk = facts.process.disk, let io = shared.diskIO { page.add(disk, io, facts.store, counters) }
         page.add(shared.openMisses.statistics(now: SystemClock.monotonic()))

@@ -29,6 +29,8 @@ package struct NodeStatistics: Sendable {
     package var linkCorkLimits: UInt64
     /// Bytes of frames sent to members in other zones.
     package var crossZoneBytes: UInt64
+    /// Of values that this node did not send, because a gateway's near cache had them.
+    package var omittedBytes: UInt64
     /// A gateway's connections that nodes closed during the handshake.
     package var refusalsByNodes: UInt64
     /// The longest that an answer has waited for replicas.
@@ -77,6 +79,7 @@ extension SharedState {
             staleTurns: counters.staleTurns.load(ordering: .relaxed),
             linkCorkLimits: traffic { $0.linkCorkLimits.load(ordering: .relaxed) },
             crossZoneBytes: traffic { $0.crossZoneBytes.load(ordering: .relaxed) },
+            omittedBytes: shardCounters().omittedBytes,
             refusalsByNodes: counters.refusalsByNodes.load(ordering: .relaxed),
             longestPauseNanoseconds: longestPauseNanoseconds,
             resyncWindowBytes: replication.windowBytes.load(ordering: .relaxed),

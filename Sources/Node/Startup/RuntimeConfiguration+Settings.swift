@@ -127,6 +127,9 @@ extension RuntimeConfiguration {
         )
         (configuration.seeds, configuration.memoryBytes) = (settings.seeds, 0)
         configuration.dataPlane.gatewayReads = .nearest
+        configuration.dataPlane.near.memoryBytes = settings.nearMemoryBytes / settings.workers
+        configuration.dataPlane.near.valueBytesMin = settings.nearItemBytesMin
+        configuration.dataPlane.near.memory = MappedMemory()
         return configuration
     }
 

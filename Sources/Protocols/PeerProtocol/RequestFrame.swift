@@ -236,6 +236,8 @@ public struct RequestFrame {
     @inlinable public static var requestIDOffset: Int { Frame.fieldsOffset + 13 }
     @inlinable public static var ageOffset: Int { Frame.fieldsOffset + 21 }
     @inlinable public static var verbOffset: Int { Frame.fieldsOffset + 25 }
+    @inlinable static var flagsOffset: Int { Frame.fieldsOffset + 26 }
+    @inlinable static var uniqueOffset: Int { Frame.fieldsOffset + 38 }
     @inlinable public static var allowanceOffset: Int { Frame.fieldsOffset + 46 }
     @inlinable static var optionsOffset: Int { Frame.fieldsOffset + 55 }
     /// What follows the options unless they are empty.
@@ -289,12 +291,16 @@ public enum ReplyStatus: UInt8, Sendable {
     case refilling = 23
     /// With the id 0: the reads that wait for the key whose hash is `number` are worth another attempt.
     case refillEnded = 24
+    /// A hit without its value, because the request's validator, `number`, is current; see `Validation`.
+    case unchanged = 25
+    /// Another read is to fetch the value, whose validator is `number`. Nothing took effect.
+    case changed = 26
 }
 
 /// What a primary answers, but for the value: the same between nodes, while replicas are waited for, and for the client.
 public struct ReplyHead: Sendable {
     public var status: ReplyStatus
-    /// The counter's number, the length of what was stored, an epoch, or the bound of a miss, by `status`.
+    /// The counter's number, the length of what was stored, an epoch, a hit's validator or a miss's bound, by `status`.
     public var number: UInt64
     /// The CAS unique of the item, where there is one.
     public var unique: UInt64

@@ -81,6 +81,7 @@ function totals(all) {
     ['connections', whole(sum(present, node => node.silent ? 0 : node.connections))],
     ['cpu', total ? `${total.processor.toFixed(2)} cores` : '–'],
     ['errors/s', amount(total?.errors)],
+    ['saved by near caches', total?.nearSavedBytes >= 0 && `${bytes(total.nearSavedBytes)}/s`],
     ['excluded from rates', silent && html('span.warn', counted(silent, 'unresponsive node'))],
   ]);
 }

@@ -19,6 +19,8 @@ package struct BufferStatistics: Counts, Hashable {
     /// Reads that missed because they had waited until their deadline, or because there was no room to wait.
     package var lookupTimeouts: UInt64 = 0
     package var lookupOverflows: UInt64 = 0
+    /// The entries of a gateway's near cache.
+    package var nearBytes = 0
 
     package init() {}
 }

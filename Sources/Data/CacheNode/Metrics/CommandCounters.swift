@@ -44,6 +44,14 @@ package struct CommandCounters: Counts, Hashable {
     package var gatewayHits: UInt64 = 0
     package var gatewayMisses: UInt64 = 0
     package var gatewayWrites: UInt64 = 0
+    /// Reads whose value came from a gateway's near cache, and their bytes.
+    package var nearHits: UInt64 = 0
+    package var nearSavedBytes: UInt64 = 0
+    /// Of the values that were long enough for it, and came from a node.
+    package var nearFetchedBytes: UInt64 = 0
+    /// Reads that waited for another read's value, and those that needed a further request.
+    package var nearWaits: UInt64 = 0
+    package var nearRepeats: UInt64 = 0
     package var logins: UInt64 = 0
     package var refusedLogins: UInt64 = 0
 
@@ -62,6 +70,11 @@ package struct CommandCounters: Counts, Hashable {
         gatewayHits += routing.gatewayHits
         gatewayMisses += routing.gatewayMisses
         gatewayWrites += routing.gatewayWrites
+        nearHits += routing.nearHits
+        nearSavedBytes += routing.nearSavedBytes
+        nearFetchedBytes += routing.nearFetchedBytes
+        nearWaits += routing.nearWaits
+        nearRepeats += routing.nearRepeats
     }
 }
 
@@ -79,4 +92,9 @@ struct RoutingCounters {
     var gatewayHits: UInt64 = 0
     var gatewayMisses: UInt64 = 0
     var gatewayWrites: UInt64 = 0
+    var nearHits: UInt64 = 0
+    var nearSavedBytes: UInt64 = 0
+    var nearFetchedBytes: UInt64 = 0
+    var nearWaits: UInt64 = 0
+    var nearRepeats: UInt64 = 0
 }

@@ -258,7 +258,8 @@ extension ShardPlane {
         _ turn: inout Turn
     ) -> Execution {
         guard showsWriteUnderWay(slice, hash: hash, key: frame.key, now: turn.now) else { return .done(outcome) }
-        return hold(outcome.head, value: outcome.value(for: frame), slice, origin: origin, &turn)
+        let (head, value) = response(to: frame, outcome)
+        return hold(head, value: value, slice, origin: origin, &turn)
     }
 
     private mutating func answerMiss(

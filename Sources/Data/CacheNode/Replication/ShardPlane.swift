@@ -125,6 +125,8 @@ package struct ShardPlane: ~Copyable {
         package var evictionsOverruled: UInt64 = 0
         /// How often a slice was given a new view, sampled for writes or asked for its next step.
         package var visitedSlices: UInt64 = 0
+        /// Of values that a gateway's near cache had.
+        package var omittedBytes: UInt64 = 0
 
         package init() {}
     }

@@ -114,16 +114,21 @@ struct FailoverCoordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ response: ResponseFrame,
         from peer: PeerNumber,
         _ requests: inout Requests,
+        _ near: inout NearCache<Delegate>,
         _ routes: borrowing RouteTable,
         _ counters: inout RoutingCounters,
         _ delegate: inout Delegate,
-        _ now: Instant
+        _ context: Context
     ) {
+        let now = context.now.instant
         guard let (id, request) = read(of: response.id, in: requests) else { return }
         switch response.head.status {
-        case .hit, .miss:
+        case .hit, .miss, .unchanged:
+            guard let reply = near.reply(to: request, response, &counters, context.now) else {
+                return attempts.restart(response.id, now: now)
+            }
             counters.failoverReads += 1
-            requests.finish(id, ReplyView(response.head, value: response.value), .answered, &delegate, now)
+            requests.finish(id, reply, .answered, &delegate, now)
         case .deferred where response.isValueSize && request.pointee.returnsValue:
             requests.deferValue(id, request, valueBytes: Int(response.head.number), &delegate, now)
         default: return attempts.receive(response, from: peer, routes.topology, now: now)

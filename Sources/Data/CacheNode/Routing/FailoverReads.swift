@@ -142,6 +142,7 @@ struct FailoverReads {
     ) {
         var frame = read
         (frame.id, frame.cacheAside) = (id, .none)
+        frame.stopSharingFetch()
         turn.send(to: .peer(peer)) { buffer in
             let start = buffer.count
             frame.append(to: &buffer)

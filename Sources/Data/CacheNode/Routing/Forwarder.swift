@@ -114,6 +114,7 @@ struct Forwarder<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ response: ResponseFrame,
         from peer: PeerNumber,
         _ requests: inout Requests,
+        _ near: inout NearCache<Delegate>,
         _ routes: borrowing RouteTable,
         _ counters: inout RoutingCounters,
         _ delegate: inout Delegate,
@@ -152,7 +153,8 @@ struct Forwarder<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             counters.ambiguous += 1
             requests.finish(response.id, ReplyView(ReplyHead(.unknown)), .answered, &delegate, now)
         default:
-            requests.finish(response.id, ReplyView(response.head, value: response.value), .answered, &delegate, now)
+            guard let reply = near.reply(to: request, response, &counters, context.now) else { return asked }
+            requests.finish(response.id, reply, .answered, &delegate, now)
         }
         return nil
     }

@@ -59,6 +59,8 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     func identifier(ofRow row: Int) -> UInt64? { table.identifier(ofRow: row) }
     @inline(__always)
     mutating func renumber(_ id: UInt64) -> UInt64 { table.renumber(id) }
+    @inline(__always)
+    func successor(of id: UInt64) -> UInt64 { table.successor(of: id) }
 
     // MARK: - Beginning and end
 

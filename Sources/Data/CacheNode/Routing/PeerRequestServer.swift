@@ -160,6 +160,9 @@ struct PeerRequestServer {
         let index = shards.index(of: slice)
         let shard = shards.lock(index)
         defer { shards.unlock(index) }
+        if frame.validation?.sharesFetch == true, reportChange(frame, hash: hash, shard, link, &turn) {
+            return .refused
+        }
         if turn.unsentBytes >= backlogBytesMax, deferValue(frame, hash: hash, shard, peer, link, routes, &turn) {
             return .refused
         }
@@ -169,6 +172,9 @@ struct PeerRequestServer {
             switch shard.pointee.lookUp(read, as: .settledPrimary, mayUsePermit: false, &turn, use: { item, _ in item })
             {
             case .hit(let item):
+                if let validation = frame.validation, item.value.count >= validation.valueBytesMin {
+                    return respond(to: frame, with: .hit(item), shard, link, &turn)
+                }
                 turn.send(to: .link(link)) { buffer in
                     let head = ReplyHead(.hit, unique: item.unique, flags: item.flags)
                     if let value = item.value.whole {
@@ -214,7 +220,7 @@ struct PeerRequestServer {
             &turn
         )
         switch execution {
-        case .done(let outcome): return respond(to: frame, with: outcome, link, &turn)
+        case .done(let outcome): return respond(to: frame, with: outcome, shard, link, &turn)
         case .missed(let head): return respond(to: frame, withMiss: head, link, &turn)
         case .busy:
             turn.send(to: .link(link)) { ResponseFrame(id: frame.id, ReplyHead(.busy)).append(to: &$0) }
@@ -232,12 +238,15 @@ struct PeerRequestServer {
     private func respond(
         to frame: RequestFrame,
         with outcome: Outcome,
+        _ shard: UnsafeMutablePointer<ShardPlane>,
         _ link: UInt32,
         _ turn: inout Turn
     ) -> Service {
-        let (head, value) = (outcome.head, outcome.value(for: frame))
+        let (head, value) = shard.pointee.response(to: frame, outcome)
         turn.send(to: .link(link)) { Self.appendResponse(frame.id, head, value, to: &$0) }
-        return .served(ServedRequest(frame, foundBytes: head.status == .hit ? value.count : nil))
+        return .served(
+            ServedRequest(frame, foundBytes: head.status == .hit || head.status == .unchanged ? value.count : nil)
+        )
     }
 
     @inline(__always)
@@ -276,7 +285,7 @@ struct PeerRequestServer {
         var head = ReplyHead(.notPrimary)
         var value = ByteBuffer()
         switch answer {
-        case .done(let outcome): return respond(to: frame, with: outcome, link, &turn)
+        case .done(let outcome): return respond(to: frame, with: outcome, shard, link, &turn)
         case .ask(let next, let check):
             let nodeGeneration = next.flatMap { routes.topology.peer($0)?.nodeGeneration }
             guard next == nil || nodeGeneration != nil else { break }
@@ -299,6 +308,27 @@ struct PeerRequestServer {
         Frame.end(start, in: &buffer)
     }
 
+    /// Responds `changed` if the read would bring a large value. Returns false if it is to be executed.
+    @inline(never)
+    private func reportChange(
+        _ frame: RequestFrame,
+        hash: UInt64,
+        _ shard: UnsafeMutablePointer<ShardPlane>,
+        _ link: UInt32,
+        _ turn: inout Turn
+    ) -> Bool {
+        guard let known = frame.validation else { return false }
+        let bytesMin = max(known.valueBytesMin, Validation.largeBytesMin)
+        guard
+            let validator = shard.pointee.peekValidator(hash: hash, key: frame.key, bytesMin: bytesMin, now: turn.now),
+            validator != known.validator
+        else { return false }
+        turn.send(to: .link(link)) {
+            ResponseFrame(id: frame.id, ReplyHead(.changed, number: validator)).append(to: &$0)
+        }
+        return true
+    }
+
     /// Responds with the size of a value that the link has no room for. Returns false if the request is to be executed.
     @inline(never)
     private func deferValue(
@@ -310,6 +340,13 @@ struct PeerRequestServer {
         _ routes: borrowing RouteTable,
         _ turn: inout Turn
     ) -> Bool {
+        // A meta get may turn into a write, whose response has the value in any case.
+        if frame.verb == .get, let known = frame.validation,
+            known.validator
+                == shard.pointee.peekValidator(hash: hash, key: frame.key, bytesMin: known.valueBytesMin, now: turn.now)
+        {
+            return false
+        }
         if frame.returnsValue, turn.backlog.isFull(limit: buffers.totalBacklogBytes),
             shard.pointee.valueBytes(hash: hash, key: frame.key, now: turn.now) ?? 0 > buffers.smallBytes
         {

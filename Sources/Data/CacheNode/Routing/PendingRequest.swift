@@ -19,6 +19,8 @@ enum RequestState {
     case awaitingItem
     /// A read that waits there for another client's refill.
     case awaitingRefill
+    /// A read that waits in the `NearCache` for another read's value.
+    case awaitingFetch
 }
 
 /// A client's request that left the call stack.
@@ -63,6 +65,7 @@ struct PendingRequest<Tag> {
     private(set) var state: RequestState
     /// The serial of its attempt in `FailoverReads`; 0 if it has none.
     var failoverSerial: UInt32 = 0
+    var near = NearRead()
     private var bytes = UnsafeMutableRawBufferPointer(start: nil, count: 0)
     let since: Instant
     /// Since when its client has waited; no later than `since`.
@@ -161,7 +164,7 @@ struct PendingRequest<Tag> {
     /// Whether it has been sent nowhere since its last attempt ended.
     var isUnsent: Bool {
         switch state {
-        case .parked, .queued, .deferred, .awaitingItem, .awaitingRefill: true
+        case .parked, .queued, .deferred, .awaitingItem, .awaitingRefill, .awaitingFetch: true
         case .executing, .readFromDisk, .forwarded: false
         }
     }
@@ -170,7 +173,7 @@ struct PendingRequest<Tag> {
     var maySendAtOnce: Bool {
         switch state {
         case .forwarded, .readFromDisk: true
-        case .executing, .parked, .queued, .deferred, .awaitingItem, .awaitingRefill: false
+        case .executing, .parked, .queued, .deferred, .awaitingItem, .awaitingRefill, .awaitingFetch: false
         }
     }
 
@@ -258,6 +261,11 @@ struct PendingRequest<Tag> {
     mutating func executeHere(isFromDisk: Bool = false) { state = isFromDisk ? .readFromDisk : .executing }
 
     mutating func awaitItem() { state = .awaitingItem }
+
+    mutating func awaitFetch() { state = .awaitingFetch }
+
+    @inline(__always)
+    mutating func validate(_ validation: Validation) { validation.write(toFrame: bytes) }
 
     mutating func awaitRefill(bound: UInt64) { (state, failoverSerial, self.bound) = (.awaitingRefill, 0, bound) }
 

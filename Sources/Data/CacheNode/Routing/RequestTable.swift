@@ -19,7 +19,7 @@ struct RequestTable<Tag>: ~Copyable {
 
         init(use: UInt32) { self.use = use }
 
-        mutating func endUse() { use = use < RequestTable.usesMax ? use + 1 : 1 }
+        mutating func endUse() { use = RequestTable.use(after: use) }
     }
 
     private var rows: UnsafeMutablePointer<Row>
@@ -116,6 +116,11 @@ struct RequestTable<Tag>: ~Copyable {
         rows[row].endUse()
         return identifier(row, rows[row].use)
     }
+
+    /// What `renumber` will return.
+    func successor(of id: UInt64) -> UInt64 { identifier(Int(id & 0xffff_ffff), Self.use(after: UInt32(id >> 32))) }
+
+    private static func use(after use: UInt32) -> UInt32 { use < usesMax ? use + 1 : 1 }
 
     /// The request with that number, where it stays until it is removed.
     subscript(id: UInt64) -> UnsafeMutablePointer<PendingRequest<Tag>>? { row(of: id).map { rows[$0].request } }

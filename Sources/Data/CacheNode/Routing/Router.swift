@@ -31,6 +31,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     private var routes: RouteTable
     private var requests: OpenRequests<Delegate>
     private var forwarder: Forwarder<Delegate>
+    private var near: NearCache<Delegate>
     private var lookups: PendingLookups
     private let refills: RefillWaits<Delegate>
     private var failover: FailoverCoordinator<Delegate>
@@ -59,6 +60,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         routes = RouteTable(topology, reads: table?.reads ?? configuration.gatewayReads)
         requests = OpenRequests(configuration, firstUse: firstUse)
         forwarder = Forwarder(worker: worker, rules: configuration.rules, topology: topology)
+        near = NearCache(configuration)
         lookups = PendingLookups(shards: shards, configuration: configuration)
         refills = RefillWaits(shards: shards)
         failover = FailoverCoordinator(shards: shards, rules: configuration.rules)
@@ -83,10 +85,11 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     var hasRoomForListing: Bool { sweeps.hasRoomForListing }
 
-    /// Only its counts of deferred reads, of waits for a window and of lookups.
+    /// Only its counts of deferred reads, of waits for a window and of lookups, and the size of the near cache.
     var buffers: BufferStatistics {
         var buffers = lookups.statistics
         (buffers.deferredReads, buffers.windowWaits) = (requests.buffers.deferredReads, requests.buffers.windowWaits)
+        buffers.nearBytes = near.usedBytes
         return buffers
     }
 
@@ -455,7 +458,31 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     // MARK: - Attempts
 
     private mutating func forward(_ id: UInt64, to peer: PeerNumber, _ turn: inout Turn) {
+        if near.isOn, let request = requests[id], near.covers(request),
+            !near.prepare(id, request, requests, &counters, turn.now)
+        {
+            return
+        }
         forwarder.forward(id, to: peer, &requests, &failover, routes, &counters, &turn)
+    }
+
+    /// Sends the reads that have waited for another read's value.
+    @inline(never)
+    private mutating func sendFollowers(
+        _ ids: [UInt64],
+        after response: ResponseFrame?,
+        _ delegate: inout Delegate,
+        _ turn: inout Turn
+    ) {
+        let now = turn.now.instant
+        for id in ids {
+            guard let request = requests[id], case .awaitingFetch = request.pointee.state else { continue }
+            if !configuration.rules.validatesAfterFetches, let response, response.head.status == .hit {
+                requests.finish(id, ReplyView(response.head, value: response.value), .answered, &delegate, now)
+            } else {
+                forward(id, to: destination(request.pointee.slice, isPlainRead: true, now), &turn)
+            }
+        }
     }
 
     /// Tries every parked request again, oldest first.
@@ -576,16 +603,18 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             return sweeps.receive(response, from: peer, hasRoom: requests.hasRoom, &delegate, &turn)
         }
         if FailoverReads.isAttempt(response.id) {
-            return failover.receive(response, from: peer, &requests, routes, &counters, &delegate, turn.now.instant)
+            return failover.receive(response, from: peer, &requests, &near, routes, &counters, &delegate, turn.context)
+        }
+        defer {
+            if near.hasWaits { sendFollowers(near.takeFollowers(of: response.id), after: response, &delegate, &turn) }
         }
         if response.head.status == .refillEnded { return wake(hash: response.head.number, &delegate, &turn) }
         if response.head.status == .refilling {
             guard case .forwarded(peer) = requests[response.id]?.pointee.state else { return }
             return refills.begin(response.id, response.head, &requests, &lookups, routes, &delegate, turn.now.instant)
         }
-        guard let next = forwarder.receive(response, from: peer, &requests, routes, &counters, &delegate, turn.context),
-            let request = requests[response.id]
-        else { return }
+        let next = forwarder.receive(response, from: peer, &requests, &near, routes, &counters, &delegate, turn.context)
+        guard let next, let request = requests[response.id] else { return }
         dispatch(response.id, request, to: next, &delegate, &turn)
     }
 
@@ -678,7 +707,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     /// When `advance` has something to do.
     var nextDeadline: Instant {
         if requests.isWindowDue { return Instant(nanoseconds: 0) }
-        let others = min(min(sweeps.nextDeadline, lookups.nextDeadline), failover.nextDeadline)
+        let others = min(min(sweeps.nextDeadline, lookups.nextDeadline), min(failover.nextDeadline, near.nextDeadline))
         return min(min(requests.retryAt, requests.timeoutCheckAt), others)
     }
 
@@ -691,6 +720,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         if requests.retryAt <= now { retry(&delegate, &turn) }
         if sweeps.nextDeadline <= now { sweeps.advance(hasRoom: requests.hasRoom, routes, &delegate, &turn) }
         if lookups.nextDeadline <= now { advanceLookups(&delegate, &turn) }
+        if near.nextDeadline <= now { sendFollowers(near.takeOverdue(now: now), after: nil, &delegate, &turn) }
         if requests.timeoutCheckAt <= now {
             forwarder.checkPending(&requests, &failover, routes, &counters, &delegate, now)
         }

@@ -79,7 +79,7 @@ enum BinaryReplies {
         case .notFound: .notFound
         case .stored, .deleted, .touched, .number: nil
         case .hit, .miss, .done, .nonNumeric, .tooLarge, .outOfMemory, .notPrimary, .unknown, .busy, .forgotten,
-            .deferred, .overtaken, .unverified, .denied, .superseded, .refilling, .refillEnded:
+            .deferred, .overtaken, .unverified, .denied, .superseded, .refilling, .refillEnded, .unchanged, .changed:
             preconditionFailure("\(command) ended in \(status)")
         }
     }

@@ -168,7 +168,8 @@ enum MetaReplies {
         case .exists: .exists
         case .notFound: .notFound
         case .hit, .miss, .touched, .number, .done, .nonNumeric, .tooLarge, .outOfMemory, .notPrimary, .unknown, .busy,
-            .deferred, .overtaken, .unverified, .denied, .superseded, .forgotten, .refilling, .refillEnded:
+            .deferred, .overtaken, .unverified, .denied, .superseded, .forgotten, .refilling, .refillEnded, .unchanged,
+            .changed:
             preconditionFailure("\(status) has no code")
         }
     }

@@ -102,7 +102,8 @@ extension ReplyView {
         case .outOfMemory:
             command == .increment || command == .decrement ? .outOfMemoryIncrementing : .outOfMemoryStoring
         case .notPrimary, .unknown, .forgotten: timedOut ? .noPrimary : .nodeLost
-        case .busy, .deferred, .overtaken, .unverified, .superseded, .refilling, .refillEnded: .busy
+        case .busy, .deferred, .overtaken, .unverified, .superseded, .refilling, .refillEnded, .unchanged, .changed:
+            .busy
         case .denied: .gatewayDenied
         }
     }

@@ -63,7 +63,7 @@ enum TextReplies {
         case .touched: .touched
         case .done: .ok
         case .hit, .miss, .number, .nonNumeric, .tooLarge, .outOfMemory, .notPrimary, .unknown, .busy, .forgotten,
-            .deferred, .overtaken, .unverified, .denied, .superseded, .refilling, .refillEnded:
+            .deferred, .overtaken, .unverified, .denied, .superseded, .refilling, .refillEnded, .unchanged, .changed:
             preconditionFailure("\(status) is no line")
         }
     }

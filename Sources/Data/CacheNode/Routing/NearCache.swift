@@ -1,0 +1,198 @@
+import CacheStore
+import ClusterCore
+import PeerProtocol
+
+// A gateway's near cache: large hot values cross the network once.
+//
+// Every read still goes to a node, with the validator of the value that the gateway has. The node answers as usual, and
+// only omits a value that has not changed. So an entry needs no invalidation, no expiry and no clock.
+//
+// Of the reads of one key that are under way, only the first, the *leader*, may bring a large value. The others wait for
+// it, and then send requests of their own: the leader's may be older than they are.
+
+/// A pending read's part.
+struct NearRead {
+    /// How often it has been told `changed`, has waited or has lost its entry.
+    fileprivate var detourCount: UInt8 = 0
+    /// What the store had of its key at the last attempt: an entry, or else the record of a large fetch.
+    fileprivate var hadEntry = false
+    fileprivate var neededFetch = false
+
+    fileprivate var isKnown: Bool { hadEntry || neededFetch }
+}
+
+/// One worker's near cache.
+struct NearCache<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
+    typealias Requests = OpenRequests<Delegate>
+
+    private struct Leader {
+        var hash: UInt64 = 0
+        /// It leads while this attempt is under way.
+        var id: UInt64 = 0
+        var hasFollowers = false
+    }
+
+    /// A later key with the same place displaces a leader, which costs at most another fetch.
+    private static var leaderCount: Int { 512 }
+    /// After so many detours, a read brings its own value.
+    private static var detoursMax: UInt8 { 3 }
+
+    private let inPlace = InPlace()
+    let isOn: Bool
+    private let configuration: NearCacheConfiguration
+    private let rules: ReplicationRules
+    /// How long reads wait for a leader, whose node may be silent.
+    private let waitMilliseconds: UInt64
+    /// Nil until a value is long enough to be kept.
+    private var store: NearStore?
+    private var leaders: [Leader]
+    /// By the id of their leader.
+    private var waits: [UInt64: (until: Instant, reads: [UInt64])] = [:]
+    /// When `takeOverdue` may have something.
+    private(set) var nextDeadline = Instant.distantFuture
+
+    init(_ configuration: DataPlaneConfiguration) {
+        (self.configuration, rules) = (configuration.near, configuration.rules)
+        isOn = configuration.near.memoryBytes > 0
+        waitMilliseconds = min(50, configuration.readMilliseconds / 4)
+        leaders = Array(repeating: Leader(), count: isOn ? Self.leaderCount : 0)
+    }
+
+    /// What its entries take.
+    var usedBytes: Int { store?.statistics.bytes ?? 0 }
+
+    @inline(__always)
+    func covers(_ request: Requests.Pending) -> Bool {
+        request.pointee.returnsValue && (request.pointee.isPlainRead || !rules.validatesPlainReadsOnly)
+    }
+
+    @inline(__always)
+    private func key(of request: Requests.Pending) -> NearKey {
+        NearKey(rules.separatesNearTenants ? request.pointee.key : StoredKey.shown(request.pointee.key))
+    }
+
+    // MARK: - Requests
+
+    /// Writes the validator into a covered read that is about to be sent. Returns false if it waits for a fetch instead.
+    mutating func prepare(
+        _ id: UInt64,
+        _ request: Requests.Pending,
+        _ requests: borrowing Requests,
+        _ counters: inout RoutingCounters,
+        _ now: Now
+    ) -> Bool {
+        let (key, detours) = (key(of: request), request.pointee.near.detourCount)
+        let validator = detours < Self.detoursMax ? store?.validator(of: key, now: now) : nil
+        let needsFetch = validator == nil && store?.isLarge(key) == true
+        (request.pointee.near.hadEntry, request.pointee.near.neededFetch) = (validator != nil, needsFetch)
+        let place = key.place(among: Self.leaderCount)
+        var isFollower = false
+        if leaders[place].hash == key.hash, case .forwarded = requests[leaders[place].id]?.pointee.state,
+            leaders[place].id != id
+        {
+            leaders[place].hasFollowers = true
+            isFollower = rules.sharesFetches
+        } else {
+            leaders[place] = Leader(hash: key.hash, id: requests.successor(of: id))
+        }
+        if isFollower, needsFetch, detours < Self.detoursMax - 1 {
+            wait(id, request, for: leaders[place].id, now.instant)
+            counters.nearWaits &+= 1
+            return false
+        }
+        request.pointee.validate(
+            Validation(
+                validator: validator ?? Validation.noEntry,
+                valueBytesMin: configuration.valueBytesMin,
+                sharesFetch: isFollower && detours == 0
+            )
+        )
+        return true
+    }
+
+    @inline(never)
+    private mutating func wait(_ id: UInt64, _ request: Requests.Pending, for leader: UInt64, _ now: Instant) {
+        let until = now.advanced(byMilliseconds: waitMilliseconds)
+        waits[leader, default: (until, [])].reads.append(id)
+        nextDeadline = min(nextDeadline, until)
+        // It waits only once.
+        request.pointee.near.detourCount = Self.detoursMax - 1
+        request.pointee.awaitFetch()
+    }
+
+    // MARK: - Responses
+
+    /// The reply to a request; nil if it has to be repeated. The value is valid until the next call.
+    @inline(__always)
+    mutating func reply(
+        to request: Requests.Pending,
+        _ response: ResponseFrame,
+        _ counters: inout RoutingCounters,
+        _ now: Now
+    ) -> ReplyView? {
+        guard isOn, response.head.number != 0 || request.pointee.near.isKnown || response.head.status == .changed,
+            covers(request)
+        else {
+            return ReplyView(response.head, value: response.value)
+        }
+        return update(with: response, to: request, &counters, now)
+    }
+
+    @inline(never)
+    private mutating func update(
+        with response: ResponseFrame,
+        to request: Requests.Pending,
+        _ counters: inout RoutingCounters,
+        _ now: Now
+    ) -> ReplyView? {
+        let (key, validator) = (key(of: request), response.head.number)
+        var reply = ReplyView(response.head, value: response.value)
+        switch response.head.status {
+        case .hit where validator > Validation.noEntry:
+            let leader = leaders[key.place(among: Self.leaderCount)]
+            let isRepeated = request.pointee.near.hadEntry || (leader.hash == key.hash && leader.hasFollowers)
+            if store == nil { store = NearStore(configuration) }
+            store?.offer(response.value, key, validator: validator, isRepeated: isRepeated, now: now)
+            counters.nearFetchedBytes &+= UInt64(response.value.count)
+            return reply
+        case .unchanged:
+            if let entry = store?.entry(key, validator: validator, now: now) {
+                (reply.head.status, reply.value) = (.hit, entry.value)
+                if !rules.takesFactsFromNodes { reply.head.facts = entry.facts(now: now) }
+                counters.nearHits &+= 1
+                counters.nearSavedBytes &+= UInt64(entry.value.count)
+                return reply
+            }
+            if !rules.repeatsReadsOfLostEntries { return ReplyView(ReplyHead(.miss)) }
+        case .changed: store?.noteChange(of: key, to: validator, now: now)
+        default:
+            if request.pointee.near.isKnown { store?.remove(key) }
+            return reply
+        }
+        request.pointee.near.detourCount = min(request.pointee.near.detourCount + 1, Self.detoursMax)
+        // Failover attempts copy the frame as it is.
+        request.pointee.validate(
+            Validation(validator: Validation.noEntry, valueBytesMin: configuration.valueBytesMin, sharesFetch: false)
+        )
+        counters.nearRepeats &+= 1
+        return nil
+    }
+
+    // MARK: - Waits
+
+    @inline(__always)
+    var hasWaits: Bool { nextDeadline != .distantFuture }
+
+    /// The reads that have waited for the attempt with this id. Some may have ended.
+    mutating func takeFollowers(of id: UInt64) -> [UInt64] {
+        defer { if waits.isEmpty { nextDeadline = .distantFuture } }
+        return waits.removeValue(forKey: id)?.reads ?? []
+    }
+
+    /// The same for all that have waited too long.
+    mutating func takeOverdue(now: Instant) -> [UInt64] {
+        let reads = waits.filter { $0.value.until <= now }.keys.sorted().flatMap { takeFollowers(of: $0) }
+        nextDeadline = waits.values.map(\.until).min() ?? .distantFuture
+        return reads
+    }
+}
