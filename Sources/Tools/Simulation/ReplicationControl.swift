@@ -42,6 +42,10 @@ package enum Invariant: String, Sendable {
     case noStampede = "STAMPEDE"
     /// A read waits only for a refill that can come.
     case noNeedlessWait = "NEEDLESS WAIT"
+    /// A gateway replies as a node would.
+    case rightReplies = "WRONG REPLY"
+    /// A gateway fetches a hot value once for each version and epoch.
+    case oneFetch = "FETCHES"
 
     /// Whether that failure is of this invariant.
     package func isBroken(by failure: String) -> Bool { failure.contains(rawValue) }
@@ -88,7 +92,7 @@ package struct ReplicationControl: Sendable {
         self.scheduleText = scheduleText
     }
 
-    package static let all = replication + lateWrites + cacheAside + diskTier + cluster
+    package static let all = replication + lateWrites + cacheAside + diskTier + nearCache + cluster
 
     private static let replication: [ReplicationControl] = [
         ReplicationControl(

@@ -1,3 +1,5 @@
+import ClusterCore
+
 // Scenarios of gateways: their own restarts, a second cluster, changed seeds and late topologies.
 
 extension Scenario {
@@ -12,7 +14,28 @@ extension Scenario {
         return scenario
     }
 
+    private static func near(_ name: String, _ race: NearRace, reads: ReadPlace = .primary) -> Scenario {
+        var scenario = withTwoGateways(name, [.nearRace(race)])
+        (scenario.clients, scenario.zones, scenario.reads) = (0, 3, reads)
+        return scenario
+    }
+
+    /// Few large values, which several clients of each gateway read at once.
+    private static var hotValues: Scenario {
+        var scenario = withTwoGateways(
+            "large hot values",
+            [.crash(1), .run(1000), .start(1), settled, .pause(2), .run(300), .resume(2)]
+        )
+        (scenario.clients, scenario.load.readers, scenario.load.isVaried) = (16, 12, true)
+        (scenario.load.registerKeys, scenario.load.valueBytesMax) = (2, 40_000)
+        scenario.load.linkBytesPerSecond = 20_000_000
+        return scenario
+    }
+
     static let ofGateways: [Scenario] = [
+        hotValues,
+        near("near caches during a failover", .failover),
+        near("near caches with reads from replicas", .repeated, reads: .nearest),
         withTwoGateways(
             "hot restarts and stops of gateways",
             [

@@ -164,6 +164,7 @@ package struct Scenario: Sendable {
         /// The node has started from its disk alone, and has fetched less than a tenth of its bytes since.
         case expectRecovered(Int)
         case diskRace(DiskRace)
+        case nearRace(NearRace)
     }
 
     package var name: String
@@ -433,6 +434,7 @@ extension Scenario {
         case .checkBursts: world.checkBursts()
         case .expectRecovered(let index): world.expectRecovered(index)
         case .diskRace(let race): world.run(race)
+        case .nearRace(let race): NearRaceScript(world)?.run(race)
         }
     }
 

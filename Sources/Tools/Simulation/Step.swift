@@ -100,6 +100,7 @@ extension Scenario.Step {
         case .checkBursts: "checkBursts"
         case .expectRecovered(let node): "expectRecovered \(name(node))"
         case .diskRace(let race): "diskRace \(race)"
+        case .nearRace(let race): "nearRace \(race)"
         }
     }
 
@@ -208,6 +209,7 @@ extension Scenario.Step {
             self = .burst(count, valueBytes: Int(try words.number("a number of bytes", in: 16...1_000_000)))
         case "checkBursts": self = .checkBursts
         case "expectRecovered": self = .expectRecovered(try words.node())
+        case "nearRace": self = .nearRace(try words.choice("race"))
         case "diskRace": self = .diskRace(try words.choice("race"))
         default: throw ScheduleError("there is no step '\(verb)'")
         }
@@ -240,7 +242,7 @@ extension Scenario.Step {
             .keepLeases, .awaitVersion, .awaitReplicas, .bearLoad, .watchResync, .compareReplicas,
             .compareFrequencies, .saveOnStop, .endReadTimes, .stopWrites, .restartGateways, .pauseGateways, .visit,
             .checkVisits, .stopGateways, .hotRestartGateways, .delayFeeds, .addCluster, .setCacheAside, .race,
-            .referenceLoad, .burst, .checkBursts, .diskRace:
+            .referenceLoad, .burst, .checkBursts, .diskRace, .nearRace:
             []
         }
     }

@@ -86,6 +86,9 @@ extension World {
         if let bytes = options.load.bufferBytes { configuration.buffers = BufferLimits(workerBytes: bytes) }
         if let timeout = options.load.writeTimeoutMilliseconds { configuration.writeMilliseconds = timeout }
         (configuration.rules, configuration.gatewayReads) = (options.rules.replication, .nearest)
+        // Small, so that entries are evicted. The first gateway keeps values of any size.
+        configuration.near.memoryBytes = NearRaceScript.memoryBytes
+        if machine === gatewayMachines.first { configuration.near.valueBytesMin = 0 }
         let plane = DataPlane(
             worker: 0,
             shards: nil,
