@@ -202,6 +202,18 @@ private func hit(_ value: String) -> String { "VALUE u:1 0 \(value.utf8.count)\r
         #expect(rig.value() == nil)
     }
 
+    @Test(arguments: CacheAsideRoute.allCases)
+    func `a primary whose time is ahead drops a refill instead of shortening it`(route: CacheAsideRoute) {
+        let rig = CacheAsideRig(route, CacheAsideSettings(prefixes: ["u:"], waitMilliseconds: 0))
+        rig.node.shards.withEach { $0.noteClock(isAhead: true) }
+        let (first, second) = (rig.client(), rig.client())
+        rig.ask(first, get)
+        rig.ask(first, delete)
+        rig.ask(second, get)
+        rig.set(second, "old")
+        #expect(rig.value() == nil)
+    }
+
     @Test(arguments: CacheAsideRoute.allCases, [false, true])
     func `threads that swap their connections leave a stale value for at most a second`(
         route: CacheAsideRoute,

@@ -192,4 +192,19 @@ import Testing
         #expect((voters.clocks[0].setting.voidLeaseUntil == voters.leases[0]) == isOn)
         #expect(voters.read(0) == .none)
     }
+
+    @Test func `a node that has missed a correction knows that it is ahead, until its time has paused for long enough`()
+    {
+        var voters = Voters([0, 0, 0])
+        var others = Voters([-3000, -3000, -3000])
+        voters.run(rounds: 3)
+        others.run(rounds: 3)
+        (voters.clocks[1], voters.clocks[2], voters.errors) = (others.clocks[1], others.clocks[2], [0, -3000, -3000])
+        for _ in 0..<20 {
+            voters.run()
+            #expect(voters.clocks.map(\.isAhead) == [true, false, false])
+        }
+        voters.run(rounds: 15)
+        #expect(voters.clocks.allSatisfy { !$0.isAhead })
+    }
 }

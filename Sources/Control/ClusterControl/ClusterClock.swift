@@ -70,6 +70,9 @@ package struct ClusterClock: Sendable {
     package private(set) var setting = ClockSetting(origin: 0)
     /// The last reading with the real wall clock: for events and for comparing the members' clocks.
     package private(set) var wall = Now(instant: Instant(nanoseconds: 0), unixMilliseconds: 0)
+    /// Whether this node's time is well ahead of most other voters', as after a correction that it has missed. An expiry time
+    /// from here then lasts longer at the replicas.
+    package private(set) var isAhead = false
     private var rules: ClusterRules = .all
     /// The origin of the wall clock when it last changed; nil before the first reading.
     private var wallOrigin: Int64?
@@ -110,6 +113,9 @@ package struct ClusterClock: Sendable {
         wall = reading
         self.rules = rules
         if leaseUntil.nanoseconds > 0 { hasServed = true }
+        if isAhead, samples.allSatisfy({ reading.instant.milliseconds(since: $0.heardAt) > Self.sampleMilliseconds }) {
+            isAhead = false
+        }
         let origin = reading.origin
         guard let previous = wallOrigin else {
             ownOrigin = origin
@@ -167,6 +173,10 @@ package struct ClusterClock: Sendable {
         // A single voter hears no stamps and never moves to its own time, so the other nodes must not move there either.
         let own = (voters.count == 1 ? cluster : nil) ?? origin(stamp.ownMilliseconds)
         samples.append(Sample(node: node, heardAt: instant, own: own, cluster: cluster))
+        let behind = samples.count { setting.origin - ($0.cluster ?? setting.origin) > Self.lagMilliseconds }
+        isAhead =
+            hasServed
+            && (2 * behind > samples.count || (isAhead && time(from: setting.origin) < setting.floorMilliseconds))
 
         let correction = target(voters) - setting.origin
         if hasServed, correction < -Self.toleranceMilliseconds, leaseUntil > instant {

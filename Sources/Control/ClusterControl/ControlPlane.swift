@@ -206,6 +206,11 @@ package struct ControlPlane: ~Copyable {
         let all = log.appliedVoters.all
         let voters = ClusterClock.Voters(count: all.count, includesSelf: all.contains(own))
         carryOut(clock.hear(stamp, from: node, voters: voters, leaseUntil: leaseUntil), &call)
+        sendClockLead(&call)
+    }
+
+    private mutating func sendClockLead(_ call: inout ControlCall) {
+        if replication.note(isClockAhead: clock.isAhead) { call.send(.clockAhead(clock.isAhead)) }
     }
 
     package var nextDeadline: Instant {
@@ -274,6 +279,7 @@ package struct ControlPlane: ~Copyable {
         if replication.noteRate(rate) { call.send(.rebalanceRate(bytesPerSecond: rate)) }
         let rules = itemRules
         if replication.note(rules) { call.send(.itemRules(rules)) }
+        sendClockLead(&call)
         if !areMembersSettled {
             refreshRing(&call)
             refreshLogMembers(&call)

@@ -27,6 +27,7 @@ struct ReplicationLink: Sendable {
     private var clockNumber: UInt64?
     private var rebalanceBytesPerSecond = 0
     private var itemRules = ItemRules()
+    private var isClockAhead = false
     /// What was last sent about each member, by its number.
     private var peers: [ReplicationCommand.Peer?] = []
 
@@ -55,6 +56,9 @@ struct ReplicationLink: Sendable {
 
     /// Returns whether the rules have changed, and must be sent.
     mutating func note(_ rules: ItemRules) -> Bool { exchange(&itemRules, with: rules) != rules }
+
+    /// The same for `ClusterClock.isAhead`.
+    mutating func note(isClockAhead isAhead: Bool) -> Bool { exchange(&isClockAhead, with: isAhead) != isAhead }
 
     /// - Parameters:
     ///   - isGranted: whether the log has a lease now.

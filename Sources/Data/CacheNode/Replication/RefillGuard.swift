@@ -111,7 +111,13 @@ struct RefillGuard: ~Copyable {
     /// Records an operation that is about to be applied, and changes it if it is a refill that may be stale.
     ///
     /// - Returns: false if it must not be applied.
-    mutating func admit(_ operation: inout Operation, _ frame: RequestFrame, _ key: Key, _ turn: inout Turn) -> Bool {
+    mutating func admit(
+        _ operation: inout Operation,
+        _ frame: RequestFrame,
+        _ key: Key,
+        isClockAhead: Bool,
+        _ turn: inout Turn
+    ) -> Bool {
         guard let prefix = prefixes.index(of: key.bytes) else {
             // The coordinator has other settings for the moment.
             return !frame.cacheAside.isWrite || Self.stop(&operation, rules)
@@ -129,7 +135,9 @@ struct RefillGuard: ~Copyable {
         }
         compareFlush(key, now: now)
         let isMatched = frame.cacheAside != .unmatched
-        let answer = isMatched ? isInvalidated(key, since: frame.bound) : isInvalidatedInWindow(key, now: now)
+        var answer = isMatched ? isInvalidated(key, since: frame.bound) : isInvalidatedInWindow(key, now: now)
+        // One second by this node's time would be more at a replica that takes over.
+        if answer == .no, isClockAhead, isMatched, mayBeSwapped(frame, key, now: now) { answer = .unknown }
         guard answer == .no || !rules.dropsOutdatedRefills else {
             if answer == .yes, isMatched { counts[prefix].staleSets += 1 } else { counts[prefix].unverifiedSets += 1 }
             // This is no invalidation. If it were, overlapping refills would keep a hot key from ever being stored.

@@ -41,6 +41,8 @@ package enum ReplicationCommand: Sendable {
     case ring(Topology)
     case version(ClusterVersion)
     case itemRules(ItemRules)
+    /// Whether this node's cluster time is well ahead of the others'.
+    case clockAhead(Bool)
     /// Entries of the log were applied. `slices` are those that changed, in order; nil stands for all.
     case table(SliceTable, slices: [Int]?, logNumber: Int)
     case leaseGained

@@ -44,7 +44,7 @@ extension ShardPlane {
     mutating func admit(_ operation: inout Operation, of frame: RequestFrame, _ turn: inout Turn) -> Bool {
         let key = refillKey(frame, hash: operation.hash, turn.now)
         // The coordinator may have the settings before this node, which then cannot verify a refill.
-        return withRefills { $0.admit(&operation, frame, key, &turn) }
+        return withRefills { [isClockAhead] in $0.admit(&operation, frame, key, isClockAhead: isClockAhead, &turn) }
             ?? RefillGuard.stop(&operation, configuration.rules)
     }
 

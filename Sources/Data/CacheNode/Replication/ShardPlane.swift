@@ -79,6 +79,8 @@ package struct ShardPlane: ~Copyable {
     var pulls = PullQueue()
     /// Nil while cache-aside is off.
     private(set) var refills: RefillGuard?
+    /// See `ReplicationCommand.clockAhead`.
+    private(set) var isClockAhead = false
     package var counters = Counters()
     /// Whether the store has a disk tier. Reading this counts no references.
     let hasDisk: Bool
@@ -219,6 +221,8 @@ package struct ShardPlane: ~Copyable {
     package mutating func noteApplied(_ index: UInt64, logNumber: Int = 0, below boundary: Int? = nil) {
         applied.advance(to: AppliedLog.Position(index: index, logNumber: logNumber), below: boundary)
     }
+
+    mutating func noteClock(isAhead: Bool) { isClockAhead = isAhead }
 
     /// Uses the frames of a cluster version from now on.
     package mutating func adopt(_ version: ClusterVersion) {
