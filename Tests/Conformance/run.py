@@ -387,7 +387,8 @@ def serving(options: argparse.Namespace, directory: pathlib.Path) -> Iterator[tu
         if options.cache_aside:
             cache_aside.wait_covered(cluster.clients().values(), "")
         if options.through == "gateway":
-            with Gateway(cluster) as gateway:
+            # Values of every size go through the near cache.
+            with Gateway(cluster, arguments=("--near-min-item", "0")) as gateway:
                 yield cluster, gateway.client
         else:
             yield cluster, cluster.nodes[0].client
