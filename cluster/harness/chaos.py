@@ -7,6 +7,7 @@ Besides sets, deletes and gets, clients use conditional writes, counters and nor
 
 Exits with 1 if Henge returned a stale value or a wrong result, and with 2 if the run could not be completed. With
 --disk, too much memory is a failure too, and a run whose reads did not reach the disk counts as not completed.
+The same holds for the gateways and their near caches with --gateways.
 """
 
 from __future__ import annotations
@@ -60,7 +61,9 @@ class Run:
 
     def run(self, seconds: float, kinds: list[Kind], clients: list[Clients]) -> None:
         target, seed = self._target, self._record.seed
-        profile = Profile.for_disk(target.memory_bytes) if target.disk_use() else Profile.for_memory()
+        profile = Profile.for_gateways() if target.gateway_use() else Profile.for_memory()
+        if target.disk_use():
+            profile = Profile.for_disk(target.memory_bytes)
         everywhere = target.clients(*NODES)
         FullCache(self._generator, target.capacity_bytes, seed=seed).fill(target.clients(), 1.5)
         chaos_load.store_first_values(self._checker, target.clients(), profile, seed)
@@ -122,7 +125,7 @@ class Run:
         record.samples.append(sample)
         record.peak_bytes = self._memory.peak_bytes
         record.counters = {**self._histories.counts(), **self._target.counters()}
-        record.disk = self._target.disk_use()
+        record.disk, record.gateways = self._target.disk_use(), self._target.gateway_use()
         record.violations = [f"{found.verdict.value} {found.key}: {found.text}" for found in checker.violations]
         record.violations += self._histories.violations
         record.losses = [f"lost at {at - self._began:.2f} s: {text}" for at, text in checker.losses()]

@@ -8,13 +8,13 @@ import shutil
 from collections.abc import Iterator
 
 from . import disk
-from .chaos_record import DiskUse
+from .chaos_record import DiskUse, GatewayUse
 from .chaos_series import FIRST_MEMBERS, NODES
 from .chaos_target import LINK
 from .cluster_watch import EMPTIED, FENCED, ClusterWatch
 from .full_cache import Addresses
 from .gateways import Gateway, add_key
-from .memory_watch import MIB
+from .memory_watch import MIB, MemoryWatch
 from .network import NetworkCluster
 from .nodes import ClusterError, size_bytes
 
@@ -22,6 +22,9 @@ REPLICAS = 1
 # How long a stop, a drain or a recovery may take before the run ends with an error.
 PATIENCE_SECONDS = 300.0
 GATEWAY_PORTS = (11_311, 11_313)
+# Less than the values that are read repeatedly, so that entries are evicted.
+NEAR_BYTES = 16 * MIB
+SAVED = "henge_gateway_saved_bytes_total"
 DISK_PER_MEMORY = 4
 DISK_COUNTERS = (disk.HITS, disk.WRITTEN, disk.CLEANED, disk.UNREADABLE)
 
@@ -31,6 +34,7 @@ class HengeTarget:
         """`gateways` is empty, or has one on each node's machine, by the node's name. Clients then use only those."""
         self._cluster, self._watch, self._gateways = cluster, watch, gateways
         self._members = set(FIRST_MEMBERS)
+        self._gateway_memory = MemoryWatch(lambda: {name: gateway.pid for name, gateway in gateways.items()})
         self.title = f"Henge, encrypted, {REPLICAS} replica, {cluster.memory} a node"
         self._disk_bytes = disk_bytes
         self.title += f" and a disk of {disk_bytes // MIB}M" if disk_bytes else ""
@@ -88,6 +92,12 @@ class HengeTarget:
     def begin_run(self) -> None:
         self._watch.restart_counts()
 
+    def gateway_use(self) -> GatewayUse | None:
+        if not self._gateways:
+            return None
+        self._gateway_memory.sample()
+        return GatewayUse(NEAR_BYTES, self._watch.increase(SAVED), self._gateway_memory.peak_bytes)
+
     def disk_use(self) -> DiskUse | None:
         if not self._disk_bytes:
             return None
@@ -99,7 +109,7 @@ def _gateway(cluster: NetworkCluster, name: str, key: pathlib.Path) -> Gateway:
     return Gateway(
         cluster,
         f"gateway-{name}",
-        arguments=("--gateway-key-file", str(key)),
+        arguments=("--gateway-key-file", str(key), "--near-memory", f"{NEAR_BYTES // MIB}M"),
         places=[(cluster.node(name).client[0], port) for port in GATEWAY_PORTS],
         launcher=("nsenter", f"--net={cluster.network.namespace(name)}"),
     )
@@ -132,7 +142,8 @@ def henge_target(
                     disk.add(node, f"{disk_bytes // MIB}M", *disk.ANY_SIZE)
             cluster.start_first(len(FIRST_MEMBERS), PATIENCE_SECONDS)
             gateways = {name: stack.enter_context(_gateway(cluster, name, key)) for name in NODES if has_gateways}
-            with ClusterWatch(cluster, 0.5, DISK_COUNTERS if has_disks else ()).running() as watch:
+            counters = (*(DISK_COUNTERS if has_disks else ()), *([SAVED] if has_gateways else ()))
+            with ClusterWatch(cluster, 0.5, counters).running() as watch:
                 yield HengeTarget(cluster, watch, gateways, disk_bytes)
         finally:
             for log in cluster.directory.glob("*.log"):

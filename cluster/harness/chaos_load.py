@@ -41,6 +41,12 @@ class Profile:
         return Profile(workload.Popularity(len(KEYS)), workload.Sizes(), BATCH, PAUSE_SECONDS)
 
     @staticmethod
+    def for_gateways() -> Profile:
+        """One value in six has up to 100 KB, so that the near caches are full and share fetches."""
+        sizes = workload.Either(workload.Uniform(1000, 100_000), *[workload.Sizes()] * 5)
+        return Profile(workload.Popularity(len(KEYS)), sizes, batch=16, pause_seconds=0.015)
+
+    @staticmethod
     def for_disk(memory_bytes: int) -> Profile:
         """Values that take twice the memory of a node. Half of the requests go to any key, and so mostly to the disk.
 

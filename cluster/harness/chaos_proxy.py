@@ -16,7 +16,7 @@ from collections.abc import Iterator
 
 from . import memcached, proxy
 from .bench_servers import Process, has_memcached, has_nutcracker, nutcracker_command
-from .chaos_record import DiskUse
+from .chaos_record import DiskUse, GatewayUse
 from .chaos_series import FIRST_MEMBERS, NODES
 from .chaos_target import LINK
 from .full_cache import Addresses
@@ -105,6 +105,9 @@ class ProxyTarget:
 
     def begin_run(self) -> None:
         pass
+
+    def gateway_use(self) -> GatewayUse | None:
+        return None
 
     def disk_use(self) -> DiskUse | None:
         return None

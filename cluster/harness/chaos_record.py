@@ -66,6 +66,19 @@ class DiskUse:
         ]
 
 
+@dataclasses.dataclass(frozen=True)
+class GatewayUse:
+    near_bytes: int
+    saved_bytes: int
+    peak_bytes: int
+
+    def summary(self) -> list[tuple[str, str]]:
+        return [
+            ("near caches", f"{self.saved_bytes // MIB:,} MiB saved"),
+            ("gateway memory", f"{self.peak_bytes // MIB:,} MiB; --near-memory is {self.near_bytes // MIB:,} MiB"),
+        ]
+
+
 @dataclasses.dataclass
 class Record:
     seed: int
@@ -77,6 +90,7 @@ class Record:
     events: list[Event] = dataclasses.field(default_factory=list)
     counters: dict[str, int] = dataclasses.field(default_factory=dict)
     disk: DiskUse | None = None
+    gateways: GatewayUse | None = None
     # The first stale and wrong values.
     violations: list[str] = dataclasses.field(default_factory=list)
     # The first lost items.
@@ -91,10 +105,14 @@ class Record:
             return STALE, "FAILED: stale values or wrong results were returned"
         if self.disk and self.peak_bytes > self.memory_bytes + OVERHEAD_BYTES:
             return STALE, f"FAILED: a node used more than --memory plus {OVERHEAD_BYTES // MIB} MiB"
+        if self.gateways and self.gateways.peak_bytes > self.gateways.near_bytes + OVERHEAD_BYTES:
+            return STALE, f"FAILED: a gateway used more than --near-memory plus {OVERHEAD_BYTES // MIB} MiB"
         if self.problem is not None:
             return INCOMPLETE, f"INCOMPLETE: {self.problem}"
         if not total.hits:
             return INCOMPLETE, "INCOMPLETE: no read returned a value, so nothing was checked"
+        if self.gateways and not self.gateways.saved_bytes:
+            return INCOMPLETE, "INCOMPLETE: no value came from a near cache"
         if self.disk and self.disk.hits < DISK_HIT_SHARE_MIN * total.hits:
             return INCOMPLETE, f"INCOMPLETE: less than {DISK_HIT_SHARE_MIN:.0%} of the hits came from the disk"
         if self.disk and not self.disk.cleaned_regions:
@@ -118,4 +136,5 @@ class Record:
             ("peak memory", f"{peak:,} MiB in one process; --memory is {memory:,} MiB"),
             *((name, f"{count:,}") for name, count in self.counters.items()),
             *(self.disk.summary() if self.disk else ()),
+            *(self.gateways.summary() if self.gateways else ()),
         ]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from typing import Protocol
 
-from .chaos_record import DiskUse
+from .chaos_record import DiskUse, GatewayUse
 from .chaos_series import Fault, Kind
 from .flood import flood
 from .full_cache import Addresses
@@ -55,6 +55,9 @@ class Target(Protocol):
 
     def begin_run(self) -> None:
         """Leaves the fill out of the counters."""
+
+    def gateway_use(self) -> GatewayUse | None:
+        """None without gateways. Call it regularly, since it samples their memory."""
 
     def disk_use(self) -> DiskUse | None:
         """None without a disk tier."""

@@ -29,12 +29,12 @@ class MemoryWatch:
 
     @contextlib.contextmanager
     def running(self) -> Iterator[MemoryWatch]:
-        self._sample()
-        with periodically(SAMPLE_SECONDS, self._sample):
+        self.sample()
+        with periodically(SAMPLE_SECONDS, self.sample):
             yield self
-        self._sample()
+        self.sample()
 
-    def _sample(self) -> None:
+    def sample(self) -> None:
         current = 0
         for pid in self._process_ids().values():
             try:
