@@ -13,7 +13,16 @@ import time
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from . import bench_cache_aside, bench_flush, bench_logins, bench_reads, bench_restarts, bench_scale, large_reads
+from . import (
+    bench_cache_aside,
+    bench_flush,
+    bench_logins,
+    bench_near,
+    bench_reads,
+    bench_restarts,
+    bench_scale,
+    large_reads,
+)
 from .bench_cases import OVERLOAD, Skipped
 from .bench_context import Bench
 from .bench_figures import Figure
@@ -299,6 +308,10 @@ _CASES = {
     "failover-reads": bench_reads.failover_reads,
     "zone-reads": bench_reads.zone_reads,
     "gateway-rest": bench_reads.gateway_at_rest,
+    "near-hot": bench_near.hot_value,
+    "near-zipf": bench_near.popular_values,
+    "near-overhead": bench_near.overhead,
+    "large-faults": bench_near.page_faults,
     "login-guesses": bench_logins.login_guesses,
     "aside-drops": bench_cache_aside.dropped_refills,
     "many-nodes": bench_scale.many_nodes,
