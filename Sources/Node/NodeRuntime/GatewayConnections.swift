@@ -30,7 +30,7 @@ private final class GatewayConnection: EventHandler {
     /// The unsent bytes that the worker knows of.
     var backlogBytes = 0
     var isDirty = false
-    /// Requests may wait in `input` until there is room for their responses.
+    /// Requests may wait in `input` until there is room for their responses. The socket is not read meanwhile.
     var isThrottled = false
     private let encryption: EncryptedConnection?
     /// Outlives its connections.
@@ -69,6 +69,8 @@ private final class GatewayConnection: EventHandler {
 
 /// The connections from gateways that one of a node's workers serves.
 final class GatewayConnections {
+    /// The responses that one connection gets at a time. The buffers for them are reused, and stay in the processor's cache.
+    private static let batchBytes = 128 * 1024
     /// How often the control plane and the log hear of gateways' timeouts, at most.
     private static let timeoutNoteMilliseconds: UInt64 = 1000
     private static let timeoutLogMilliseconds: UInt64 = 60_000
@@ -146,9 +148,11 @@ final class GatewayConnections {
     }
 
     fileprivate func take(_ connection: GatewayConnection) {
-        let (bytes, room) = (connection.input.bytes, roomBytes(of: connection))
-        let consumed = worker.serve { plane, turn in
-            try? connection.link.receive(bytes, roomBytes: room, &plane, &feed, &turn)
+        let (bytes, room) = (connection.input.bytes, min(roomBytes(of: connection), Self.batchBytes))
+        let (consumed, isFull) = worker.serve { plane, turn in
+            let start = turn.bytes.count
+            let consumed = try? connection.link.receive(bytes, roomBytes: room, &plane, &feed, &turn)
+            return (consumed, turn.bytes.count - start >= room)
         }
         guard let consumed else {
             worker.shared.gateways.refusedCount.add(1, ordering: .relaxed)
@@ -160,9 +164,9 @@ final class GatewayConnections {
         } else {
             connection.input.removeFirst(consumed)
         }
-        guard connection.unsentBytes > 0 else { return }
+
         noteBacklog(connection.unsentBytes, of: connection)
-        connection.isThrottled = roomBytes(of: connection) <= 0 || connection.unsentBytes >= room
+        connection.isThrottled = roomBytes(of: connection) <= 0 || isFull
         if connection.isThrottled { touch(connection) }
     }
 
@@ -179,6 +183,7 @@ final class GatewayConnections {
 
     private func noteBacklog(_ bytes: Int, of connection: GatewayConnection) {
         let change = bytes - exchange(&connection.backlogBytes, with: bytes)
+        guard change != 0 else { return }
         backlogBytes += change
         worker.backlogChanged(by: change, for: connection.link.peer)
     }
@@ -218,11 +223,9 @@ final class GatewayConnections {
                 continue
             }
             noteBacklog(connection.unsentBytes, of: connection)
-            if connection.isThrottled, roomBytes(of: connection) > 0 {
-                connection.isThrottled = false
-                resumed.append(connection)
-            }
-            var interest: Interest = connection.isThrottled ? [] : .readable
+            let hasRoom = roomBytes(of: connection) > 0
+            if connection.isThrottled, hasRoom { resumed.append(connection) }
+            var interest: Interest = connection.isThrottled && !hasRoom ? [] : .readable
             if sent == .wouldBlock { interest.insert(.writable) }
             worker.loop.change(registration, interest: interest)
         }
