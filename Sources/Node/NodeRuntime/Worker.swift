@@ -614,8 +614,10 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         _ after: UnsafeRawBufferPointer,
         to session: ClientSession
     ) -> Int {
-        // What the lease no longer covers must not leave; the end of the turn sees to the rest.
-        guard loop.readMonotonicClock().nanoseconds < shared.leaseUntil.load(ordering: .acquiring),
+        // What the lease no longer covers must not leave; the end of the turn sees to the rest. A gateway needs no lease.
+        guard
+            hello.lane == .gateway
+                || loop.readMonotonicClock().nanoseconds < shared.leaseUntil.load(ordering: .acquiring),
             let connection = ClientConnection.of(session)
         else { return 0 }
         let sent = connection.send(before, value, after)
