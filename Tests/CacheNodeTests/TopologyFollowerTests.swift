@@ -82,10 +82,10 @@ import Testing
                 cacheAside: settings
             )
             node.plane.adopt(new, &node.turn)
-            try run(milliseconds: 20)
+            try run(milliseconds: 60)
             #expect(follower.topology.cacheAside == settings && updates.last?.routes == [])
         }
-        try run(milliseconds: 300)
+        try run(milliseconds: 340)
         #expect(updates.last?.nodes == [] && follower.topology.cacheAside.isOn, "a heartbeat changes nothing")
     }
 

@@ -38,7 +38,7 @@ import Testing
         ("slewClock n1 -84", "'slewClock n1 -84': '-84' is not a number of thousandths from -83 to 83"),
         ("setPartition open n1", "'setPartition open n1': 'open' is not auto, safe or available"),
         ("sleep 3", "there is no step 'sleep'"),
-        ("nodes=0; run 3", "'nodes=0': nodes takes 1 to 64"),
+        ("nodes=0; run 3", "'nodes=0': nodes takes 1 to 256"),
         ("colour=3; run 3", "there is no option 'colour'"),
         ("aside=own; run 3", "'aside=own': aside is dedicated, pooled, shared or mixed"),
         ("nodes=3; race lateSet", "'race lateSet' needs the option aside"),

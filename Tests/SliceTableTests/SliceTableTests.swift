@@ -18,7 +18,8 @@ import Testing
         mutating func apply(_ entry: TableEntry) -> Int {
             changed = []
             table.apply(entry, at: table.appliedIndex + 1, changed: &changed)
-            return changed.count
+            // The others only no longer wait for a lease.
+            return Set(changed).count { table[$0].revision == table.appliedIndex }
         }
 
         @discardableResult

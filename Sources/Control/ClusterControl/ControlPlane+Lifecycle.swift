@@ -145,14 +145,12 @@ extension ControlPlane {
         guard membership.isJoined, leaseUntil > call.now.instant, ring.isMade,
             let own = log.table.slot(of: peers.own.nodeGeneration)
         else { return }
-        var cursor = awaitedSlice
-        let hasAll = cursor.allSatisfy { slice in
-            guard ring.owners(of: slice).contains(Self.own) else { return true }
-            let row = log.table[slice]
+        let hasAll = allSlices { plane, slice in
+            guard plane.ring.owners(of: slice).contains(Self.own) else { return true }
+            let row = plane.log.table[slice]
             // One that nobody has is begun by somebody soon, or waits for its last replica.
             return row.inSync.contains(own) || (row.inSync.isEmpty && row.primary != nil)
         }
-        awaitedSlice = cursor
         guard hasAll else { return }
         withMembership(&call) { $0.setLifecycle(.up, now: $1, effects: &$2) }
         call.effects.append(.log(.up))
@@ -172,11 +170,10 @@ extension ControlPlane {
         else { return }
         if lifecycle.awaitReplicas(now: now.instant) < configuration.changeable.rereplicationDelayMilliseconds {
             guard log.hasItsVoters, ring.isCurrent || !recovery.hasFormed else { return }
-            var cursor = awaitedSlice
-            let hasAll = cursor.allSatisfy {
-                (!recovery.hasFormed && publisher.primaries[$0] != Self.own) || hasReplicas($0)
+            let hasAll = allSlices { plane, slice in
+                if !plane.recovery.hasFormed, plane.publisher.primaries[slice] != Self.own { return true }
+                return plane.hasReplicas(slice)
             }
-            awaitedSlice = cursor
             guard hasAll else { return }
         }
         lifecycle.noteReplicasInSync()

@@ -11,7 +11,7 @@ extension ControlPlane {
         refreshReport()
         guard peers.takeReportChange() else { return }
         let pace = log.pace
-        reports.noteSent(peers.own.report, pace, now: turn.context.now.instant)
+        peers.noteReported(pace, now: turn.context.now.instant)
         for index in peers.others { tellReport(to: index, &turn) }
     }
 
@@ -19,7 +19,7 @@ extension ControlPlane {
     mutating func reportIfDue(_ turn: inout Turn) {
         if log.pace.isLarge, !drains.isRunning {
             refreshReport()
-            guard reports.admits(peers.own.report, log.pace, now: turn.context.now.instant) else { return }
+            guard peers.mayReport(log.pace, now: turn.context.now.instant) else { return }
         }
         tellNews(&turn)
     }

@@ -37,9 +37,6 @@ package struct ControlPlane: ~Copyable {
     var drains = DrainLedger()
     var requests = AdminRequests()
     var keys = KeyExchange()
-    var reports = ReportPacer()
-    /// For the slices that a starting node waits for.
-    var awaitedSlice = SliceCursor()
 
     // What only this file changes.
 
@@ -51,6 +48,8 @@ package struct ControlPlane: ~Copyable {
     private(set) var journal: MembershipJournal
     /// Of `configuration.changeable`.
     private(set) var commonDigests: [UInt16]?
+    /// For the slices that a starting node waits for.
+    private var awaitedSlice = SliceCursor()
     private var random: Xoshiro256
     private var ticking: Routine
     private var reporting: Routine
@@ -317,6 +316,14 @@ package struct ControlPlane: ~Copyable {
     /// Sends a member's status unless the shards have it.
     mutating func send(_ status: ReplicationCommand.Peer, _ call: inout ControlCall) {
         if replication.note(status) { call.send(.peer(status)) }
+    }
+
+    /// Polls a condition on all slices; see `SliceCursor`.
+    mutating func allSlices(_ condition: (borrowing ControlPlane, Int) -> Bool) -> Bool {
+        var cursor = awaitedSlice
+        let holds = cursor.allSatisfy { condition(self, $0) }
+        awaitedSlice = cursor
+        return holds
     }
 
     mutating func forgetSentPeers() { replication.forgetPeers() }

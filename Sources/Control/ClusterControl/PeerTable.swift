@@ -45,6 +45,9 @@ struct PeerTable: RandomAccessCollection, Sendable {
     /// The last report that was sent to all peers, and whether one of them has got another since.
     private var sentReport: NodeReport?
     private var doReportsDiffer = false
+    private var pacer = ReportPacer()
+    /// Rises whenever a member is added, changes its record or is retired.
+    private(set) var revision = 0
     /// When the members or their ring last changed.
     private(set) var changedAt: Instant
     /// When a gateway last reported timeouts to this node.
@@ -140,12 +143,14 @@ struct PeerTable: RandomAccessCollection, Sendable {
     /// Takes gossip's record of a member.
     mutating func update(_ index: Int, record: MemberRecord, now: Instant) {
         if peers[index].record == nil { latest[record.id] = index }
+        revision += 1
         peers[index].record = record
         peers[index].downSince = record.liveness == .down ? peers[index].downSince ?? now : nil
     }
 
     /// That generation of the member has ended.
     mutating func retire(_ index: Int) {
+        revision += 1
         peers[index].isGone = true
         peers[index].isControlConnected = false
         peers[index].dataLanes = 0
@@ -206,6 +211,11 @@ struct PeerTable: RandomAccessCollection, Sendable {
         peers[index].lateCount += 1
         return true
     }
+
+    /// These two are `ReportPacer`'s, for this node's report.
+    func mayReport(_ pace: ClusterPace, now: Instant) -> Bool { pacer.admits(own.report, pace, now: now) }
+
+    mutating func noteReported(_ pace: ClusterPace, now: Instant) { pacer.noteSent(own.report, pace, now: now) }
 
     /// Whether this node's report has to be sent to all peers. It counts as sent afterwards.
     mutating func takeReportChange() -> Bool {

@@ -19,6 +19,8 @@ struct TopologyPublisher: Sendable {
     private var changedSlices: [Int] = []
     /// Whether anything else has.
     private var isOutdated = true
+    /// See `PeerTable.revision`.
+    private var peersRevision = 0
     /// The applied index of the `KeptRoutes` in use; nil once the primaries come from this process's log.
     var keptIndex: UInt64?
     private var publishAt = Instant(nanoseconds: 0)
@@ -80,7 +82,7 @@ struct TopologyPublisher: Sendable {
         now: Now
     ) -> Topology {
         var (shown, clients) = (topology.peers, topology.clients)
-        if isOutdated {
+        if exchange(&peersRevision, with: peers.revision) != peers.revision || isOutdated {
             shown = Self.members(of: peers)
             let takers = peers.filter { !$0.isGone }.compactMap(\.record)
                 .filter { $0.lifecycle == .up && $0.isLiving && !$0.isWitness }

@@ -86,7 +86,7 @@ package struct TopologyUpdate: Hashable, Sendable {
         buffer.appendInteger(clusterVersion.number)
         buffer.append(UInt8(ownerCount))
         buffer.appendInteger(UInt16(nodes.count))
-        let width = owners.isEmpty ? 0 : ownerCount
+        let width = owners.isEmpty && !routes.isEmpty ? 0 : ownerCount
         if clusterVersion >= .third {
             buffer.append(cacheAside.isOn ? 1 : 0)
             buffer.append(width > 0 ? 1 : 0)

@@ -52,7 +52,7 @@ struct PeerDirectory: Sendable {
     private var statistics: [PeerStatistics] = []
     /// Something is to go on without a replica, as soon as the voters have answered this node once more.
     private var wantsLease = false
-    /// What a worker has recorded in this shard, and what all had recorded by the last tick.
+    /// What a worker has recorded in this shard, and that together with what all had recorded by the last tick.
     private(set) var recordedProgress = ReplicaProgress()
     private var progress = ReplicaProgress()
     private let writeDeadlineMilliseconds: UInt64
@@ -173,10 +173,12 @@ struct PeerDirectory: Sendable {
 
     /// Records that data has come from a member's worker.
     mutating func recordProgress(of peer: PeerNumber, _ now: Instant) {
-        if let slot = slot(of: peer) { recordedProgress.record(slot, at: now) }
+        guard let slot = slot(of: peer) else { return }
+        recordedProgress.record(slot, at: now)
+        progress.record(slot, at: now)
     }
 
-    mutating func adopt(_ other: ReplicaProgress) { progress = other }
+    mutating func adopt(_ other: ReplicaProgress) { progress.merge(other) }
 
     /// Whether a reply that has waited for so many milliseconds goes on waiting for a replica, because that is working
     /// through a queue. Removing it would not shorten the queue, and would leave the slice with a replica less.
