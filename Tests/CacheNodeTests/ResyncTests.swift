@@ -58,6 +58,16 @@ import Testing
         #expect(Array(cluster.content(0).keys) == [String(decoding: keys[1], as: UTF8.self)])
     }
 
+    @Test func `a write of another key with the same hash keeps no item`() {
+        var receiver = ResyncReceiver()
+        receiver.noteReceived(hash: KeyHash.hash(keys[0]), version: 6)
+        receiver.noteReceived(hash: KeyHash.hash(keys[1]), version: 5)
+        cluster.change(0) { shard, _ in
+            receiver.removeSurplus(of: cluster.slice, from: &shard.store, now: cluster.now)
+        }
+        #expect(Array(cluster.content(0).keys) == [String(decoding: keys[1], as: UTF8.self)])
+    }
+
     @Test func `the resyncs of all slices share the slots`() {
         var slots = ResyncSlots(slices: 2, totalMax: 3)
         #expect([slots.update(0, count: 2), slots.update(0, count: 2)] == [true, false])

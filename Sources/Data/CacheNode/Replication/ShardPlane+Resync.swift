@@ -49,14 +49,16 @@ extension ShardPlane {
 
     /// Applies one batch.
     mutating func applySnapshot(_ reader: inout ByteReader, _ slice: Int, now: Now) throws(MalformedBytes) {
+        let state = states + (slice - slices.lowerBound)
         while reader.remaining > 0 {
-            let hash: UInt64
             if try reader.integer(UInt8.self) == 1 {
-                hash = try reader.integer()
+                let hash = try reader.integer(UInt64.self)
+                state.pointee.source?.resync?.confirm(hash)
             } else {
-                hash = put(try WireItem(&reader), slice: slice, now: now)
+                let item = try WireItem(&reader)
+                let hash = put(item, slice: slice, now: now)
+                state.pointee.source?.resync?.noteReceived(hash: hash, version: item.version)
             }
-            states[slice - slices.lowerBound].source?.resync?.confirm(hash)
         }
     }
 

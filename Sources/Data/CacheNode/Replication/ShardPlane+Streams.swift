@@ -329,7 +329,7 @@ extension ShardPlane {
             state.pointee.noteApplied(from: written.version, isTentative: entry.isTentative)
             _ = state.pointee.keeper.take(EntryFrame.digest(hash: written.hash, version: written.version))
             // A key that the stream names is as the primary has it, whatever the base says.
-            if written.hash != 0 { state.pointee.source?.resync?.confirm(written.hash) }
+            state.pointee.source?.resync?.noteReceived(hash: written.hash, version: written.version)
         }
         if case .handOff = entry.kind { settle(slice, &turn) }
         return true
