@@ -49,6 +49,16 @@ import Testing
         #expect(lines[21] == "and 22 more: 22 up; 'henge status -o wide' lists all")
     }
 
+    @Test func `neither joins nor warnings hide a fault among 100 nodes`() {
+        var status = cluster("n1", (1...100).map { member("n\($0)", .joining, $0 == 100 ? .down : .alive) })
+        status.warnings = (1...100).map { "n\($0) has a slow disk" }
+        let text = StatusText(status: status, now: sampleNow, columns: 80)
+        let lines = text.lines(rowsMax: 23).map(\.text)
+        #expect(lines.count == 23 && lines[3].hasPrefix("n100  down"))
+        #expect(lines.last == "2 of 100 warnings are shown; 'henge status -o wide' lists all")
+        #expect(text.lines().count { $0.text.hasPrefix("warning") } == 100)
+    }
+
     @Test(arguments: [(true, "", true), (true, "1", false), (false, "", false)])
     func `colour is for terminals that want it`(_ terminal: Bool, _ noColour: String, _ wanted: Bool) async throws {
         try await serving(ScriptedNode([cluster("n1", [member("n1")])])) { address, _ in

@@ -16,10 +16,13 @@ struct StatusText {
 
     /// The health, a line for each member, the slices, the tasks. Where rows are short, members that are up give way.
     func lines(rowsMax: Int = .max) -> [Line] {
-        let (head, foot) = (head, foot)
+        let (head, wholeFoot) = (head, foot())
+        // In a large cluster, one warning for each node would leave no row for the members.
+        let isCrowded = status.members.count > max(Self.membersMax, rowsMax - head.count - wholeFoot.count - 1)
+        let foot = isCrowded ? foot(warningsMax: 2) : wholeFoot
         let room = rowsMax - head.count - foot.count - 1
         if status.members.count <= room { return head + table(status.members) + foot }
-        let members = status.members.filter(\.needsAttention) + status.members.filter { !$0.needsAttention }
+        let members = status.members.sorted { $0.urgency > $1.urgency }
         let count = max(0, room - 1)
         return head + table(Array(members.prefix(count))) + [summary(of: members.dropFirst(count))] + foot
     }
@@ -67,17 +70,21 @@ struct StatusText {
         return table.lines(columns: isWide ? .max : columns)
     }
 
-    private var foot: [Line] {
+    private func foot(warningsMax: Int = .max) -> [Line] {
         let slices = status.ring.slices
         let facts = [
             "slices \(Readable.count(slices.total))", "rebalancing \(Readable.count(slices.moving))",
             "under-replicated \(Readable.count(slices.short))", "unavailable \(Readable.count(slices.unavailable))",
         ]
         var notes = status.ring.brake.map { ["rebalance paused: " + Self.rebalancePauseText($0)] } ?? []
-        notes += status.members.filter(\.diskFailed).map {
+        var warnings = status.members.filter(\.diskFailed).map {
             "\($0.name): cannot write the cluster log to disk; the node will not vote until it is restarted"
         }
-        notes += (status.warnings ?? []).map { "warning: " + $0 }
+        warnings += (status.warnings ?? []).map { "warning: " + $0 }
+        notes += warnings.prefix(warningsMax)
+        if warnings.count > warningsMax {
+            notes.append("\(warningsMax) of \(warnings.count) warnings are shown; 'henge status -o wide' lists all")
+        }
         if let upgrade = status.upgrade.flatMap(UpgradeText.summary) { notes.append(upgrade) }
         if !status.ready { notes.append("\(status.node) is not ready to serve") }
         return Line.facts(facts, columns: columns) + notes.flatMap { Line.sentence($0, columns: columns) }
@@ -192,7 +199,11 @@ extension MemberStatus {
     /// Whether it has arrived, lives, and is to stay.
     var isUp: Bool { lifecycle == .up && liveness == .alive && stopped != true }
 
-    fileprivate var needsAttention: Bool {
-        lifecycle != .left && (!isUp || damped || diskFailed || diskTier?.isImpaired == true)
+    /// Orders short lists: 2 for a fault, 1 for a planned change, and otherwise 0.
+    var urgency: Int {
+        if lifecycle == .left { return 0 }
+        if stopped == true { return 1 }
+        if liveness != .alive || damped || diskFailed || diskTier?.isImpaired == true { return 2 }
+        return isUp ? 0 : 1
     }
 }

@@ -121,10 +121,10 @@ struct TopList {
             member.$items.map(Readable.count) ?? "-", member.$primaries.map(Readable.count) ?? "-",
             node?.uptimeSeconds.map { CompactText.span(seconds: Int(clamping: $0)) } ?? "-",
         ]
-        let isWell = member.isUp && node?.silent != true && member.diskTier?.isImpaired != true
+        let urgency = member.isUp && node?.silent == true ? 2 : member.urgency
         let bytes = Double(member.bytes) + Double(member.diskTier?.bytes ?? 0)
         let numbers: [Order: Double?] = [
-            .usual: member.lifecycle == .left ? nil : isWell ? 0 : 1,
+            .usual: member.lifecycle == .left ? nil : Double(urgency),
             .requests: requests, .writes: rates?.writes, .misses: rates.map { $0.reads * (1 - ($0.hitRatio ?? 1)) },
             .latency: latency, .bytes: bytes, .cpu: rates?.processor,
         ]
