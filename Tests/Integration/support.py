@@ -24,6 +24,15 @@ reports: list[str] = []
 BOTH = ("pymemcache", "pylibmc")
 
 
+def await_metric(read: Callable[[], float], is_right: Callable[[float], bool]) -> None:
+    """A worker publishes its counters after it has sent its replies, so a client can be ahead of the metrics."""
+    is_over = deadline(10)
+    while not is_right(value := read()):
+        if is_over():
+            raise AssertionError(f"the metric stays at {value}")
+        time.sleep(0.02)
+
+
 def deadline(seconds: float) -> Callable[[], bool]:
     """A question that is answered with yes once the seconds have passed."""
     end = time.monotonic() + seconds

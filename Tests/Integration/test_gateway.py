@@ -260,8 +260,10 @@ class GatewayKeyTest(Gateways):
         reader = self.talk(reports.client, ("shop", PASSWORD))
         self.assertRegex(reader.ask("delete cart"), "^(CLIENT|SERVER)_ERROR")
         self.assertEqual(reader.get("cart"), "full")
-        denied = [self.nodes.metrics(name)["henge_gateway_requests_denied_total"] for name in ("n1", "n2")]
-        self.assertGreaterEqual(sum(denied), 5)
+        support.await_metric(
+            lambda: sum(self.nodes.metrics(name)["henge_gateway_requests_denied_total"] for name in ("n1", "n2")),
+            lambda count: count >= 5,
+        )
 
     def test_a_key_is_rotated_on_open_connections_and_then_revoked(self) -> None:
         gateway = self.gateway(self.nodes, "--gateway-key-file", self.shop_key, "--users-file", self.file)

@@ -82,7 +82,9 @@ class GatewayOverloadTest(ClusterTest):
     def test_100_unread_gets_of_20_large_values_affect_only_their_clients(self) -> None:
         delivery = self.read_late(large_reads.MANY_UNREAD)
         self.assertEqual((delivery.delivered + delivery.cut_off, delivery.wrong), (delivery.asked, 0))
-        self.assertEqual(len(delivery.errors), self.gateway.metrics()["henge_stalled_clients_total"])
+        support.await_metric(
+            lambda: self.gateway.metrics()["henge_stalled_clients_total"], lambda count: count == len(delivery.errors)
+        )
         self.assertGreater(delivery.delivered, 0)
 
     # A flood saturates the cores.

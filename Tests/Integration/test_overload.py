@@ -87,7 +87,10 @@ class OverloadTest(ClusterTest):
         reports.append(f"{delivery.delivered:,} of {delivery.asked:,} values delivered, {len(delivery.errors)} closed")
         with self.subTest("delivery"):
             self.assertEqual((delivery.delivered + delivery.cut_off, delivery.wrong), (delivery.asked, 0))
-            self.assertEqual(len(delivery.errors), self.nodes.metrics("n1")["henge_stalled_clients_total"])
+            support.await_metric(
+                lambda: self.nodes.metrics("n1")["henge_stalled_clients_total"],
+                lambda count: count == len(delivery.errors),
+            )
             self.assertGreater(delivery.delivered, 0)
 
     def check_unread(self, gets: Gets, check_delivery: Callable[[LargeReads], None]) -> None:

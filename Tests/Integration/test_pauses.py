@@ -13,6 +13,7 @@ ITEMS = 2_000
 PAUSE_SECONDS = 1.0
 # Longer than the default fence delay, an election and the commit of the entry together.
 WATCH_SECONDS = 2.0
+TIMED_OUT = "henge_timed_out_requests_total"
 
 
 class PauseTest(RollingTest):
@@ -84,9 +85,9 @@ class ReadTimeoutTest(support.ClusterTest):
         self.addCleanup(client.close)
         # On a busy host, a running primary can exceed the timeout too.
         poll("all keys hit", time.monotonic() + 30, lambda: len(client.get_many(keys)) == len(keys))
-        timed_out = cluster.metrics("n1")["henge_timed_out_requests_total"]
+        timed_out = cluster.metrics("n1")[TIMED_OUT]
         cluster.pause("n3")
         self.assertTrue(0 < len(client.get_many(keys)) < len(keys))
-        self.assertGreater(cluster.metrics("n1")["henge_timed_out_requests_total"], timed_out)
+        support.await_metric(lambda: cluster.metrics("n1")[TIMED_OUT], lambda count: count > timed_out)
         cluster.resume("n3")
         poll("all keys hit again", time.monotonic() + 30, lambda: len(client.get_many(keys)) == len(keys))
