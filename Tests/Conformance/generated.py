@@ -305,7 +305,8 @@ def is_upset_by_haste(unit: Unit) -> bool:
 def difference(wanted: bytes, answered: bytes) -> str:
     """Both answers from shortly before where they part."""
     at = next((i for i, (a, b) in enumerate(zip(wanted, answered)) if a != b), min(len(wanted), len(answered)))
-    start = max(0, wanted.rfind(b"\n", 0, max(0, at - 60)) + 1)
+    # `escape` shortens its text, so a long line before the difference would hide it.
+    start = max(at - 150, wanted.rfind(b"\n", 0, max(0, at - 60)) + 1)
     dots = "… " if start else ""
     return f"    expected {dots}{escape(wanted[start:])}\n    answered {dots}{escape(answered[start:])}"
 
