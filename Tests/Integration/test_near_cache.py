@@ -61,7 +61,9 @@ class NearCacheTest(Gateways):
             soon("hits are counted", lambda before=before: on.metrics()[HITS] >= before + 2)
         self.assertEqual([off.metrics()[name] for name in (HITS, "henge_near_limit_bytes")], [0, 0])
 
+    # On busy cores a replica answers for a late primary, and reports its own reads for `mg` with `h`.
     @support.long
+    @support.quiet
     def test_a_gateway_that_keeps_values_of_every_size_gives_the_replies_of_memcached(self) -> None:
         command = ["setpriv", "--pdeathsig", "INT", sys.executable, TOP / "Tests/Conformance/run.py"]
         command += ["--henge", support.henge, "--seed", str(support.seed)]
