@@ -13,8 +13,10 @@ package struct ClusterVersion: Hashable, Comparable, Sendable, CustomStringConve
     package static let second = ClusterVersion(2)
     /// The cluster-wide settings are tagged fields.
     package static let third = ClusterVersion(3)
+    /// Primaries take deletes that a coordinator has kept through an outage.
+    package static let fourth = ClusterVersion(4)
     /// The newest version that this program supports.
-    package static let newest = third
+    package static let newest = fourth
 
     /// Each cluster version has one peer protocol version, this much higher.
     private static let peerProtocolOffset: UInt16 = 13

@@ -95,8 +95,25 @@ package struct ReplicationRules: RuleSet {
     /// The ring orders its members by id, not by when this node met them.
     package var ordersRingByID = true
 
+    // MARK: Outages
+
+    /// Requests for a slice that has been unserved for longer than any failover takes are answered at once.
+    package var failsFastInOutages = true
+    /// A delete that has failed is kept, and carried out when its slice is served again.
+    package var keepsFailedDeletes = true
+    /// Until then, its coordinator serves no other request for that key.
+    package var keptDeletesGoFirst = true
+    /// A kept delete removes no item that may have been written after it.
+    package var keptDeletesSpareNewerItems = true
+    /// It outdates the refills of its key in any case.
+    package var keptDeletesOutdateRefills = true
+
     // MARK: The disk tier
 
+    /// A read for which a worker has no room waits at its coordinator. It does not miss.
+    package var limitsDelayReads = true
+    /// The timeout of a disk read counts from when the device got it, not from when it was queued.
+    package var timesOnlyTheDevice = true
     /// Another process's write does not wait for the disk at the primary. It is returned once its item is in memory.
     package var returnsDiskWrites = true
     /// The other nodes of a slice hear of an item whose record is unreadable.
