@@ -11,7 +11,7 @@ import subprocess
 import time
 from collections.abc import Callable, Iterator
 
-from harness import nodes, ports
+from harness import disk, nodes, ports
 from harness.gateways import Gateway, add_key
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -22,7 +22,7 @@ JSON_COMMANDS = (
 )
 GATEWAY_JSON_COMMANDS = ("reload", "restart --dry-run")
 GATEWAY_JSON_ROUTES = ("/version", "/v1/access", "/v1/log", "/v1/settings", "/v1/tasks")
-STATS_GROUPS = ("", "cluster", "settings", "items", "slabs", "sizes", "conns")
+STATS_GROUPS = ("", "cluster", "settings", "items", "slabs", "sizes", "conns", "extstore")
 
 
 def recording(release: str) -> pathlib.Path:
@@ -151,6 +151,19 @@ def running(program: str) -> Iterator[tuple[nodes.Cluster, Gateway]]:
 def of_running(cluster: nodes.Cluster, gateway: Gateway) -> set[str]:
     """What the processes of `running` offer at this moment."""
     return _monitoring(cluster.nodes[0]) | _commands(cluster) | _gateway(cluster.henge, gateway)
+
+
+def of_features(program: str) -> set[str]:
+    """The metrics and stats names of the disk tier and of cache-aside, which the nodes of `running` lack."""
+    with nodes.Cluster(program, 1, memory="32M", arguments=("--cache-aside", KEY)) as cluster:
+        (node,) = cluster.nodes
+        disk.add(node, "80M", forced=True)
+        cluster.start_all()
+        cluster.wait_ready(timeout=120)
+        cluster.wait_settled(timeout=120)
+        nodes.poll("a write", time.monotonic() + 60, lambda: _ask(node, f"set {KEY} 0 0 1\r\nx", "STORED") == [])
+        disk.wait_all_on_disk(node)
+        return {name for name in _monitoring(node) if re.search("disk|ext|aside", name)}
 
 
 def _ask(node: nodes.Node | Gateway, request: str, end: str) -> list[str]:

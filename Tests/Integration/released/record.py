@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Records the interfaces, the data directories and a saved store of a release: record.py NAME.
+"""Records the interfaces, the data directories, a saved store and a disk tier of a release: record.py NAME.
 
 Add the release to ops/build-release, and run this once. Never record a release again to make a test pass.
 """
@@ -16,7 +16,7 @@ import time
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path[:0] = [str(ROOT / "Tests/Integration"), str(ROOT / "cluster")]
 
-from released import directories, interfaces, saved_store  # noqa: E402
+from released import directories, disk_file, interfaces, saved_store  # noqa: E402
 
 # Names that depend on timing are dropped by keeping only those that all runs have.
 RUNS = 3
@@ -27,12 +27,12 @@ def observe(program: str) -> set[str]:
     with interfaces.running(program) as (cluster, gateway):
         # Rates and peers' statistics appear a moment after the start.
         time.sleep(WARM_UP_SECONDS)
-        return interfaces.of_running(cluster, gateway)
+        return interfaces.of_running(cluster, gateway) | interfaces.of_features(program)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("release", help="the release's name, such as 0.3")
+    parser.add_argument("release", help="the release's name, such as 0.4")
     release = parser.parse_args().release
     directory = interfaces.recording(release).parent
     if directory.exists():
@@ -50,6 +50,7 @@ def main() -> None:
             directories.record(program, release, count)
         directories.record_configured(program, release)
         saved_store.record(program, release)
+        disk_file.record(program, release)
     except BaseException:
         shutil.rmtree(directory)
         raise

@@ -11,6 +11,7 @@ import base64
 import dataclasses
 import hashlib
 import json
+import pathlib
 import socket
 import time
 
@@ -138,42 +139,51 @@ def _use_users_file(cluster: nodes.Cluster) -> None:
 
 def record(program: str, release: str) -> None:
     with nodes.Cluster(program, 1, memory=MEMORY, arguments=("--save-on-stop",)) as cluster:
-        node, users, settings = cluster.node("n1"), cluster.directory / "users", cluster.directory / "henge.toml"
-        users.write_text("default - read,write -\n")
-        for user in filter(None, USERS):
-            directories.add_user(program, users, user, "--tenant", user)
-        settings.touch()
-        node.arguments = ("--config", str(settings))
-        _use_users_file(cluster)
-        cluster.start_all()
-        cluster.wait_ready()
-        cluster.wait_settled()
+        stop_and_pack(release, NAME, cluster, fill(cluster))
 
-        expiries: dict[str, dict[str, int]] = {}
-        for user in USERS:
-            with Client(node.client, user) as client:
-                expiries[user] = write_every_kind(client, user, "cas64")
-                if user == "flushed":
-                    client.do("flush_all", expected="OK")
-        # Items with short CAS values have another layout.
-        settings.write_text("[cluster]\ncas-bits = 32\n")
-        cluster.run("reload", via="n1").check_returncode()
-        with Client(node.client) as client:
-            nodes.poll("short CAS values", time.monotonic() + 30, lambda: has_short_cas_values(client))
-            expiries[""] |= write_every_kind(client, "", "cas32")
 
-        items = []
-        for user in USERS:
-            with Client(node.client, user) as client:
-                for key, expiry in expiries[user].items():
-                    # The first read of a stale item wins the right to recompute it. All later ones are alike.
-                    client.read(key)
-                    items.append(Item(user, key, *client.read(key), expiry))
-        if cluster.stop("n1") != 0 or not (node.data / "store").exists():
-            raise nodes.ClusterError(f"n1 did not save its store\n{cluster.log_tail('n1')}")
-        description = cluster.directory / "recording.json"
-        description.write_text(json.dumps(dataclasses.asdict(Recording(time.time(), items))))
-        directories.pack(release, NAME, cluster, users, description)
+def fill(cluster: nodes.Cluster) -> list[Item]:
+    """Starts the single node, and gives it items of every kind."""
+    node, users, settings = cluster.node("n1"), cluster.directory / "users", cluster.directory / "henge.toml"
+    users.write_text("default - read,write -\n")
+    for user in filter(None, USERS):
+        directories.add_user(cluster.henge, users, user, "--tenant", user)
+    settings.touch()
+    node.arguments += ("--config", str(settings))
+    _use_users_file(cluster)
+    cluster.start_all()
+    cluster.wait_ready()
+    cluster.wait_settled()
+
+    expiries: dict[str, dict[str, int]] = {}
+    for user in USERS:
+        with Client(node.client, user) as client:
+            expiries[user] = write_every_kind(client, user, "cas64")
+            if user == "flushed":
+                client.do("flush_all", expected="OK")
+    # Items with short CAS values have another layout.
+    settings.write_text("[cluster]\ncas-bits = 32\n")
+    cluster.run("reload", via="n1").check_returncode()
+    with Client(node.client) as client:
+        nodes.poll("short CAS values", time.monotonic() + 30, lambda: has_short_cas_values(client))
+        expiries[""] |= write_every_kind(client, "", "cas32")
+
+    items = []
+    for user in USERS:
+        with Client(node.client, user) as client:
+            for key, expiry in expiries[user].items():
+                # The first read of a stale item wins the right to recompute it. All later ones are alike.
+                client.read(key)
+                items.append(Item(user, key, *client.read(key), expiry))
+    return items
+
+
+def stop_and_pack(release: str, name: str, cluster: nodes.Cluster, items: list[Item], *others: pathlib.Path) -> None:
+    if cluster.stop("n1") != 0 or not (cluster.node("n1").data / "store").exists():
+        raise nodes.ClusterError(f"n1 did not save its store\n{cluster.log_tail('n1')}")
+    description = cluster.directory / "recording.json"
+    description.write_text(json.dumps(dataclasses.asdict(Recording(time.time(), items))))
+    directories.pack(release, name, cluster, cluster.directory / "users", description, *others)
 
 
 def has_short_cas_values(client: Client) -> bool:
@@ -184,9 +194,9 @@ def has_short_cas_values(client: Client) -> bool:
     return all(client.number(key, "c") < 2**32 for key in keys)
 
 
-def restore(release: str, cluster: nodes.Cluster) -> Recording:
+def restore(release: str, cluster: nodes.Cluster, name: str = NAME) -> Recording:
     """Gives the recorded directory to a single node with `MEMORY` that has not started."""
-    directories.unpack(release, NAME, cluster)
+    directories.unpack(release, name, cluster)
     _use_users_file(cluster)
     recorded = json.loads((cluster.directory / "recording.json").read_text())
     return Recording(recorded["stopped_at"], [Item(**item) for item in recorded["items"]])
