@@ -89,17 +89,17 @@ import Testing
 
     @Test func `finalization closes the links to an older program, and admits no new one`() {
         var old = hello(2)
-        old.versions = 13...14
+        old.versions = 16...16
         var rules = calling([2, 3])
-        #expect(rules.reached(20, own: hello(1)).versions == 13...16)
+        #expect(rules.reached(20, own: hello(1)).versions == 16...17)
         _ = rules.reached(30, own: hello(1))
         #expect(rules.greeted(20, by: old) != nil)
         #expect(rules.greeted(30, by: hello(3)) != nil)
-        #expect(rules.adopt(topology([1, 2, 3], version: .second), now: at(1)) == [20])
+        #expect(rules.adopt(topology([1, 2, 3], version: .fourth), now: at(1)) == [20])
         #expect(rules.displaced(by: old, from: PeerNumber(2), own: hello(1)) == nil)
         _ = rules.ended(20, now: at(1))
         for peer in rules.due(at(100)) { rules.called(peer, as: 21, now: at(100)) }
-        #expect(rules.reached(21, own: hello(1)).versions == 15...16)
+        #expect(rules.reached(21, own: hello(1)).versions == 17...17)
         #expect(rules.greeted(21, by: old) == nil)
     }
 

@@ -65,4 +65,29 @@ import Testing
         #expect(try await code([13, 12]) == 4)
         #expect(try await code([nil]) == 4)
     }
+
+    @Test(arguments: [([3, 4], 0), ([3, 2], 4), ([2], 0)])
+    func `a member of a release that is too old is incompatible, unless it is alone`(
+        supported: [Int],
+        code: Int
+    ) async throws {
+        let programs = supported.enumerated().map {
+            UpgradeReport.Member(name: "n\($0 + 1)", supportedVersion: $1, up: true)
+        }
+        var status = cluster("n1", programs.map { member($0.name) })
+        for index in status.members.indices { status.members[index].protocolVersion = 15 }
+        status.upgrade = UpgradeReport(
+            clusterVersion: 2,
+            supportedVersion: supported[0],
+            pending: false,
+            members: programs
+        )
+        let found = try await serving(ScriptedNode([status])) { address, _ in
+            let recorder = Recorder()
+            var context = recorder.context()
+            (context.protocolVersions, context.oldestMemberVersion) = (14...17, 3)
+            return await run("version --compatible -n \(address)", context)
+        }
+        #expect(found == code)
+    }
 }

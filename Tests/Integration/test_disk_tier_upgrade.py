@@ -1,4 +1,4 @@
-"""A disk tier that is configured before the upgrade from the previous release is finalized."""
+"""A disk tier that is configured while the cluster is at a version that has none."""
 
 from __future__ import annotations
 

@@ -67,12 +67,14 @@ class RollingMemcachedCluster(MemcachedCluster, RollingCluster):
 
 
 class MemoryOptionUpgradeTest(MixedTest):
+    release = "0.3"
+
     def make(self, count: int, **options) -> RollingCluster:
         self.nodes = RollingMemcachedCluster(support.henge, count, **options)
         return self.nodes
 
     @support.long
-    def test_a_store_that_has_grown_under_the_release_keeps_its_size(self) -> None:
+    def test_a_store_that_has_grown_under_0_3_keeps_its_size(self) -> None:
         cluster = self.cluster(1, start=False, memory="128", arguments=("--save-on-stop",))
         keys = [f"key:{number}" for number in range(1600)]
 

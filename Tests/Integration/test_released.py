@@ -6,18 +6,19 @@ import os
 import pathlib
 import subprocess
 import time
+from collections.abc import Callable
 
 import support
-from harness import nodes
+from harness import disk, nodes
 from harness.gateways import Gateway
 from recipes import ClockCluster
-from released import directories, interfaces, saved_store
+from released import directories, disk_file, interfaces, saved_store
 from released.saved_store import Client
 from support import ClusterTest
-from test_upgrade import NAMES, NEWEST, PATIENCE_SECONDS, VersionTest
+from test_upgrade import NAMES, NEWEST, PATIENCE_SECONDS, RECORDED_VERSIONS, VersionTest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-RELEASES = ("0.1", "0.2", "0.3")
+RELEASES = ("0.1", "0.2", "0.3", "0.4")
 # Names of 0.1 that have no successor. CHANGELOG.md must list each.
 RETIRED = {"henge_claims_failed_total", "henge_cut_overs_aborted_total", "cut_overs_aborted"}
 
@@ -38,6 +39,12 @@ class DataDirectoryTest(VersionTest):
         self.assert_opened(recording)
         self.assert_all_there(self.nodes, *self.filled(self.nodes, 500))
 
+    def test_three_nodes_of_0_4_keep_their_ids_and_keys(self) -> None:
+        self.assert_opens("0.4", 3)
+
+    def test_a_single_node_of_0_4_keeps_its_id_and_keys(self) -> None:
+        self.assert_opens("0.4", 1)
+
     def test_three_nodes_of_0_3_keep_their_ids_and_keys(self) -> None:
         self.assert_opens("0.3", 3)
 
@@ -56,9 +63,9 @@ class DataDirectoryTest(VersionTest):
     def test_a_single_node_of_0_1_keeps_its_id_and_keys(self) -> None:
         self.assert_opens("0.1", 1)
 
-    def start_configured(self) -> directories.Recording:
+    def start_configured(self, release: str) -> directories.Recording:
         """The nodes' own settings all differ from the recorded ones, so only the cluster log can supply those."""
-        recording = directories.restore("0.3", self.cluster(start=False), directories.CONFIGURED)
+        recording = directories.restore(release, self.cluster(start=False), directories.CONFIGURED)
         directories.use_access_files(self.nodes)
         # They also differ from each other, or the cluster would adopt them.
         self.nodes.configure("n2", fence_delay="1s")
@@ -73,9 +80,15 @@ class DataDirectoryTest(VersionTest):
             with Client(node.client, "shop") as client:
                 self.assertTrue(saved_store.has_short_cas_values(client), node.name)
 
+    def test_the_cluster_settings_of_0_4_hold_before_and_after_finalization(self) -> None:
+        self.assert_settings_hold("0.4")
+
     def test_the_cluster_settings_of_0_3_hold_before_and_after_finalization(self) -> None:
-        recording = self.start_configured()
-        self.wait_at(2)
+        self.assert_settings_hold("0.3")
+
+    def assert_settings_hold(self, release: str) -> None:
+        recording = self.start_configured(release)
+        self.wait_at(RECORDED_VERSIONS[release])
         self.assert_opened(recording)
         self.assert_recorded_settings()
         self.finalize()
@@ -87,8 +100,14 @@ class DataDirectoryTest(VersionTest):
         self.assert_opened(recording)
         self.assert_recorded_settings()
 
+    def test_the_users_tokens_and_gateway_keys_of_0_4_keep_their_rights(self) -> None:
+        self.assert_rights_hold("0.4")
+
     def test_the_users_tokens_and_gateway_keys_of_0_3_keep_their_rights(self) -> None:
-        self.start_configured()
+        self.assert_rights_hold("0.3")
+
+    def assert_rights_hold(self, release: str) -> None:
+        self.start_configured(release)
         node, directory = self.nodes.node("n1"), self.nodes.directory
         for user in ("shop", "blog"):
             with Client(node.client, user) as client:
@@ -118,9 +137,21 @@ class RecordedStoreTest(ClusterTest):
     def make(self, count: int, **options) -> nodes.Cluster:
         return ClockCluster(support.henge, count, **options)
 
+    def test_the_saved_store_of_0_4_loads_with_every_item(self) -> None:
+        self.assert_loads("0.4", saved_store.restore)
+
     def test_the_saved_store_of_0_3_loads_with_every_item(self) -> None:
+        self.assert_loads("0.3", saved_store.restore)
+
+    def test_the_disk_tier_of_0_4_opens_with_every_item(self) -> None:
+        cluster, count = self.assert_loads("0.4", disk_file.restore)
+        support.await_metric(lambda: disk.cluster_total(cluster, disk.HITS), lambda hits: hits >= count)
+        self.assertEqual(disk.cluster_total(cluster, disk.UNREADABLE), 0)
+
+    def assert_loads(self, release: str, restore: Callable[..., saved_store.Recording]) -> tuple[nodes.Cluster, int]:
+        """Returns the running cluster and the number of its items."""
         cluster = self.cluster(1, start=False, memory=saved_store.MEMORY)
-        node, recording = cluster.node("n1"), saved_store.restore("0.3", cluster)
+        node, recording = cluster.node("n1"), restore(release, cluster)
         started_at = recording.stopped_at + saved_store.DOWN_SECONDS
         cluster.clocks["n1"].offset = started_at - time.time()
         cluster.start_all()
@@ -150,6 +181,7 @@ class RecordedStoreTest(ClusterTest):
             unique = next(word[1:] for word in item.reply.split() if word.startswith("c"))
             request = " ".join(["ms", key, "3", f"C{unique}", *binary])
             self.assertEqual([clients[item.user].ask(request, b"new") for _ in range(2)], ["HD", "EX"], item.key)
+        return cluster, len(present)
 
 
 class InterfaceTest(ClusterTest):
@@ -164,8 +196,7 @@ class InterfaceTest(ClusterTest):
             # Rates and peers' statistics appear a moment after the start.
             is_over = support.deadline(60)
             while missing and not is_over():
-                missing -= interfaces.of_running(cluster, gateway)
-                time.sleep(0.2)
+                missing -= interfaces.of_running(cluster, gateway) | interfaces.of_features(support.henge)
         self.assertEqual(sorted(missing), [])
 
     def test_the_changelog_lists_every_retired_name(self) -> None:

@@ -1,4 +1,4 @@
-"""The store of release 0.3 opens whole in the present program, and what a rollback keeps."""
+"""The stores of releases 0.3 and 0.4 open whole in the present program, and what a rollback keeps."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ import math
 import pathlib
 import re
 import shutil
-import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Iterable, Iterator
@@ -17,7 +16,7 @@ from collections.abc import Callable, Iterable, Iterator
 import stored_items
 import support
 import test_units
-from harness import clocks, nodes
+from harness import clocks, disk, nodes
 from harness.memory_watch import MIB, OVERHEAD_BYTES
 from harness.periodic import periodically
 from machines import NETWORK, Wire
@@ -25,7 +24,7 @@ from released import directories, saved_store
 from stored_items import BatchClient, Snapshot
 from support import ClusterTest, reports
 from test_store_size import COPIED
-from test_upgrade import NAMES, NEWEST, PATIENCE_SECONDS, RELEASE, ROOT, MixedTest
+from test_upgrade import NAMES, NEWEST, PATIENCE_SECONDS, RELEASE, MixedTest, released_program
 
 SINGLE_BYTES = 2048 * MIB
 MEMBER_BYTES = 64 * MIB
@@ -309,6 +308,16 @@ class ProcessStoreUpgradeTest(StoreUpgrade, MixedTest):
         self.check_upgrade(Setup(1, SINGLE_BYTES, workers=1, fill=1.1), self.by_saved_store)
 
     @support.long
+    def test_a_full_node_of_0_3_keeps_everything_by_henge_restart(self) -> None:
+        self.old = released_program("0.3")
+        self.check_upgrade(Setup(1, SINGLE_BYTES - ODD_BYTES, workers=4, fill=1.1), self.by_hot_restart)
+
+    @support.long
+    def test_a_full_node_of_0_3_keeps_everything_by_its_saved_store(self) -> None:
+        self.old = released_program("0.3")
+        self.check_upgrade(Setup(1, SINGLE_BYTES, workers=1, fill=1.1), self.by_saved_store)
+
+    @support.long
     def test_a_cluster_keeps_everything_by_henge_restart(self) -> None:
         self.check_upgrade(Setup(3, MEMBER_BYTES, workers=1, fill=0.5), self.by_hot_restart)
 
@@ -319,7 +328,7 @@ class ProcessStoreUpgradeTest(StoreUpgrade, MixedTest):
 
 class UnitStoreUpgradeTest(StoreUpgrade, test_units.Units):
     def start_release(self, setup: Setup) -> None:
-        self.old = subprocess.check_output([ROOT / "ops/build-release", RELEASE], text=True).strip()
+        self.old = released_program(RELEASE)
         self.install(self.old)
         self.addCleanup(Wire([self.machine]).close)
         (self.root / "etc/henge/users").write_text(NO_TENANTS)
@@ -421,7 +430,8 @@ class StoreFormatTest(MixedTest):
         self.assertEqual([key for key in keys if after[key].cas <= before[key].cas][:3], [])
 
     @support.long
-    def test_a_single_node_of_the_release_needs_force_if_its_memory_changes_too(self) -> None:
+    def test_a_single_node_of_0_3_needs_force_if_its_memory_changes_too(self) -> None:
+        self.old = released_program("0.3")
         self.start_release(1)
         usual, file = self.nodes.command, self.nodes.directory / "n1.toml"
         self.nodes.command = lambda node: [word for word in usual(node) if word not in ("--memory", self.nodes.memory)]
@@ -430,22 +440,23 @@ class StoreFormatTest(MixedTest):
         self.assert_needs_force(self.new)
 
     @support.long
-    def test_a_single_node_rolls_back_only_empty(self) -> None:
-        self.start_release(1, arguments=("--save-on-stop",))
+    def test_a_single_node_rolls_back_with_every_item_in_memory_and_on_disk(self) -> None:
+        self.start_release(1, memory="32M")
+        disk.add(self.nodes.node("n1"), "256M", *disk.PATIENT)
         self.start("n1")
-        self.hot_restart("n1", self.new)
-        self.assert_needs_force(self.old)
-
-        self.hot_restart("n1", self.new)
-        with self.client() as client:
-            keys = client.store([("key", 10, "")])
-        self.stop("n1")
-        self.assertEqual((self.nodes.node("n1").data / "store").read_bytes()[:14], b"henge-store 2\n")
-        self.nodes.install("n1", self.old)
-        self.start("n1")
-        self.assertRegex(self.nodes.node("n1").log.read_text(), "starting empty.*not a saved store")
-        with self.client() as client:
-            self.assertIsNone(client.snapshot(keys)["key"])
+        keys = []
+        for step, (restart, program) in enumerate(
+            itertools.product((self.hot_restart, self.restart), (self.new, self.old))
+        ):
+            with self.client() as client:
+                keys += client.store((f"{step}:{n}", size, f"F{n}") for n, size in enumerate(LARGE_SIZES * 50))
+                before = client.snapshot(keys)
+            self.assertEqual(len(stored_items.hits(before)), len(keys))
+            restart("n1", program)
+            with self.client() as client:
+                after = client.snapshot(keys)
+            self.assertEqual((stored_items.lost(before, after)[:3], stored_items.wrong(before, after)[:3]), ([], []))
+        self.assertGreater(disk.cluster_total(self.nodes, disk.HITS), 0)
 
     @support.long
     def test_a_cluster_rolls_back_with_every_item(self) -> None:
@@ -467,4 +478,4 @@ class StoreFormatTest(MixedTest):
             after = client.snapshot(keys)
         self.assertEqual((stored_items.lost(before, after)[:3], stored_items.wrong(before, after)[:3]), ([], []))
         for name in NAMES:
-            self.assertGreater(self.nodes.metrics(name)["henge_slices_learned_total"], 1_000, "it copied no items")
+            self.assertNotIn("starting empty", self.nodes.node(name).log.read_text())

@@ -22,17 +22,22 @@ from test_users import PASSWORD, Talk, edit
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 # The previous release, the newest cluster version that it supports, and that of the present program.
-RELEASE, PREVIOUS, NEWEST = "0.3", 2, 3
+RELEASE, PREVIOUS, NEWEST = "0.4", 3, 4
 # The cluster version of each release's recorded data directories.
-RECORDED_VERSIONS = {"0.2": 1, "0.3": 2}
+RECORDED_VERSIONS = {"0.2": 1, "0.3": 2, "0.4": 3}
 NAMES = ["n1", "n2", "n3"]
 # The peer protocol that gossip advertises at each cluster version.
-PROTOCOLS = {1: 14, 2: 15, 3: 16}
+PROTOCOLS = {1: 14, 2: 15, 3: 16, 4: 17}
 SHORT_DELAY = "1s"
 # A cluster that keeps its version for this long, with the short delay, is not about to finalize.
 BLOCKED_SECONDS = 3.0
 # The deadline for anything that must happen. It only ends a test that has failed.
 PATIENCE_SECONDS = 120.0
+
+
+def released_program(release: str) -> str:
+    built = subprocess.check_output([ROOT / "ops/build-release", release], text=True).strip()
+    return str(pathlib.Path(built).resolve())
 
 
 class RollingCluster(nodes.Cluster):
@@ -217,12 +222,19 @@ class FinalizationTest(VersionTest):
     def test_an_upgrade_from_0_2_waits_a_day_unless_it_is_finalized_and_loses_no_item(self) -> None:
         self.assert_waits_a_day("0.2")
 
+    def test_an_upgrade_from_0_4_waits_a_day_unless_it_is_finalized_and_loses_no_item(self) -> None:
+        self.assert_waits_a_day("0.4")
+
     def test_an_upgrade_from_0_3_waits_a_day_unless_it_is_finalized_and_loses_no_item(self) -> None:
         self.assert_waits_a_day("0.3")
 
     def test_from_0_2_a_hold_survives_a_full_restart_and_a_member_that_is_down_blocks_finalization(self) -> None:
         self.assert_held_and_blocked("0.2")
 
+    def test_from_0_4_a_hold_survives_a_full_restart_and_a_member_that_is_down_blocks_finalization(self) -> None:
+        self.assert_held_and_blocked("0.4")
+
+    @support.long
     def test_from_0_3_a_hold_survives_a_full_restart_and_a_member_that_is_down_blocks_finalization(self) -> None:
         self.assert_held_and_blocked("0.3")
 
@@ -231,6 +243,9 @@ class FinalizationTest(VersionTest):
 
     def test_a_reloaded_delay_finalizes_a_single_node_of_0_3_for_good(self) -> None:
         self.assert_finalized_by_reload("0.3")
+
+    def test_a_reloaded_delay_finalizes_a_single_node_of_0_4_for_good(self) -> None:
+        self.assert_finalized_by_reload("0.4")
 
     def assert_waits_a_day(self, release: str) -> None:
         began = time.monotonic()
@@ -287,9 +302,10 @@ class LoggedIn(clients.Pymemcache):
 class MixedTest(VersionTest):
     """Helpers for the previous release and the present program in one cluster."""
 
+    release = RELEASE
+
     def setUp(self) -> None:
-        built = subprocess.check_output([ROOT / "ops/build-release", RELEASE], text=True).strip()
-        self.old, self.new = (str(pathlib.Path(program).resolve()) for program in (built, support.henge))
+        self.old, self.new = released_program(self.release), str(pathlib.Path(support.henge).resolve())
 
     def assert_runs(self, pid: int, program: str) -> None:
         self.assertEqual(str(pathlib.Path(f"/proc/{pid}/exe").readlink()), program)
@@ -347,11 +363,11 @@ class ReleasedProgramTest(MixedTest):
             node.arguments += ("--users-file", str(users), "--gateways-file", str(gateways))
 
     @contextlib.contextmanager
-    def serving(self, count: int) -> Iterator[None]:
-        """Starts the nodes and a gateway of the release. Each gets verified load, and one idle connection."""
+    def serving(self, count: int, gateway_release: str = RELEASE) -> Iterator[None]:
+        """Starts the nodes and a released gateway. Each gets verified load, and one idle connection."""
         self.start(*NAMES)
         ids = {name: self.identity(name)["id"] for name in NAMES}
-        self.gateway = self.enterContext(self.nodes.gateway(self.old, *self.gateway_arguments))
+        self.gateway = self.enterContext(self.nodes.gateway(released_program(gateway_release), *self.gateway_arguments))
         self.idle = {
             server.name: self.enterContext(contextlib.closing(Talk(server.client, ("shop", PASSWORD))))
             for server in (*map(self.nodes.node, NAMES), self.gateway)
@@ -453,16 +469,43 @@ class ReleasedProgramTest(MixedTest):
 
     @support.long
     def test_a_cluster_of_the_release_at_version_1_rolls_under_load_and_finalizes_to_the_newest(self) -> None:
-        directories.restore("0.2", self.cluster(start=False))
+        self.assert_rolls_while_held("0.2")
+
+    @support.long
+    def test_a_cluster_of_the_release_at_version_2_rolls_under_load_and_finalizes_to_the_newest(self) -> None:
+        self.assert_rolls_while_held("0.3")
+
+    def prepare_recorded(self, release: str) -> None:
+        """The previous release's program on the data directories of an earlier one."""
+        directories.restore(release, self.cluster(start=False))
         self.add_access_files()
         for name in NAMES:
             self.nodes.install(name, self.old)
+
+    def assert_rolls_while_held(self, release: str) -> None:
+        version = RECORDED_VERSIONS[release]
+        self.prepare_recorded(release)
         with self.serving(5_000):
-            self.assert_both_programs_work_at(1)
-            self.roll(self.new, 1, "n1", "n2")
+            self.henge("upgrade", "hold", program=self.old)
+            self.until("the hold", lambda: all(self.upgrade(via=name)["held"] for name in NAMES))
+            for name in NAMES:
+                self.reload(name, finalize_delay=SHORT_DELAY)
+            self.assert_both_programs_work_at(version)
+            self.roll(self.new, version, "n1", "n2")
             # The release still reads what the present program has stored at this version.
-            self.roll(self.old, 1, "n1")
-            self.roll(self.new, 1, "g1", "n3", "n1")
+            self.roll(self.old, version, "n1")
+            self.roll(self.new, version, "n3", "n1")
+            self.assert_not_finalizing(version)
+            self.finalize()
+            # The release's gateway also connects to a node of the finalized cluster.
+            self.hot_restart("n2", self.new)
+            self.load.progress(2_000, PATIENCE_SECONDS)
+
+    @support.long
+    def test_a_gateway_of_0_3_works_through_the_roll_and_then_upgrades(self) -> None:
+        self.prepare_recorded("0.3")
+        with self.serving(5_000, gateway_release="0.3"):
+            self.roll(self.new, 2, *NAMES, "g1")
             self.finalize()
 
     @support.long
@@ -494,3 +537,37 @@ class ReleasedProgramTest(MixedTest):
                     self.start(*NAMES)
                     with self.verified_load(2_000, LoggedIn.library):
                         self.assert_both_programs_work_at(PREVIOUS)
+
+
+class TooOldTest(MixedTest):
+    release = "0.3"
+
+    def start_two(self, program: str) -> None:
+        """At cluster version 2, which both programs support."""
+        directories.restore(self.release, self.cluster(start=False))
+        for name in NAMES:
+            self.nodes.install(name, program)
+        self.start(*NAMES)
+        self.stop("n3")
+
+    def assert_third_exits(self, program: str, words: str) -> None:
+        self.nodes.install("n3", program)
+        self.nodes.start("n3")
+        self.assertEqual(self.nodes.wait_exit("n3", PATIENCE_SECONDS), 1)
+        self.assertIn(words, self.nodes.log_tail("n3"))
+
+    @support.long
+    def test_a_member_of_0_3_is_refused(self) -> None:
+        self.start_two(self.new)
+        self.assert_third_exits(self.old, "upgrade this node")
+
+    @support.long
+    def test_the_present_program_stays_out_of_a_cluster_of_0_3(self) -> None:
+        advice = "upgrade all members to 0.4 first"
+        self.start_two(self.old)
+        self.assertIn(advice, self.henge("version", "--compatible", code=4))
+        self.assert_third_exits(self.new, advice)
+        self.nodes.install("n3", self.old)
+        self.start("n3")
+        self.nodes.install("n1", self.new)
+        self.assertIn(advice, self.henge("restart", code=4))

@@ -94,7 +94,7 @@ class WatchTest(Gateways):
 
 class WatchRollbackTest(MixedTest):
     @support.long
-    def test_a_rollback_closes_a_watcher(self) -> None:
+    def test_a_rollback_keeps_a_watcher(self) -> None:
         cluster = self.cluster(1, start=False, replicas=0)
         cluster.install("n1", self.old)
         self.start("n1")
@@ -103,4 +103,8 @@ class WatchRollbackTest(MixedTest):
         self.addCleanup(watcher.close)
         self.assertEqual(watcher.reply, "OK\r\n")
         self.hot_restart("n1", self.old)
-        self.assertEqual(watcher.lines.read(), "")
+        self.until("the watcher is back", lambda: cluster.metrics("n1")["henge_watchers"])
+        client = Talk(cluster.nodes[0].client)
+        self.addCleanup(client.close)
+        self.assertEqual(client.ask("mg key"), "EN")
+        self.assertEqual(watcher.take(1), ["item_get key"])

@@ -117,6 +117,6 @@ import Testing
         simulator.edit(2) { $0.configuration.supportedVersion = .first }
         for index in 1..<3 { simulator.restart(index, peers: 0..<3) }
         simulator.run(milliseconds: 5000)
-        #expect([simulator.isJoined(1), simulator.isJoined(2)] == [isSoleVoter, isSoleVoter])
+        #expect([simulator.isJoined(1), simulator.isJoined(2)] == [isSoleVoter, false])
     }
 }

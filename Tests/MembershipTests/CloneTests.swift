@@ -45,16 +45,6 @@ import Testing
         #expect(simulator.agrees(up: 3))
     }
 
-    @Test func `a clone that runs an old program is kept out without a flood of datagrams`() {
-        var simulator = GossipSimulator.running(3)
-        let clone = simulator.addClone(of: 2, seeds: [0, 2])
-        simulator.edit(clone) { $0.configuration.supportedVersion = .first }
-        simulator.start(clone)
-        simulator.run(milliseconds: 10_000)
-        #expect(simulator.nodes[2].stopReason == nil && !simulator.isJoined(clone))
-        #expect(simulator.nodes[clone].membership?.statistics.datagramsSent ?? .max < 50)
-    }
-
     @Test(arguments: [true, false])
     func `a restart at a new address keeps the id`(isGraceful: Bool) {
         var simulator = GossipSimulator.running(3)

@@ -22,7 +22,7 @@ import Testing
         return simulator
     }
 
-    @Test(arguments: [(1, false, 0), (1, true, 0), (2, false, 8), (2, true, 12), (32, false, 248)])
+    @Test(arguments: [(1, false, 0), (2, false, 8), (2, true, 12), (32, false, 248)])
     func `hello flags carry the supported version and former membership`(version: Int, wasMember: Bool, flags: Int) {
         var simulator = GossipSimulator(seed: 1)
         var configuration = MembershipConfiguration.node(wasMember: wasMember)
@@ -48,25 +48,56 @@ import Testing
     }
 
     @Test func `other settings are refused at version 1 only`() {
-        #expect(join(at: .first, supporting: .second).nodes[1].stopReason != nil)
-        let simulator = join(at: .second, supporting: .second)
+        #expect(join(at: .first, supporting: .third).nodes[1].stopReason != nil)
+        let simulator = join(at: .second, supporting: .third)
         #expect(simulator.agrees(up: 2))
         #expect((0..<2).allSatisfy { simulator.eventCount(.configurationDiffers, at: $0) == 0 })
     }
 
-    @Test func `an old program is refused in words that name the version, and logged once`() {
-        var simulator = join(at: .second, supporting: .first)
+    @Test(arguments: [
+        (ClusterVersion.first, ClusterVersion.first, ClusterVersion.third), (.second, .second, .third),
+        (.fourth, .third, .fourth),
+    ])
+    func `an old program is refused in words that name the version, and logged once`(
+        version: ClusterVersion,
+        supported: ClusterVersion,
+        required: ClusterVersion
+    ) {
+        var simulator = join(at: version, supporting: supported)
         simulator.start(1)
         simulator.run(milliseconds: 1000)
-        let difference =
-            "here nothing, there cluster version 2, which this henge program does not support: upgrade this node"
-        let member = GossipSimulator.endpoint(0)
-        #expect(simulator.nodes[1].stopReason == .configurationDiffers(difference: difference, at: member))
+        let (member, joiner) = (GossipSimulator.endpoint(0), GossipSimulator.endpoint(1))
+        #expect(
+            simulator.nodes[1].stopReason == .versionUnsupported(required: required, supported: supported, at: member)
+        )
         #expect(
             simulator.nodes[0].events.map(\.event) == [
-                .rejectedVersion(name: "n1", at: GossipSimulator.endpoint(1), supported: .first, required: .second)
+                .rejectedVersion(name: "n1", at: joiner, supported: supported, required: required)
             ]
         )
+    }
+
+    @Test func `a node ends instead of joining a member of release 0_3`() {
+        var simulator = GossipSimulator(seed: 1)
+        var old = MembershipConfiguration()
+        old.supportedVersion = .second
+        simulator.start(simulator.add(seeds: [], configuration: old))
+        simulator.start(simulator.add(seeds: [GossipSimulator.seed(0)], configuration: MembershipConfiguration()))
+        simulator.run(milliseconds: 1000)
+        #expect(simulator.nodes.map(\.stopReason) == [nil, .memberTooOld(name: "n0", at: GossipSimulator.endpoint(0))])
+    }
+
+    @Test func `a node forms no cluster with a seed of release 0_3, and logs why`() {
+        var simulator = GossipSimulator(seed: 1)
+        for supported in [ClusterVersion.newest, .second] {
+            var configuration = MembershipConfiguration()
+            configuration.supportedVersion = supported
+            _ = simulator.add(seeds: [GossipSimulator.seed(0), GossipSimulator.seed(1)], configuration: configuration)
+        }
+        for index in 0..<2 { simulator.start(index) }
+        simulator.run(milliseconds: 10_000)
+        #expect((0..<2).allSatisfy { !simulator.isJoined($0) && simulator.nodes[$0].stopReason == nil })
+        #expect(simulator.eventCount(.rejectedVersion, at: 0) > 0)
     }
 
     @Test func `a later version refuses this program`() {

@@ -108,7 +108,7 @@ enum FrameSamples {
                     usesDatagrams: Bool.random(using: &random),
                     isConnected: Bool.random(using: &random),
                     settings: text(90, &random),
-                    allSettings: Bool.random(using: &random) ? nil : text(90, &random)
+                    allSettings: Bool.random(using: &random) ? "" : text(90, &random)
                 )
             ),
             .readRequest(

@@ -61,8 +61,10 @@ package struct CommandContext: Sendable {
     package var version: String
     /// The commit that it was built from.
     package var commit = "unknown"
-    /// The versions of the protocol between nodes that it speaks.
+    /// The protocol versions that members advertise at the cluster versions that it supports.
     package var protocolVersions = 1...1
+    /// The cluster version that the programs of the other members must support.
+    package var oldestMemberVersion = 1
     package var environment: [String: String]
     package var host: HostFacts
     /// The options of memcached on the command line, which the argument parser does not see.

@@ -141,6 +141,25 @@ struct VersionView: ContextCommand {
                 """
             )
         }
+        let outdated = Self.members(of: status, below: context.oldestMemberVersion)
+        guard outdated.isEmpty else {
+            throw CommandError(
+                .refused,
+                """
+                henge \(context.version) cannot share a cluster with the release on \
+                \(outdated.map { PlainText.safe($0) }.joined(separator: ", ")); upgrade all members to 0.4 first
+                """
+            )
+        }
         return .done
+    }
+
+    /// The members whose programs do not support a cluster version. A single node never meets its successor.
+    private static func members(of status: ClusterStatus, below version: Int) -> [String] {
+        let names = status.members.filter { $0.lifecycle != .left }.map(\.name)
+        guard names.count > 1 else { return [] }
+        // Release 0.2 has only version 1, and does not report it.
+        guard let upgrade = status.upgrade else { return version > 1 ? names : [] }
+        return upgrade.members.filter { $0.supportedVersion ?? version < version }.map(\.name)
     }
 }

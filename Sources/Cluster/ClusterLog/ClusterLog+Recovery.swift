@@ -23,9 +23,7 @@ extension ClusterLog {
         LogStamp.Point(index: index, digest: voters.all.reduce(table.digest) { KeyHash.mix($0 ^ $1.low) })
     }
 
-    /// Nil for a program of cluster version 1.
-    func stamp(for receiver: NodeID) -> LogStamp? {
-        guard configuration.newestVersion > .first else { return nil }
+    func stamp(for receiver: NodeID) -> LogStamp {
         var stamp = LogStamp(applied: forks.applied)
         (stamp.lastIndex, stamp.lastTerm) = raft.last
         stamp.senderGeneration = table.newestGeneration(of: id)
@@ -48,7 +46,7 @@ extension ClusterLog {
         from sender: NodeGeneration,
         _ effects: inout [ClusterLogEffect]
     ) -> Bool {
-        guard let stamp = message.stamp, configuration.newestVersion > .first else { return true }
+        guard let stamp = message.stamp else { return true }
         let isComparable = message.branch == branchID && configuration.clusterRules.detectsForks
         let finding = isComparable ? forks.compare(stamp, from: sender.node, own: id, table) : .unknown
         let isForked = finding == .forked
@@ -123,7 +121,7 @@ extension ClusterLog {
     package func isSurveying(_ now: Instant) -> Bool {
         now.milliseconds(since: started) >= QuorumSurvey.startMilliseconds
             && now.milliseconds(since: quorumUntil) >= QuorumSurvey.patienceMilliseconds
-            && configuration.newestVersion > .first && configuration.clusterRules.asksAllMembers
+            && configuration.clusterRules.asksAllMembers
     }
 
     /// Asks all live members for their state, if this node has no quorum.

@@ -27,7 +27,7 @@ package struct ClusterLogConfiguration: Hashable, Sendable {
     /// Only simulations and tests switch a rule off.
     package var rules: SliceRules = .all
     package var clusterRules: ClusterRules = .all
-    /// The simulator lowers it to play an older program.
+    /// The simulator lowers it to play the previous release.
     package var newestVersion = ClusterVersion.newest
     /// Only simulations and tests switch a rule off.
     package var raftRules: RaftRules = .all

@@ -7,7 +7,7 @@ package struct ClusterLogMessage: Hashable, Sendable {
     /// The branch that the sender is in; 0 where it has no log yet.
     package var branch: UInt64
     package var content: ClusterLogContent
-    /// Nil from programs of cluster version 1. It is encoded separately, since they reject extra bytes in a message.
+    /// It travels beside the encoded message, in the fields of its frame.
     package var stamp: LogStamp?
 
     package init(branch: UInt64, _ content: ClusterLogContent, stamp: LogStamp? = nil) {

@@ -17,9 +17,9 @@ struct BootstrapGuard: Sendable {
 
     init(_ configuration: MembershipConfiguration, now: Instant) {
         wasMember = configuration.wasMember
-        heedsFormerMembers = configuration.follows(\.membersNeverBootstrap)
+        heedsFormerMembers = configuration.clusterRules.membersNeverBootstrap
         formerMembersMax = configuration.contactsMax
-        let listens = !configuration.wasMember && configuration.follows(\.listensBeforeBootstrap)
+        let listens = !configuration.wasMember && configuration.clusterRules.listensBeforeBootstrap
         listensUntil = listens ? now.advanced(byMilliseconds: configuration.listenMilliseconds) : nil
     }
 

@@ -190,7 +190,7 @@ extension GossipProbe {
 }
 
 extension GossipHello {
-    /// Peer protocol 14 reads bits 0 and 1, and sends the others as 0.
+    /// Release 0.2 sends only bits 0 and 1, which reads as cluster version 1.
     fileprivate var flags: UInt8 {
         let version = UInt8(truncatingIfNeeded: supportedVersion.number &- 1) << 3
         return (joined ? 1 : 0) | (seesReceiver ? 2 : 0) | (wasMember ? 4 : 0) | version

@@ -21,13 +21,12 @@ extension Membership {
     }
 
     /// Whether this node may form its cluster again without a majority of the seeds.
-    private var mayResume: Bool { configuration.wasMember && configuration.follows(\.restartsWithoutSeeds) }
+    private var mayResume: Bool { configuration.wasMember && configuration.clusterRules.restartsWithoutSeeds }
 
     /// Whether the settings of two nodes allow one cluster. From cluster version 2 on, the log holds the settings.
     private func isCompatible(_ record: MemberRecord) -> Bool {
         if record.configurationHash == own.configurationHash { return true }
-        let version = max(clusterVersion, ClusterVersion(peerProtocol: record.protocolVersion))
-        return min(version, configuration.supportedVersion) >= .second
+        return max(clusterVersion, ClusterVersion(peerProtocol: record.protocolVersion)) >= .second
     }
 
     /// Takes the addresses of a seed, none where the look-up failed.
@@ -62,7 +61,7 @@ extension Membership {
 
     /// Takes a call over TCP from a member of a cluster that this node does not know; nil if it gave no address.
     package mutating func noteMemberCall(from endpoint: Endpoint?, now: Instant, effects: inout [MembershipEffect]) {
-        guard stage == .seeking, configuration.follows(\.listensBeforeBootstrap) else { return }
+        guard stage == .seeking, configuration.clusterRules.listensBeforeBootstrap else { return }
         bootstrap.noteMember(at: endpoint, now: now)
         if let endpoint, joinPull == nil { call(endpoint, now: now, effects: &effects) }
     }
@@ -139,7 +138,7 @@ extension Membership {
             nonce: nonce,
             joined: stage == .joined,
             seesReceiver: seesReceiver,
-            wasMember: configuration.wasMember && configuration.supportedVersion > .first,
+            wasMember: configuration.wasMember,
             supportedVersion: configuration.supportedVersion,
             hash: gossipedHash,
             seedListHash: contacts.listHash,
@@ -205,6 +204,10 @@ extension Membership {
             if hello.wasMember { bootstrap.noteFormerMember(at: hello.record.cluster, now: now) }
             if hello.joined { bootstrap.noteMember(at: hello.record.cluster, now: now) }
         }
+        guard hello.supportedVersion >= .oldestMember else {
+            avoidOldProgram(hello, at: endpoint, isReply: isReply, now: now, effects: &effects)
+            return
+        }
         if isReply {
             note(answer: hello, at: endpoint, now: now, effects: &effects)
         } else {
@@ -231,6 +234,24 @@ extension Membership {
             callContact(index, now: now, effects: &effects)
         }
         evaluateFormation(now, effects: &effects)
+    }
+
+    /// A seeking node forms no cluster with a program that is too old, and ends if it finds one among the members.
+    /// It refuses none, or one node that was upgraded too early would keep its whole cluster from starting.
+    private mutating func avoidOldProgram(
+        _ hello: GossipHello,
+        at endpoint: Endpoint,
+        isReply: Bool,
+        now: Instant,
+        effects: inout [MembershipEffect]
+    ) {
+        if !hello.joined {
+            logOldProgram(hello, at: endpoint, now: now, effects: &effects)
+        } else if isReply, contacts.isOwn(nonce: hello.nonce) {
+            stop(.memberTooOld(name: hello.record.name, at: endpoint), effects: &effects)
+        } else {
+            call(endpoint, now: now, effects: &effects)
+        }
     }
 
     private mutating func note(
@@ -353,7 +374,7 @@ extension Membership {
         return configuration.hasQuorumAlone
             || contacts.contacts.contains { contact in
                 guard !contact.isSelf, let answer = contact.answer, isFresh(answer, now: now) else { return false }
-                return answer.supportedVersion > .first && isCompatible(answer.record)
+                return isCompatible(answer.record)
             }
     }
 
@@ -510,8 +531,11 @@ extension Membership {
             sendHello(to: endpoint, nonce: 0, seesReceiver: true, effects: &effects)
             return
         }
-        if isJoiner, hello.supportedVersion < clusterVersion {
-            refuseVersion(of: hello, at: endpoint, now: now, effects: &effects)
+        let required = clusterVersion.requiredOfMembers
+        if hello.supportedVersion < (isJoiner ? required : .oldestMember) {
+            logOldProgram(hello, at: endpoint, now: now, effects: &effects)
+            let detail = VersionRefusal.detail(required: required, joinerSettings: hello.settings)
+            refuse(.configuration, detail: detail, holder: own.id, hello: hello, at: endpoint, effects: &effects)
             return
         }
         if !isCompatible(record) {
@@ -564,23 +588,20 @@ extension Membership {
         compare(hello.hash, with: record.id, at: endpoint, now: now, effects: &effects)
     }
 
-    private mutating func refuseVersion(
-        of hello: GossipHello,
+    private mutating func logOldProgram(
+        _ hello: GossipHello,
         at endpoint: Endpoint,
         now: Instant,
         effects: inout [MembershipEffect]
     ) {
-        if versionLogThrottle.take(endpoint, now: now) {
-            let event = MembershipEvent.rejectedVersion(
-                name: hello.record.name,
-                at: endpoint,
-                supported: hello.supportedVersion,
-                required: clusterVersion
-            )
-            effects.append(.event(event))
-        }
-        let detail = VersionRefusal.detail(required: clusterVersion, joinerSettings: hello.settings)
-        refuse(.configuration, detail: detail, holder: own.id, hello: hello, at: endpoint, effects: &effects)
+        guard versionLogThrottle.take(endpoint, now: now) else { return }
+        let event = MembershipEvent.rejectedVersion(
+            name: hello.record.name,
+            at: endpoint,
+            supported: hello.supportedVersion,
+            required: clusterVersion.requiredOfMembers
+        )
+        effects.append(.event(event))
     }
 
     private mutating func refuse(
@@ -605,7 +626,7 @@ extension Membership {
         switch refusal.reason {
         case .configuration:
             let supported = configuration.supportedVersion
-            if supported > .first, let required = VersionRefusal.requiredVersion(in: refusal.detail) {
+            if let required = VersionRefusal.requiredVersion(in: refusal.detail) {
                 stop(.versionUnsupported(required: required, supported: supported, at: endpoint), effects: &effects)
                 return
             }
@@ -655,7 +676,7 @@ extension Membership {
     }
 
     private var lostSeedIntervalMilliseconds: UInt64 {
-        configuration.follows(\.listensBeforeBootstrap)
+        configuration.clusterRules.listensBeforeBootstrap
             ? configuration.lostSeedCallMilliseconds : configuration.lostSeedRetryMilliseconds
     }
 

@@ -15,7 +15,7 @@ extension Membership {
         now: Instant,
         effects: inout [MembershipEffect]
     ) -> Bool {
-        guard configuration.follows(\.runningNodeWins), let known = table[record.id], known.record.isLiving,
+        guard configuration.clusterRules.runningNodeWins, let known = table[record.id], known.record.isLiving,
             known.record.generation < record.generation, known.record.cluster != record.cluster
         else { return false }
         startProbe(of: record.id, now: now, effects: &effects)
@@ -26,7 +26,7 @@ extension Membership {
 
     /// Takes a record of this node's id with a lower generation, and calls its address if it may still be running.
     mutating func hearOfEarlierGeneration(_ record: MemberRecord, now: Instant, effects: inout [MembershipEffect]) {
-        guard configuration.follows(\.runningNodeWins), record.isLiving, record.cluster != own.cluster else { return }
+        guard configuration.clusterRules.runningNodeWins, record.isLiving, record.cluster != own.cluster else { return }
         if stage == .seeking {
             bootstrap.noteIDInUse(at: record.cluster, now: now)
             // Members do not answer the hello until the record is down, so backing off would delay the join.
@@ -47,7 +47,7 @@ extension Membership {
             guard datagram.senderGeneration == own.generation else { return }
             contacts.markSelf(nonce: hello.nonce)
             evaluateFormation(now, effects: &effects)
-        } else if configuration.follows(\.runningNodeWins) {
+        } else if configuration.clusterRules.runningNodeWins {
             settleClaim(datagram, from: endpoint, now: now, effects: &effects)
         } else if datagram.senderGeneration > own.generation {
             stop(.superseded, effects: &effects)
@@ -57,8 +57,7 @@ extension Membership {
         }
     }
 
-    /// Decides which of two processes keeps the id. Only hellos and pings count: programs of peer protocol 14 answer
-    /// everything with an update, and answering that would never end.
+    /// Decides which of two processes keeps the id. Only hellos and pings count.
     private mutating func settleClaim(
         _ datagram: GossipDatagram,
         from endpoint: Endpoint,
@@ -71,14 +70,13 @@ extension Membership {
             address: endpoint
         )
         var nonce: UInt32 = 0
-        // A delayed hello from this node's own previous run looks like a rival's, so the loser asks back first. It does
-        // not ask an old program, which exits when it hears from a higher generation.
+        // A delayed hello from this node's own previous run looks like a rival's, so the loser asks back first.
         var isConfirmed = true
         switch datagram.message {
         case .hello(let hello):
             other.address = hello.record.cluster
             nonce = hello.nonce
-            isConfirmed = hello.supportedVersion == .first
+            isConfirmed = false
         case .helloReply(let hello):
             other.address = hello.record.cluster
             isConfirmed = contacts.isOwn(nonce: hello.nonce)
@@ -99,7 +97,7 @@ extension Membership {
 
     /// The members that had the address from which a new node speaks.
     func members(replacedBy newcomer: MemberRecord, at endpoint: Endpoint) -> [NodeID] {
-        guard configuration.follows(\.allowsAddressReuse) else { return [] }
+        guard configuration.clusterRules.allowsAddressReuse else { return [] }
         if let known = table[newcomer.id]?.record, !known.isTombstone || known.generation >= newcomer.generation {
             return []
         }

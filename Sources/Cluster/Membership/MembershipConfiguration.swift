@@ -7,8 +7,7 @@ package struct MembershipConfiguration: Hashable, Sendable {
     /// The settings that must be equal on all nodes, as `key=value` separated by spaces, at most 200 bytes: a node that
     /// is refused for another `configurationHash` names the difference from it.
     package var settings = ""
-    /// The newest cluster version that this node supports, 1 to 32. With `.first`, the node sends the hellos of peer
-    /// protocol 14 and follows none of the rules in `ClusterRules`.
+    /// The newest cluster version that this node supports, 1 to 32.
     package var supportedVersion = ClusterVersion.newest
     /// This node was a member of a cluster before this start.
     package var wasMember = false
@@ -128,11 +127,6 @@ package struct MembershipConfiguration: Hashable, Sendable {
     package var clusterRules: ClusterRules = .all
 
     package init() {}
-
-    /// Whether a rule is in force.
-    func follows(_ rule: KeyPath<ClusterRules, Bool>) -> Bool {
-        supportedVersion > .first && clusterRules[keyPath: rule]
-    }
 
     /// Throws what contradicts.
     package func validate() throws(InvalidMembershipConfiguration) {

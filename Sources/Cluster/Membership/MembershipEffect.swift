@@ -134,6 +134,8 @@ package enum MembershipStopReason: Hashable, Sendable {
     case configurationDiffers(difference: String, at: Endpoint)
     /// The cluster runs a version that this program does not support.
     case versionUnsupported(required: ClusterVersion, supported: ClusterVersion, at: Endpoint)
+    /// A member runs a program from before `ClusterVersion.oldestMember`.
+    case memberTooOld(name: String, at: Endpoint)
     /// The cluster has forgotten this node in this generation; a restart comes back as a new one.
     case forgotten
 }
@@ -155,8 +157,13 @@ extension MembershipStopReason: CustomStringConvertible {
             "settings that must match on all nodes differ from those at \(endpoint): \(difference)"
         case .versionUnsupported(let required, let supported, let endpoint):
             """
-            the cluster at \(endpoint) runs cluster version \(required), and this henge program supports only up to \
+            the cluster at \(endpoint) needs cluster version \(required), and this henge program supports only up to \
             version \(supported): upgrade this node
+            """
+        case .memberTooOld(let name, let endpoint):
+            """
+            the member \(name) at \(endpoint) runs a release before 0.4, with which this program cannot share a \
+            cluster: upgrade all members to 0.4 first, or stop all of them and start them with this program
             """
         case .forgotten:
             "this node was removed from the cluster (forgotten or drained): restart it to rejoin"

@@ -1,9 +1,17 @@
-import ClusterCore
+package import ClusterCore
+
+extension ClusterVersion {
+    /// Every member's program must support this version, that of release 0.4, also in a cluster of a lower one.
+    package static let oldestMember = third
+
+    /// What a program must support to be a member of a cluster of this version.
+    package var requiredOfMembers: ClusterVersion { max(self, .oldestMember) }
+}
 
 /// The detail of a refusal for an unsupported cluster version. Later releases must keep this wording.
 ///
-/// Programs of peer protocol 14 know no such reason. It therefore travels as `.configuration`, for which they print the
-/// words of the detail that are not among their own settings.
+/// Release 0.2 knows no such reason. It therefore travels as `.configuration`, for which 0.2 prints the words of the
+/// detail that are not among its own settings.
 enum VersionRefusal {
     private static let detailBytesMax = 200
 

@@ -25,7 +25,7 @@ package enum TableEntry: Hashable, Sendable {
     /// last replica.
     case resume(NodeGeneration, after: UInt64)
     /// Raises the cluster version or changes the cluster's settings. The version never falls, and the id never changes.
-    /// Programs of cluster version 1 skip this entry, so it is proposed only when all members support it.
+    /// A version is proposed only when all members support it.
     case configure(ClusterProfile)
 }
 

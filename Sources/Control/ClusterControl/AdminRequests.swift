@@ -56,11 +56,9 @@ struct AdminRequests: Sendable {
 
     // MARK: - Questions
 
-    /// Begins a question to a member's admin port. It stays unanswered if the member is not connected or is too old.
+    /// Begins a question to a member's admin port. It stays unanswered if the member is not connected.
     mutating func ask(_ number: PeerNumber, peers: PeerTable, now: Instant) -> Submission {
-        let isAskable =
-            peers[number].isControlConnected
-            && peers[number].record.map { $0.protocolVersion >= ControlMessage.questionsVersion } ?? false
+        let isAskable = peers[number].isControlConnected
         return (questions.ask(isAskable ? number : nil, now: now), isAskable)
     }
 

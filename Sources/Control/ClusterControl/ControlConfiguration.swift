@@ -69,8 +69,10 @@ package struct ControlConfiguration: Sendable {
     package var clockDistanceMaxMilliseconds: UInt64 = 1000
     /// How long a blank node listens for members of an existing cluster before it bootstraps a new one.
     package var listenMilliseconds: UInt64 = 1000
-    /// The simulator lowers it to play an older program.
+    /// The simulator lowers it to play the previous release.
     package var newestVersion = ClusterVersion.newest
+    /// The simulator lowers it to get a cluster such as an older release has bootstrapped.
+    package var bootstrapVersionMax = ClusterVersion.newest
     /// Only simulations and tests switch a rule off.
     package var rules: ClusterRules = .all
 

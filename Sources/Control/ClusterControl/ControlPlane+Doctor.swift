@@ -82,7 +82,6 @@ extension ControlPlane {
             heard = membership.udpCheckResult(with: node, number: number).isHeard
             withMembership(&call) { $0.tryDatagrams(to: node, number: number, now: $1, effects: &$2) }
         }
-        let isKnown = peers[index].record.map { $0.protocolVersion >= DoctorReply.allSettingsVersion } ?? false
         let reply = ControlMessage.doctorReply(
             DoctorReply(
                 number: number,
@@ -92,7 +91,7 @@ extension ControlPlane {
                 usesDatagrams: configuration.usesDatagrams,
                 isConnected: peers.isReachable(index),
                 settings: configuration.changeable.compared,
-                allSettings: isKnown ? configuration.changeable.all : nil
+                allSettings: configuration.changeable.all
             )
         )
         // Back where it came from: this node's own connection to the other may be what does not work.

@@ -102,7 +102,7 @@ extension ControlPlane {
         case .report(let report):
             let isNews = peers[index].report.readsReplicas != report.readsReplicas
             peers.note(report, of: index)
-            if configuration.newestVersion > .first { adopt(report.hold, &call) }
+            adopt(report.hold, &call)
             drains.hear(report, from: peers[index].name)
             noteDrains(&call)
             guard isNews else { return }

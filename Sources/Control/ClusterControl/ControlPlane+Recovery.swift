@@ -38,7 +38,8 @@ extension ControlPlane {
         case .electing: return .electing
         case nil: break
         }
-        let outdated = presentMembers.filter { supportedVersion($0.index).map { $0 < clusterVersion } ?? false }
+        let required = clusterVersion.requiredOfMembers
+        let outdated = presentMembers.filter { supportedVersion($0.index).map { $0 < required } ?? false }
         if !outdated.isEmpty { return .outdatedPeers(names: outdated.map(\.record.name).sorted()) }
         let silent = presentMembers.filter { $0.index > 1 && !peers[$0.index].isControlConnected }.map(\.record.name)
         let names = Set(missingMembers + silent).sorted()
@@ -104,7 +105,7 @@ extension ControlPlane {
     /// Begins a new log at the lowest version that a live member supports.
     private mutating func bootstrap(_ call: inout ControlCall) {
         let supported = presentMembers.filter(\.record.isLiving).compactMap { supportedVersion($0.index) }
-        let version = max(supported.min() ?? .first, clusterVersion)
+        let version = max(supported.reduce(configuration.bootstrapVersionMax, min), clusterVersion)
         let start =
             version > .first ? (version, configuredSettings.limited(to: version), call.now.unixMilliseconds) : nil
         if version > clusterVersion { setVersion(version, &call) }

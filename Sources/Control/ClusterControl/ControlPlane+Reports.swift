@@ -47,15 +47,13 @@ extension ControlPlane {
         report.items = UInt64(summary.items)
         report.bytes = UInt64(summary.bytes)
         report.hasDiskFailed = log.hasStorageFailed
-        if configuration.newestVersion > .first {
-            report.settings = ownSettings
-            report.settingsLayout = .init(clusterVersion)
-            report.hold = recovery.memory.hold
-            report.itemBytesMax = UInt32(configuration.itemBytesMax)
-            report.syncMilliseconds = UInt16(clamping: log.syncMilliseconds)
-            report.diagnostics = diagnostics(now: clock.wall.instant)
-            report.diskTier = peers.diskTier
-        }
+        report.settings = ownSettings
+        report.settingsLayout = .init(clusterVersion)
+        report.hold = recovery.memory.hold
+        report.itemBytesMax = UInt32(configuration.itemBytesMax)
+        report.syncMilliseconds = UInt16(clamping: log.syncMilliseconds)
+        report.diagnostics = diagnostics(now: clock.wall.instant)
+        report.diskTier = peers.diskTier
         report.readsReplicas = configuration.replication.reads == .nearest
         if let drain = drains.own {
             report.drainTotal = UInt32(drain.total)

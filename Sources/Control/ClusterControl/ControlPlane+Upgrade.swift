@@ -125,7 +125,7 @@ extension ControlPlane {
         }
         guard number != Self.own else { return .none }
         peers.noteSupported(hello.supportedVersion, by: number)
-        return hello.supportedVersion >= clusterVersion ? number : .none
+        return hello.supportedVersion >= clusterVersion.requiredOfMembers ? number : .none
     }
 
     /// The newest cluster version of a member's program; nil if the member has not connected.

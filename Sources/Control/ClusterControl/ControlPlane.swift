@@ -129,11 +129,9 @@ package struct ControlPlane: ~Copyable {
         var membership = membership
         membership.supportedVersion = configuration.newestVersion
         membership.clusterRules = configuration.rules
-        if configuration.newestVersion > .first {
-            membership.listenMilliseconds = configuration.listenMilliseconds
-            membership.wasMember = memory.members != nil || stored.snapshot.index > 0
-            membership.hasQuorumAlone = voters == [own.id]
-        }
+        membership.listenMilliseconds = configuration.listenMilliseconds
+        membership.wasMember = memory.members != nil || stored.snapshot.index > 0
+        membership.hasQuorumAlone = voters == [own.id]
         membership.ringAbsenceMilliseconds = configuration.changeable.rereplicationDelayMilliseconds
         self.membership = Membership(
             configuration: membership,

@@ -422,7 +422,7 @@ package final class Administration: NodeAdministration {
             return Dictionary(pairs) { first, _ in first }
         }
         var members = doctorCheck.members.map {
-            SettingsComparison.Member(name: $0.record.name, settings: $0.reply?.allSettings.map(entries))
+            SettingsComparison.Member(name: $0.record.name, settings: ($0.reply?.allSettings).map(entries))
         }
         members.append(SettingsComparison.Member(name: nodeSettings.name, settings: entries(doctorCheck.allSettings)))
         return SettingsComparison(node: nodeSettings.name, members: members.sorted { $0.name < $1.name })

@@ -199,7 +199,7 @@ package final class EventLog: Sendable {
             )
         case .rejectedVersion(let name, let endpoint, let supported, let required):
             logger.warning(
-                "refused a node whose program does not support the cluster version; upgrade that node",
+                "refused a node whose program is too old for this cluster; upgrade that node",
                 metadata: [
                     "name": "\(name)", "endpoint": "\(endpoint)", "supported": "\(supported)",
                     "required": "\(required)",

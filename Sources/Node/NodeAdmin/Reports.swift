@@ -144,7 +144,7 @@ extension EventReport {
         case .rejectedName(let name, let endpoint): detail = "name \(name) at \(endpoint) is already in use"
         case .rejectedVersion(let name, let endpoint, let supported, let required):
             detail = """
-                \(name) at \(endpoint) was refused: it supports cluster version \(supported), the cluster runs \
+                \(name) at \(endpoint) was refused: it supports cluster version \(supported), members need \
                 \(required); upgrade that node
                 """
         case .configurationDiffers(let name, let endpoint, let difference):

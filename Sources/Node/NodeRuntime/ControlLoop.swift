@@ -396,9 +396,6 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
         link: UInt32
     ) throws(MalformedBytes) {
         readClocks()
-        // Only a program of cluster version 1 sends frames about slices on the control lane.
-        call.turn.context.leaseUntil = plane.leaseUntil
-        if try shared.shards?.receive(kind, body, from: peer, link: link, &call.turn) == true { return }
         guard let message = try ControlMessage(kind, body) else { throw MalformedBytes() }
         tell { $0.receive(message, from: peer, link: link, &$1) }
     }

@@ -210,12 +210,8 @@ final class Link: EventHandler {
             reportBacklog()
             table.owner.loop.change(registration, interest: .readable)
         case .wouldBlock:
-            if table.rules.mustClose(number, unsentBytes: unsentBytes) {
-                table.close(self)
-            } else {
-                reportBacklog()
-                table.owner.loop.change(registration, interest: [.readable, .writable])
-            }
+            reportBacklog()
+            table.owner.loop.change(registration, interest: [.readable, .writable])
         case .failed: table.close(self)
         }
     }

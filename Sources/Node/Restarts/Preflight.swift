@@ -1,5 +1,6 @@
 import CacheNode
 import CacheStore
+import ClusterControl
 import ClusterCore
 import Dispatch
 import FoundationEssentials
@@ -28,6 +29,11 @@ package struct Preflight: Sendable {
         var requiredSettings: String?
         /// `DiskFile.identity` of the file that the node has locked.
         var diskFile: String?
+
+        /// Only the format of its store shows that, and only if the memory is unchanged.
+        func isFromRelease03(memoryBytes: Int) -> Bool {
+            FirstCheckpoint.store(format: storeFormat, shardCount: shardCount, memoryBytes: memoryBytes) != nil
+        }
     }
 
     struct Reply: Codable {
@@ -190,6 +196,11 @@ package struct Preflight: Sendable {
                 \(plan.configuration.membership.settings); undo it, or run 'henge upgrade finalize' first
                 """
             )
+        }
+        if directory?.identity.memory.members?.isEmpty == false,
+            request.isFromRelease03(memoryBytes: plan.settings.memoryBytes)
+        {
+            throw CommandError(.usage, "it cannot share a cluster with release 0.3; upgrade all members to 0.4 first")
         }
         if let file = plan.diskFile, file.identity != request.diskFile { try file.requireUnused() }
         try probe(plan, beside: request.sockets)

@@ -1,5 +1,7 @@
+import ClusterCore
 import Glibc
 import HengeCommands
+import Membership
 import PeerProtocol
 import Release
 import Restarts
@@ -34,7 +36,8 @@ enum Main {
         context.commit = Release.commit
         context.checkStart = { resolved throws(CommandError) in try StartPlan.check(resolved) }
         context.predictStart = { try StartPlan.predict($0) }
-        context.protocolVersions = Int(Frame.oldestVersion)...Int(Frame.version)
+        context.protocolVersions = Int(ClusterVersion.first.peerProtocol)...Int(Frame.version)
+        context.oldestMemberVersion = Int(ClusterVersion.oldestMember.number)
         if let flags { exit(await HengeProgram.serve(flags, in: context)) }
         exit(await HengeProgram.run(arguments, in: context))
     }

@@ -5,11 +5,11 @@ package import Encryption
 package enum ControlMessage: Hashable, Sendable {
     /// What the sender tells of itself, now and then.
     case report(NodeReport)
-    /// A message of the cluster log. The stamp is in the frame's fields, which programs of cluster version 1 skip.
+    /// A message of the cluster log. The stamp is in the frame's fields.
     case log([UInt8], stamp: [UInt8] = [])
     /// The sender is about to stop: nothing is given to it any more.
     case stopping
-    /// An operator's word for the receiver, given at another node, and whose it is; earlier programs do not say.
+    /// An operator's word for the receiver, given at another node, and whose it is.
     case order(id: UInt64, NodeOrder, by: String = "")
     /// What came of it; an empty text is success.
     case orderReply(id: UInt64, refusal: String)
@@ -23,13 +23,9 @@ package enum ControlMessage: Hashable, Sendable {
     /// the log.
     case readRequest(ReadRequest)
     case readPermit(ReadPermit)
-    /// What somebody asks of the receiver's admin port by way of the sender: path and query of a GET. Nodes of protocol version
-    /// 13 do not know it.
+    /// What somebody asks of the receiver's admin port by way of the sender: path and query of a GET.
     case question(id: UInt64, target: String)
     case answer(id: UInt64, PeerAnswer)
-
-    /// The first protocol version with questions.
-    package static let questionsVersion: UInt16 = 14
 }
 
 /// What an admin port answered.
@@ -185,9 +181,9 @@ package struct NodeReport: Hashable, Sendable {
     package var readsReplicas = true
     /// Why a drain does not go on; empty where it does.
     package var blocked = ""
-    /// Its last drain; nil where it has had none, and from earlier programs.
+    /// Its last drain; nil where it has had none.
     package var drain: DrainStamp?
-    /// The node's own settings, which may differ from the cluster's. Nil before protocol version 15; the five fields
+    /// The node's own settings, which may differ from the cluster's. Nil until it has reported; the five fields
     /// below travel only with it.
     package var settings: ClusterSettings?
     /// That of the sender's cluster version.
@@ -197,7 +193,7 @@ package struct NodeReport: Hashable, Sendable {
     package var hold = UpgradeHold()
     /// The largest item that it can store; 0 from a witness.
     package var itemBytesMax: UInt32 = 0
-    /// Nil before protocol version 16.
+    /// Nil until the node has reported.
     package var diagnostics: NodeDiagnostics?
     /// Nil without a disk tier. It travels only with `settings`, and in their fixed layout only its size does.
     package var diskTier: DiskTierReport?
@@ -229,7 +225,7 @@ package struct NodeReport: Hashable, Sendable {
         buffer.appendInteger(hold.version)
         buffer.appendInteger(itemBytesMax)
         diagnostics?.appendFields(to: &buffer)
-        // Release 0.3 skips unknown fields, but refuses bytes after the text.
+        // In this layout, nothing may follow the text.
         if settingsLayout == .fixed { diskTier?.appendSize(to: &buffer) }
     }
 
@@ -257,14 +253,14 @@ package struct NodeReport: Hashable, Sendable {
         guard flags < 4 else { throw MalformedBytes() }
         hasDiskFailed = flags & 1 != 0
         readsReplicas = flags & 2 != 0
-        if fields.remaining > 0, try fields.integer(UInt8.self) != 0 { drain = try DrainStamp(&fields) }
-        if fields.remaining > 0, case let code = try fields.integer(UInt8.self), code != 0 {
+        if try fields.integer(UInt8.self) != 0 { drain = try DrainStamp(&fields) }
+        if case let code = try fields.integer(UInt8.self), code != 0 {
             guard let layout = ClusterSettings.Layout(rawValue: code) else { throw MalformedBytes() }
             (settings, settingsLayout) = (try ClusterSettings(&fields, as: layout), layout)
             syncMilliseconds = try fields.integer()
             hold.serial = try fields.integer()
             hold.version = try fields.integer()
-            if fields.remaining > 0 { itemBytesMax = try fields.integer() }
+            itemBytesMax = try fields.integer()
             if fields.remaining >= NodeDiagnostics.encodedBytes { diagnostics = try NodeDiagnostics(&fields) }
             if layout == .fixed, fields.remaining >= 8 { diskTier = try DiskTierReport(size: &fields) }
         }
@@ -291,11 +287,8 @@ package struct DoctorReply: Hashable, Sendable {
     package var isConnected: Bool
     /// Settings that should be equal on all nodes, as `name=value` with spaces between; at most 255 bytes.
     package var settings: String
-    /// All settings, as lines `key = value`. Nil from and for nodes of protocol version 13, who do not know it.
-    package var allSettings: String?
-
-    /// The first protocol version with `allSettings`.
-    package static let allSettingsVersion: UInt16 = 14
+    /// All settings, as lines `key = value`.
+    package var allSettings: String
 
     package init(
         number: UInt64,
@@ -305,7 +298,7 @@ package struct DoctorReply: Hashable, Sendable {
         usesDatagrams: Bool,
         isConnected: Bool,
         settings: String,
-        allSettings: String? = nil
+        allSettings: String = ""
     ) {
         self.number = number
         self.round = round
@@ -334,7 +327,6 @@ package struct DoctorReply: Hashable, Sendable {
         usesDatagrams = flags & 2 != 0
         isConnected = flags & 4 != 0
         settings = try text.shortText()
-        guard text.remaining > 0 else { return }
         let count = Int(try text.integer(UInt32.self))
         guard let all = String(validating: try text.bytes(count), as: UTF8.self) else { throw MalformedBytes() }
         allSettings = all
@@ -387,10 +379,8 @@ extension ControlMessage {
         case .answer(_, let answer): buffer.append(answer.body)
         case .doctorReply(let reply):
             buffer.appendShortText(reply.settings)
-            if let all = reply.allSettings {
-                buffer.appendInteger(UInt32(all.utf8.count))
-                buffer.append(all)
-            }
+            buffer.appendInteger(UInt32(reply.allSettings.utf8.count))
+            buffer.append(reply.allSettings)
         case .stopping, .order, .doctorCheck, .readRequest, .readPermit: break
         }
     }
@@ -402,12 +392,12 @@ extension ControlMessage {
         switch kind {
         case .report: self = .report(try NodeReport(&fields, text: &reader))
         case .log:
-            let count = fields.remaining > 0 ? Int(try fields.integer(UInt8.self)) : 0
+            let count = Int(try fields.integer(UInt8.self))
             self = .log(Array(try reader.rest()), stamp: Array(try fields.bytes(count)))
         case .order:
             let id = try fields.integer(UInt64.self)
             guard let order = NodeOrder(rawValue: try fields.integer()) else { throw MalformedBytes() }
-            self = .order(id: id, order, by: fields.remaining > 0 ? try fields.shortText() : "")
+            self = .order(id: id, order, by: try fields.shortText())
         case .orderReply:
             let id = try fields.integer(UInt64.self)
             guard let refusal = String(validating: try reader.rest(), as: UTF8.self) else { throw MalformedBytes() }

@@ -23,9 +23,12 @@ public enum Frame {
     @inlinable public static var headerBytes: Int { 5 }
     /// The longest body, in bytes: an item of the largest size with room for its key and fields.
     @inlinable public static var bodyBytesMax: Int { 129 * 1024 * 1024 }
-    /// The newest version of this protocol that a node speaks, said in `hello`; and the oldest.
+    /// The newest version of this protocol that a node speaks, said in `hello`.
     package static let version: UInt16 = ClusterVersion.newest.peerProtocol
-    package static let oldestVersion: UInt16 = 13
+    /// The oldest, which gateways of release 0.3 speak.
+    package static let oldestVersion: UInt16 = 15
+    /// The oldest between members, that of release 0.4.
+    package static let oldestMemberVersion: UInt16 = 16
 
     /// The type of a frame.
     public enum Kind: UInt8, Sendable, CaseIterable {
@@ -131,7 +134,7 @@ package struct Hello: Hashable, Sendable {
         case exchange = 2
         /// Gossip where UDP does not pass: datagrams, each behind the sender's cluster endpoint.
         case gossip = 3
-        /// A gateway's: requests and the topology, nothing else. From protocol version 15 on.
+        /// A gateway's: requests and the topology, nothing else.
         case gateway = 4
     }
 
@@ -148,8 +151,7 @@ package struct Hello: Hashable, Sendable {
         }
     }
 
-    /// The `worker` of the replication thread, which uses the data lane. An older program passes such a connection to one
-    /// of its workers, which handle the same frames.
+    /// The `worker` of the replication thread, which uses the data lane.
     package static let replicationWorker = UInt8.max
 
     package var clusterName: String
@@ -162,7 +164,7 @@ package struct Hello: Hashable, Sendable {
     package var sharing: Sharing?
     /// The protocol versions that the sender accepts.
     package var versions = Frame.oldestVersion...Frame.version
-    /// The node that the sender means to call. Nil in replies, in gossip lanes, and before protocol version 15.
+    /// The node that the sender means to call. Nil in replies and in gossip lanes.
     package var addressee: NodeID?
     /// The caller's cluster address, so that a blank node can join the cluster that calls it. Nil without `addressee`.
     package var origin: Endpoint?

@@ -120,7 +120,7 @@ extension GossipCampaign {
         switch reason {
         case .clone, .superseded: isCollision = true
         case .forgotten: isCollision = false
-        case .nameTaken, .configurationDiffers, .versionUnsupported: isCollision = false
+        case .nameTaken, .configurationDiffers, .versionUnsupported, .memberTooOld: isCollision = false
         }
         if restored.contains(index), isCollision || reason == .forgotten {
             // Whoever looks after it starts it above what was seen.

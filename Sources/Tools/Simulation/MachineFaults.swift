@@ -27,8 +27,8 @@ struct MachineFaults {
         machineCount = nodes
         let startsOld = !isPlain && Int.random(in: 0..<5, using: &random) == 0
         hasOneSeed = !isPlain && Int.random(in: 0..<5, using: &random) == 0
-        // The previous release's cluster may be at either version.
-        firstProgram = startsOld ? (seed.isMultiple(of: 2) ? .first : .second) : .newest
+        // The previous release's cluster may be at any of its versions.
+        firstProgram = startsOld ? ClusterVersion(1 + UInt16(seed % 3)) : .newest
         outdated = startsOld ? Set(0..<nodes) : []
         mayRollBack = startsOld
         isFinalized = !startsOld
@@ -50,7 +50,7 @@ struct MachineFaults {
     mutating func next() -> [Scenario.Step]? {
         guard Int.random(in: 0..<5, using: &random) < 2 else { return nil }
         if !isFinalized, Int.random(in: 0..<3, using: &random) > 0 { return changePrograms() }
-        // The old program has none of the rules for directories.
+        // `outdated` does not follow the programs of cloned and replaced machines.
         switch Int.random(in: 0..<(outdated.isEmpty ? 14 : 5), using: &random) {
         case 0, 1: return slowDisks()
         case 2: return jumpClock()
@@ -157,7 +157,7 @@ struct MachineFaults {
     private mutating func changePrograms() -> Steps {
         let victim = member()
         if outdated.contains(victim) ? flip() : mayRollBack && flip() {
-            return install(outdated.contains(victim) ? .newest : firstProgram, on: victim)
+            return install(outdated.contains(victim) ? .newest : .third, on: victim)
         }
         var steps = Self.calm
         for index in outdated.sorted() { steps += install(.newest, on: index) + [Self.settle] }

@@ -113,20 +113,20 @@ package struct ReplicationControl: Sendable {
             breaks: .oneHolder,
             in: "nodes=3 replicas=1; partition n1 | n2 n3; run 2500"
         ),
-        // With the first program, because later ones would refuse most of these writes as overtaken.
+        // Most of these writes would also be refused as overtaken.
         ReplicationControl(
             "lateWritesRefused",
             NodeRules(.without(\.refusesLateWrites)),
             breaks: .nothingStale,
             in:
-                "nodes=4 replicas=1 program=1 clients=200 keys=24 seed=14; cut n3 n1; run 100; drain n1; run 700; undrain n1; run 1200; heal; run 500"
+                "nodes=4 replicas=1 program=1 takesOvertaken=true clients=200 keys=24 seed=14; cut n3 n1; run 100; drain n1; run 700; undrain n1; run 1200; heal; run 500"
         ),
-        // With the first program, as in `lateWritesRefused`.
+        // Overtaken writes are taken, as in `lateWritesRefused`.
         ReplicationControl(
             "earlierLivesUnheard",
             NodeRules(.without(\.ignoresOldGenerations)),
             breaks: .nothingTwice,
-            in: "nodes=3 replicas=1 program=1 clients=40; partition n1 | n2 n3; run 2500"
+            in: "nodes=3 replicas=1 program=1 takesOvertaken=true clients=40; partition n1 | n2 n3; run 2500"
         ),
         ReplicationControl(
             "deletesReachCopies",
@@ -134,7 +134,7 @@ package struct ReplicationControl: Sendable {
             breaks: .nothingStale,
             in: "nodes=3 replicas=1 clients=40; crash n1; run 1500"
         ),
-        // These two run the first program, whose nodes do not tell each other what they evict.
+        // These two run at cluster version 1, where nodes do not tell each other what they evict.
         ReplicationControl(
             "absentDeletesReachCopies",
             NodeRules(.without(\.replicatesAbsentDeletes)),
@@ -173,7 +173,7 @@ package struct ReplicationControl: Sendable {
             "answersOfCopiesCount",
             NodeRules(.without(\.countsReplicaReplies)),
             breaks: .nothingStale,
-            // The race is rare. With a released program, changes of the newest formats do not move it.
+            // The race is rare. At an old cluster version, changes of the newest formats do not move it.
             in:
                 "nodes=3 replicas=1 program=2 clients=100 snapshots=64 seed=61; late 20; addNode; run 330; cut n1 n4; run 40; crash n1; run 1500"
         ),

@@ -177,6 +177,8 @@ package struct Scenario: Sendable {
     package var seedCount = 3
     package var hasOrderedIDs = false
     package var program = ClusterVersion.newest
+    /// Switches `refusesOvertakenWrites` off, for the controls of rules whose absence it would hide.
+    var takesOvertakenWrites = false
     package var finalizeDelayMilliseconds: UInt64?
     package var partition = PartitionPolicy.safe
     package var reads = ReadPlace.primary
@@ -256,6 +258,7 @@ extension Scenario {
         options.clients = clients
         options.racers = racers
         options.rules = rules
+        if takesOvertakenWrites { options.rules.replication.refusesOvertakenWrites = false }
         options.load = load
         options.isLogging = isLogging
         options.samplesPerKind = samplesPerKind
@@ -762,8 +765,7 @@ extension Scenario {
     private mutating func drawClientHabits(seed: UInt64) {
         var random = Xoshiro256(seed: seed ^ 0x6761_7465)
         if Bool.random(using: &random) { load.readers = 2 }
-        // The first program does not recognize abandoned writes.
-        if Int.random(in: 0..<4, using: &random) == 0, program > .first {
+        if Int.random(in: 0..<4, using: &random) == 0 {
             load.timeoutMilliseconds = [100, 200, 500, 1000].randomElement(using: &random)
         }
         guard Bool.random(using: &random) else { return }

@@ -47,6 +47,7 @@ package struct Schedule: Sendable {
         if scenario.seedCount != 3 { options.append("seeds=\(scenario.seedCount)") }
         if scenario.hasOrderedIDs { options.append("orderedIDs=true") }
         if scenario.program != .newest { options.append("program=\(scenario.program)") }
+        if scenario.takesOvertakenWrites { options.append("takesOvertaken=true") }
         if let delay = scenario.finalizeDelayMilliseconds { options.append("finalizeDelay=\(delay)") }
         if scenario.partition != .safe { options.append("partition=\(scenario.partition)") }
         if scenario.reads != .primary { options.append("reads=\(scenario.reads)") }
@@ -132,6 +133,7 @@ package struct Schedule: Sendable {
         case "seeds": scenario.seedCount = try count(1...64)
         case "orderedIDs": scenario.hasOrderedIDs = try flag()
         case "program": scenario.program = ClusterVersion(UInt16(try count(1...Int(ClusterVersion.newest.number))))
+        case "takesOvertaken": scenario.takesOvertakenWrites = try flag()
         case "finalizeDelay": scenario.finalizeDelayMilliseconds = UInt64(try count(0...1_000_000))
         case "zones": scenario.zones = try count(0...64)
         case "gateways": scenario.gateways = try count(0...64)
@@ -246,8 +248,9 @@ struct Words {
         return number
     }
 
-    mutating func version() throws(ScheduleError) -> ClusterVersion {
-        ClusterVersion(UInt16(try number("a cluster version", in: 1...Int64(ClusterVersion.newest.number))))
+    mutating func version(from oldest: ClusterVersion = .first) throws(ScheduleError) -> ClusterVersion {
+        let range = Int64(oldest.number)...Int64(ClusterVersion.newest.number)
+        return ClusterVersion(UInt16(try number("a cluster version", in: range)))
     }
 
     mutating func replicas() throws(ScheduleError) -> Int { Int(try number("a number of replicas", in: 0...7)) }

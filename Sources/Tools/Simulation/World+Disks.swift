@@ -10,9 +10,9 @@ extension World {
         return SimulatedDisk(load, seed: KeyHash.mix(options.seed ^ 0x6469_736b) &+ UInt64(index))
     }
 
-    /// Nil if the machine has no disk, or runs a program without the tier.
+    /// Nil if the machine has no disk.
     func openDisk(of node: SimulatedNode) -> (log: DiskLog, driver: DiskDriver)? {
-        guard let load = options.load.disk, let disk = node.disk, node.program >= .third else { return nil }
+        guard let load = options.load.disk, let disk = node.disk else { return nil }
         let driver = DiskDriver(self, disk)
         let log = DiskLog(
             load.configuration,

@@ -304,7 +304,7 @@ extension World {
     }
 
     private func accept(_ connection: Connection, _ hello: Hello, _ process: Process) {
-        if hello.lane == .gateway, process.program > .first { return acceptGateway(connection, hello, process) }
+        if hello.lane == .gateway { return acceptGateway(connection, hello, process) }
         let peer = tell(process) { $0.admit(hello, &$1) }
         let thread: SimulatedThread
         switch hello.lane {
@@ -354,8 +354,9 @@ extension World {
             }
         }
         thread.turn.context = thread.role == .worker ? context(process) : context(process, at: time)
-        let isTaken = try process.shards.receive(kind, body, from: peer, link: connection.id, &thread.turn)
-        if isTaken { return }
+        if thread.index > 0, try process.shards.receive(kind, body, from: peer, link: connection.id, &thread.turn) {
+            return
+        }
         guard thread.index == 0, let message = try ControlMessage(kind, body) else { throw MalformedBytes() }
         tell(process) { $0.receive(message, from: peer, &$1) }
     }

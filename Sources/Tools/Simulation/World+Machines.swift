@@ -28,8 +28,6 @@ extension World {
         node.isPoweredOff = false
         node.clock.setFrozen(false, at: time)
         let generation = node.raiseGeneration(at: time)
-        // The old program erases the fields of node.json that it does not know.
-        if node.program == .first { node.directory.memory = ClusterMemory() }
         monitor.forgotten.remove(index)
         var replication = ReplicationConfiguration()
         replication.replicas = node.replicas
@@ -37,13 +35,12 @@ extension World {
         replication.fenceDelayMilliseconds = node.fenceDelayMilliseconds
         replication.reads = options.reads
         replication.rules = options.rules.replication
-        if node.program == .first { replication.rules.refusesOvertakenWrites = false }
         replication.clusterRules = options.rules.cluster
         if let count = options.load.outcomesMax { replication.requestsKnownMax = count }
         if let bytes = options.load.snapshotBytesMax {
             replication.snapshotBytesMax = bytes
             replication.changedKeysMax = 16 * Self.shardsPerNode
-            replication.inventoryMax = node.program > .first ? 2 : replication.inventoryMax
+            replication.inventoryMax = 2
         }
         if let bytes = options.load.bufferBytes {
             replication.buffers = BufferLimits(workerBytes: bytes)
@@ -54,6 +51,7 @@ extension World {
         configuration.workers = options.workers
         configuration.changeable = changeableSettings(of: node)
         configuration.newestVersion = node.program
+        if node.program < .newest { configuration.bootstrapVersionMax = options.program }
         configuration.rules = options.rules.cluster
         configuration.log.raftRules = options.rules.raft
         configuration.log.rules = options.rules.slices

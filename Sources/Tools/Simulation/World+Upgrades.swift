@@ -1,5 +1,6 @@
 import ClusterControl
 package import ClusterCore
+import Membership
 
 // Programs of different versions, upgrade commands, and settings that the cluster log records.
 
@@ -21,10 +22,8 @@ extension World {
 
     /// The peer protocol versions that a process offers in its hellos.
     func protocolVersions(_ process: Process) -> ClosedRange<UInt16> {
-        let version = min(process.control.clusterVersion, process.program)
-        // Version 1 also accepts the protocol before its own.
-        let oldest = version == .first ? version.peerProtocol - 1 : version.peerProtocol
-        return oldest...process.program.peerProtocol
+        min(process.control.clusterVersion.requiredOfMembers, process.program)
+            .peerProtocol...process.program.peerProtocol
     }
 
     /// Whether two processes can open a connection for gossip, whose hellos are not simulated.
@@ -69,7 +68,7 @@ extension World {
         settings.savesOnStop = node.savesOnStop
         settings.partition = node.partition
         settings.fenceDelayMilliseconds = node.fenceDelayMilliseconds
-        if let applications, applications.isOn, node.program >= .third {
+        if let applications, applications.isOn {
             settings.cacheAside = applications.load.settings
         }
         return settings

@@ -29,7 +29,8 @@ package struct WorldOptions: Sendable {
     package var seedCount = 3
     /// Whether the ids of the first machines rise with their numbers.
     package var hasOrderedIDs = false
-    /// The newest cluster version that the first machines' program supports.
+    /// The cluster version of the program that bootstrapped the cluster. The machines start with the oldest program that
+    /// can be a member of it.
     package var program = ClusterVersion.newest
     /// Nil: the default, which no run outlasts.
     package var finalizeDelayMilliseconds: UInt64?
@@ -605,8 +606,7 @@ package final class World {
         case .remember(let sawThree, let peers):
             if sawThree { process.node.directory.sawThree = true }
             process.node.directory.peers = peers
-        case .keep(let memory):
-            if process.program > .first { process.node.directory.memory = memory }
+        case .keep(let memory): process.node.directory.memory = memory
         case .storeVersion(let version): process.node.directory.version = version
         case .restartAsNewNode(let identity): restartAsNewNode(process, identity)
         case .fail(let reason):

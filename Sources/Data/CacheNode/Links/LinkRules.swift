@@ -34,8 +34,6 @@ package struct LinkRules: Sendable {
     package static let farewellMilliseconds: UInt64 = 300
     /// Who pauses for so long may have missed that its lease was given back.
     package static let pauseMilliseconds: UInt64 = 50
-    /// See `mustClose`.
-    static let oldBacklogBytesMax = 256 << 20
 
     /// What the beginning or the end of a connection means.
     package enum Change: Hashable, Sendable {
@@ -190,11 +188,13 @@ package struct LinkRules: Sendable {
 
     private var clusterVersion: ClusterVersion { topology?.clusterVersion ?? .first }
 
-    /// After finalization, a hello offers no protocol version from before it.
+    /// After finalization, a hello offers no protocol version from before it. A member offers none that only
+    /// gateways may speak.
     private func restricted(_ own: Hello) -> Hello {
         var hello = own
         let newest = own.versions.upperBound
-        if clusterVersion > .first { hello.versions = min(clusterVersion.peerProtocol, newest)...newest }
+        let oldest = own.lane == .gateway ? Frame.oldestVersion : Frame.oldestMemberVersion
+        hello.versions = min(max(oldest, clusterVersion.peerProtocol), newest)...newest
         return hello
     }
 
@@ -312,12 +312,6 @@ package struct LinkRules: Sendable {
     package func link(to peer: PeerNumber) -> UInt32? {
         guard let link = outgoing[peer], case .works = links[link]?.stage else { return nil }
         return link
-    }
-
-    /// Whether a connection is to be closed for its unsent bytes. That applies only to a node of cluster version 1, which
-    /// neither limits its requests nor accepts the size of a value in place of the value.
-    package func mustClose(_ link: UInt32, unsentBytes: Int) -> Bool {
-        unsentBytes > Self.oldBacklogBytesMax && links[link]?.supported == .first
     }
 
     /// Whether answers to a member leave on the connection.

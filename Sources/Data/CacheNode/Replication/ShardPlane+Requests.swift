@@ -350,7 +350,6 @@ extension ShardPlane {
         let isWaited = emit(slice, hash: 0, version: due ?? version, &turn) { store, buffer in
             buffer.appendInteger(due ?? version)
             if let deadline {
-                // Nodes of peer protocol 14 ignore these two fields.
                 buffer.appendInteger(deadline)
                 buffer.appendInteger(store.row(slice).pointee.flushVersion)
             }

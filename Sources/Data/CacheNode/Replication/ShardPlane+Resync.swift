@@ -31,7 +31,7 @@ extension ShardPlane {
         let versions = versions(of: slice)
         let deadline = store.row(slice).pointee.flushDeadline
         if versions.flushAt != 0, deadline < versions.flushAt {
-            // The versions have no room for the deadline. Nodes of peer protocol 14 ignore the payload of an inquiry.
+            // The versions have no room for the deadline, so an inquiry carries it.
             emit(slice, stream: index, kind: .inquiry, &turn) { buffer in
                 buffer.appendInteger(versions.flushAt)
                 buffer.appendInteger(deadline)

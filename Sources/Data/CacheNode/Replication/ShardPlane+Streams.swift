@@ -288,13 +288,10 @@ extension ShardPlane {
             written = (0, version)
         case .flushAt:
             let due = try reader.integer(UInt64.self)
-            var deadline = due
-            if reader.remaining > 0 {
-                deadline = try reader.integer()
-                // The flush that this one replaces may have been due at the primary, but not yet here.
-                let flushed = try reader.version()
-                if flushed > store.row(slice).pointee.flushVersion { store.flush(slice: slice, version: flushed) }
-            }
+            let deadline = try reader.integer(UInt64.self)
+            // The flush that this one replaces may have been due at the primary, but not yet here.
+            let flushed = try reader.version()
+            if flushed > store.row(slice).pointee.flushVersion { store.flush(slice: slice, version: flushed) }
             store.scheduleFlush(slice: slice, atUnixMilliseconds: due, deadline: deadline)
             written = (0, due)
         case .snapshot: try applySnapshot(&reader, slice, now: turn.now)
