@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import contextlib
 import copy
+import itertools
 import json
 import pathlib
 import shutil
+import socket
+import struct
 import subprocess
 import time
 from collections.abc import Callable, Iterator
@@ -209,6 +212,19 @@ class NewClusterTest(VersionTest):
     def test_a_new_cluster_starts_at_the_newest_version(self) -> None:
         self.cluster()
         self.wait_finalized()
+
+    def test_a_node_greets_gateways_of_0_3_and_0_4_with_a_protocol_that_they_speak(self) -> None:
+        node = self.cluster(1, arguments=("--cluster-name", "c")).node("n1")
+        hello, gateway_lane, topology_worker = 1, 4, 255
+        for newest, worker in itertools.product((PROTOCOLS[2], PROTOCOLS[3]), (0, topology_worker)):
+            # The layout is in docs/internals/formats.md.
+            fields = struct.pack("<HHQQQBBQB", newest, 13, 1, newest, 1, gateway_lane, worker, 0, 0)
+            frame = bytes([hello, len(fields)]) + fields + b"\x01c"
+            with socket.create_connection(node.cluster, PATIENCE_SECONDS) as link, link.makefile("rb") as replies:
+                link.sendall(struct.pack("<I", len(frame)) + frame)
+                _, kind, _, high, low = struct.unpack("<IBBHH", replies.read(10))
+            self.assertEqual(kind, hello)
+            self.assertIn(newest, range(low, high + 1))
 
 
 class FinalizationTest(VersionTest):

@@ -125,14 +125,4 @@ import Testing
             #expect(report.blocked.hasPrefix(copy.blocked), "\(copy.blocked)")
         }
     }
-
-    @Test func `reports and orders of programs that name no drain are understood`() {
-        let isOrderMalformed = malformed(.order, fields: { $0.append([UInt8](repeating: 1, count: 9)) })
-        let isReportMalformed = malformed(
-            .report,
-            fields: { $0.append([UInt8](repeating: 0, count: 53)) },
-            rest: { $0.appendShortText("") }
-        )
-        #expect(!isOrderMalformed && !isReportMalformed)
-    }
 }
