@@ -2,24 +2,26 @@
 
 from __future__ import annotations
 
+import dataclasses
 import html.parser
 import itertools
 import pathlib
 import re
 import subprocess
 import tempfile
+import time
 import unittest
 
 import skips
 import support
 from documents import TOP
-from harness import chaos_timeline, workload
-from harness.chaos_checker import GIVEN_UP_SECONDS, RECENT_SECONDS, EvictionChecker, Miss
-from harness.chaos_record import INCOMPLETE, PASSED, STALE, DiskUse, Event, Record, Sample
-from harness.chaos_series import FIRST_MEMBERS, Fault, Kind, series
+from harness import chaos_aside, chaos_timeline, nodes, workload
+from harness.chaos_checker import RECENT_SECONDS, EvictionChecker, Miss
+from harness.chaos_record import FAILED, INCOMPLETE, PASSED, DiskUse, Event, Limits, Record, Sample
+from harness.chaos_series import FIRST_MEMBERS, NODES, Fault, Kind, series
 from harness.checker import Verdict
 from harness.memory_watch import OVERHEAD_BYTES
-from support import reports
+from support import ClusterTest, reports
 
 
 def first_faults(seed: int, count: int = 10 * len(Kind)) -> list[Fault]:
@@ -113,18 +115,14 @@ class EvictionCheckerTest(unittest.TestCase):
         self.checker.read("k", before, value, "n2")
         self.assert_misses({Miss.LOST: 1})
 
-    def test_a_read_that_the_server_gave_up_is_a_false_miss(self) -> None:
-        self.checker.cut_off = "n1"
+    def test_a_miss_is_cut_off_if_its_read_began_or_ended_behind_a_partition(self) -> None:
         self.read(self.set())
-        self.read(None, GIVEN_UP_SECONDS + 0.5)
-        self.assert_misses({Miss.FALSE: 1})
-
-    def test_a_read_that_was_given_up_behind_another_is_a_false_miss(self) -> None:
-        self.checker.cut_off = "n1"
-        self.read(self.set())
-        self.read(None, 5.0)
-        self.read(None, 0.5)
-        self.assert_misses({Miss.FALSE: 2})
+        for at_start, at_end in ((None, "n1"), ("n1", None)):
+            self.checker.cut_off = at_start
+            before = self.checker.before_read("k")
+            self.checker.cut_off = at_end
+            self.checker.read("k", before, None, "n1")
+        self.assert_misses({Miss.CUT_OFF: 2})
 
     def test_a_slow_miss_at_a_node_that_is_not_cut_off_is_a_loss(self) -> None:
         self.checker.cut_off = "n2"
@@ -132,12 +130,13 @@ class EvictionCheckerTest(unittest.TestCase):
         self.read(None, 0.8)
         self.assert_misses({Miss.LOST: 1})
 
-    def test_a_slow_miss_does_not_hide_a_loss(self) -> None:
+    def test_a_partition_does_not_hide_a_loss(self) -> None:
         self.checker.cut_off = "n1"
         self.read(self.set())
         self.read(None, 0.8)
+        self.checker.cut_off = None
         self.read(None)
-        self.assert_misses({Miss.FALSE: 1, Miss.LOST: 1})
+        self.assert_misses({Miss.CUT_OFF: 1, Miss.LOST: 1})
 
     def test_a_miss_after_a_delete_or_a_failed_write_is_not_counted(self) -> None:
         self.read(self.set())
@@ -160,21 +159,33 @@ def record_of(*, is_henge: bool = True, problem: str | None = None, hits: int = 
 
 
 class VerdictTest(unittest.TestCase):
-    def test_only_a_stale_or_wrong_value_of_henge_fails_a_run(self) -> None:
+    def test_a_stale_or_wrong_value_of_henge_fails_a_run(self) -> None:
         for record, code in (
             (record_of(), PASSED),
-            (record_of(lost=5, evicted=5, errors=5, false_misses=5), PASSED),
-            (record_of(stale=1), STALE),
-            (record_of(wrong=1), STALE),
-            (record_of(stale=1, problem="n1 has ended"), STALE),
+            (record_of(evicted=50, cut_off=50), PASSED),
+            (record_of(stale=1), FAILED),
+            (record_of(wrong=1), FAILED),
+            (record_of(stale=1, problem="n1 has ended"), FAILED),
             (record_of(stale=1, is_henge=False), PASSED),
         ):
+            self.assertEqual(record.verdict()[0], code, record)
+
+    def test_too_many_lost_items_false_misses_or_errors_fail_a_run_of_henge(self) -> None:
+        for name, limit in dataclasses.asdict(Limits()).items():
+            for count, is_henge, code in ((limit, True, PASSED), (limit + 1, True, FAILED), (limit + 1, False, PASSED)):
+                record = record_of(is_henge=is_henge, writes=999_900, **{name: count})
+                self.assertEqual(record.verdict()[0], code, record)
+
+    def test_a_run_with_cache_aside_needs_hits_and_races(self) -> None:
+        for hits, races, code in ((1, 1, PASSED), (0, 1, INCOMPLETE), (1, 0, INCOMPLETE)):
+            record = record_of()
+            record.counters = {chaos_aside.HITS: hits, chaos_aside.RACES: races}
             self.assertEqual(record.verdict()[0], code, record)
 
     def test_a_run_with_disks_needs_disk_hits_a_wrap_and_little_memory(self) -> None:
         for hits, cleaned, peak_bytes, code in (
             (50, 1, OVERHEAD_BYTES, PASSED),
-            (50, 1, OVERHEAD_BYTES + 1, STALE),
+            (50, 1, OVERHEAD_BYTES + 1, FAILED),
             (4, 1, 0, INCOMPLETE),
             (50, 0, 0, INCOMPLETE),
         ):
@@ -185,6 +196,14 @@ class VerdictTest(unittest.TestCase):
     def test_a_run_that_ended_early_or_checked_nothing_does_not_pass(self) -> None:
         for record in (record_of(problem="n1 has ended"), record_of(problem="", is_henge=False), record_of(hits=0)):
             self.assertEqual(record.verdict()[0], INCOMPLETE, record)
+
+
+class ApplicationTest(ClusterTest):
+    def test_it_finds_stale_rows_where_cache_aside_is_off(self) -> None:
+        cluster, application = self.cluster(1, memory="16M"), chaos_aside.Application()
+        with application.running(dict.fromkeys(NODES, cluster.node("n1").client), support.seed):
+            nodes.poll("a stale row", time.monotonic() + 60, lambda: application.stale)
+        self.assertRegex(application.violations[0], "^stale row:")
 
 
 class TimelineTest(unittest.TestCase):
@@ -238,6 +257,11 @@ class RunTest(unittest.TestCase):
     @support.quiet
     def test_a_minute_of_chaos_with_disks_returns_no_stale_value(self) -> None:
         self.chaos("--minutes", "1", "--disk")
+
+    @support.long
+    @support.quiet
+    def test_chaos_with_all_features_and_16_workers_stays_within_the_limits(self) -> None:
+        self.chaos("--minutes", "2", "--gateways", "--disk", "--cache-aside", "--workers", "16")
 
     @support.long
     @support.quiet

@@ -5,8 +5,9 @@ begins when the cluster has recovered from the one before. The nodes run in netw
 
 Besides sets, deletes and gets, clients use conditional writes, counters and noreply, and check their results.
 
-Exits with 1 if Henge returned a stale value or a wrong result, and with 2 if the run could not be completed. With
---disk, too much memory is a failure too, and a run whose reads did not reach the disk counts as not completed.
+Exits with 1 if Henge returned a stale value or a wrong result, or exceeded a limit on lost items, false misses or
+errors. Exits with 2 if the run could not be completed. With --disk, too much memory is a failure too, and a run whose
+reads did not reach the disk counts as not completed.
 The same holds for the gateways and their near caches with --gateways.
 """
 
@@ -23,15 +24,17 @@ import subprocess
 import sys
 import time
 import traceback
+from collections.abc import Iterator
 from typing import TypeVar
 
 from . import chaos_load, chaos_target, chaos_timeline, load
+from .chaos_aside import Application
 from .chaos_checker import EvictionChecker, Miss
 from .chaos_henge import henge_target
 from .chaos_history_checker import HistoryChecker
 from .chaos_load import Profile
 from .chaos_proxy import proxy_target
-from .chaos_record import Event, Record, Sample
+from .chaos_record import Event, Limits, Record, Sample
 from .chaos_scripts import Clients, scripted_load
 from .chaos_series import NODES, Kind, series
 from .chaos_target import Target
@@ -43,6 +46,8 @@ from .nodes import ClusterError, size_bytes
 from .periodic import periodically
 
 SAMPLE_SECONDS = 1.0
+# After a partition, a gateway may reconnect this much later than the nodes.
+RECONNECT_SECONDS = 2.0
 MEMORY, DISK_MEMORY, MEMORY_MIN = "200M", "64M", "32M"
 
 Choice = TypeVar("Choice", bound=enum.Enum)
@@ -51,11 +56,14 @@ Choice = TypeVar("Choice", bound=enum.Enum)
 class Run:
     """Adds to its record as it goes, so that a run which ends early has one too."""
 
-    def __init__(self, target: Target, generator: Generator, record: Record):
+    def __init__(self, target: Target, generator: Generator, record: Record, application: Application | None):
         self._target, self._generator, self._record = target, generator, record
         self._checker = EvictionChecker(chaos_load.KEYS)
         self._histories = HistoryChecker()
         self._memory = MemoryWatch(target.process_ids)
+        self._application = application
+        # The errors behind the partitions that have ended.
+        self._cut_off_errors = 0
         self._began = 0.0
         record.title, record.memory_bytes = target.title, target.memory_bytes
 
@@ -75,9 +83,10 @@ class Run:
                 self._memory.running(),
                 chaos_load.checked_load(self._checker, everywhere, profile, target.memory_bytes, seed) as running,
                 scripted_load(self._histories, clients, everywhere, self._now, seed),
+                self._application.running(everywhere, seed) if self._application else contextlib.nullcontext(),
                 periodically(SAMPLE_SECONDS, lambda: self._sample(running)),
             ):
-                self._cause_faults(seconds, kinds)
+                self._cause_faults(seconds, kinds, running)
         finally:
             # After the load has stopped, so that its last reads count.
             if running:
@@ -86,7 +95,7 @@ class Run:
     def _now(self) -> float:
         return time.monotonic() - self._began
 
-    def _cause_faults(self, seconds: float, kinds: list[Kind]) -> None:
+    def _cause_faults(self, seconds: float, kinds: list[Kind], running: load.Load) -> None:
         for fault in series(self._record.seed, kinds):
             time.sleep(fault.quiet_seconds)
             # The effects of a short fault may show only after a while.
@@ -97,14 +106,23 @@ class Run:
             total = self._record.samples[-1]
             counts = f"{total.reads:,} reads, {total.stale + total.wrong:,} stale, {total.lost:,} lost"
             print(f"{chaos_timeline.clock(began):>6}  {fault!s:24} so far {counts}", flush=True)
-            self._checker.cut_off = fault.node if fault.kind is Kind.PARTITION else None
             self._histories.begin_fault(fault.kind, began)
             try:
-                chaos_target.apply(fault, self._target, self._generator, self._record.seed)
-                self._target.wait_recovered()
+                with self._cut_off(fault.node, running) if fault.kind is Kind.PARTITION else contextlib.nullcontext():
+                    chaos_target.apply(fault, self._target, self._generator, self._record.seed)
+                    self._target.wait_recovered()
             finally:
                 self._histories.end_fault(self._now())
                 self._record.events.append(Event(fault, began, self._now()))
+
+    @contextlib.contextmanager
+    def _cut_off(self, name: str, running: load.Load) -> Iterator[None]:
+        """The misses and errors at that machine count against no limit during the block."""
+        self._checker.cut_off, before = name, chaos_load.errors_at(name, running)
+        yield
+        time.sleep(RECONNECT_SECONDS)
+        self._checker.cut_off = None
+        self._cut_off_errors += chaos_load.errors_at(name, running) - before
 
     def _sample(self, running: load.Load) -> None:
         checker, counts, record = self._checker, running.counts, self._record
@@ -113,12 +131,13 @@ class Run:
             reads=checker.reads,
             hits=checker.hits,
             writes=checker.acknowledgements,
-            stale=checker.stale,
+            stale=checker.stale + (self._application.stale if self._application else 0),
             wrong=checker.foreign + self._histories.wrong,
             lost=checker.misses[Miss.LOST],
             evicted=checker.misses[Miss.EVICTED],
-            errors=counts.errors,
+            errors=counts.errors - self._cut_off_errors,
             false_misses=checker.misses[Miss.FALSE],
+            cut_off=checker.misses[Miss.CUT_OFF] + self._cut_off_errors,
             longest_seconds=running.take_longest(),
             resident_bytes=self._memory.current_bytes,
         )
@@ -128,6 +147,9 @@ class Run:
         record.disk, record.gateways = self._target.disk_use(), self._target.gateway_use()
         record.violations = [f"{found.verdict.value} {found.key}: {found.text}" for found in checker.violations]
         record.violations += self._histories.violations
+        if self._application:
+            record.counters |= self._application.counts
+            record.violations += self._application.violations
         record.losses = [f"lost at {at - self._began:.2f} s: {text}" for at, text in checker.losses()]
 
 
@@ -150,6 +172,14 @@ def parse() -> argparse.Namespace:
     )
     parser.add_argument("--gateways", action="store_true", help="clients use a gateway on each node's machine")
     parser.add_argument("--disk", action="store_true", help="give each node a disk tier of four times its memory")
+    parser.add_argument("--cache-aside", action="store_true", help="add an application whose keys are covered")
+    for flag, default, what in (
+        ("--max-lost", Limits.lost, "lost items"),
+        ("--max-false-misses", Limits.false_misses, "false misses"),
+        ("--max-errors", Limits.errors, "error replies and timeouts"),
+    ):
+        text = f"{what} allowed in a million checked operations ({default})"
+        parser.add_argument(flag, type=float, default=default, metavar="N", help=text)
     parser.add_argument(
         "--faults",
         type=lambda text: choices(Kind, text),
@@ -187,6 +217,10 @@ def parse() -> argparse.Namespace:
         parser.error("--gateways needs --against henge")
     if options.disk and options.against != "henge":
         parser.error("--disk needs --against henge")
+    if options.cache_aside and options.against != "henge":
+        parser.error("--cache-aside needs --against henge")
+    if not all(0 <= limit <= 1e6 for limit in (options.max_lost, options.max_false_misses, options.max_errors)):
+        parser.error("--max-lost, --max-false-misses and --max-errors are from 0 to 1000000")
     options.memory = options.memory or (DISK_MEMORY if options.disk else MEMORY)
     if (Kind.JOIN in options.faults) != (Kind.DRAIN in options.faults):
         parser.error("--faults takes join and drain only together")
@@ -210,7 +244,8 @@ def main() -> int:
     # A closed terminal or a stop from outside ends the servers and leaves the timeline, as Ctrl-C does.
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
-    record = Record(options.seed, is_henge=options.against == "henge")
+    limits = Limits(options.max_lost, options.max_false_misses, options.max_errors)
+    record = Record(options.seed, is_henge=options.against == "henge", limits=limits)
     print(f"seed {options.seed}; starting and filling the cluster", flush=True)
     started: contextlib.AbstractContextManager[Target]
     if record.is_henge:
@@ -221,19 +256,21 @@ def main() -> int:
             options.output,
             has_gateways=options.gateways,
             has_disks=options.disk,
+            has_cache_aside=options.cache_aside,
         )
     else:
         started = proxy_target(options.memory, options.workers)
     clients = [each for each in Clients if each not in options.without]
     try:
         with started as target:
-            Run(target, Generator(options.programs), record).run(options.minutes * 60, options.faults, clients)
+            run = Run(target, Generator(options.programs), record, Application() if options.cache_aside else None)
+            run.run(options.minutes * 60, options.faults, clients)
     except KeyboardInterrupt:
         record.problem = "interrupted"
     except (ClusterError, NamespacesRefused, OSError, subprocess.SubprocessError) as problem:
         record.problem = str(problem)
     except Exception:
-        # Python would exit with 1, which here means a stale value.
+        # Python would exit with 1, which here means that Henge failed.
         record.problem = traceback.format_exc()
     timeline = options.output / "timeline.html"
     timeline.write_text(chaos_timeline.page(record), encoding="utf-8")

@@ -6,9 +6,8 @@ Stale and wrong values are judged as `Checker` does. The first miss of an acknow
   write as much as a node holds, so neither LRU nor S3-FIFO has a reason to evict such an item;
 - *evicted* otherwise. A lost item that nobody had read lately is counted here too.
 
-It counts as a *false miss* instead if a later read returns the value after all, or if a node that is cut off took so
-long that it may have given up on the read; the next read then decides. It does not count at all while a write of the
-key has an unknown outcome.
+It counts as a *false miss* instead if a later read returns the value after all. A miss behind a partition counts as
+*cut off*, and the next read decides. A miss does not count at all while a write of the key has an unknown outcome.
 """
 
 from __future__ import annotations
@@ -23,8 +22,6 @@ from collections.abc import Callable
 from .checker import Checker, Known, Verdict
 
 RECENT_SECONDS = 10.0
-# Henge answers a read with a miss when it has waited 5 s for a primary, or 0.5 s directly after such a timeout.
-GIVEN_UP_SECONDS = 0.45
 LOSSES_DESCRIBED_MAX = 100
 
 
@@ -32,11 +29,13 @@ class Miss(enum.Enum):
     LOST = "lost"
     EVICTED = "evicted"
     FALSE = "false"
+    CUT_OFF = "cut off"
 
 
 @dataclasses.dataclass(frozen=True)
 class _Read(Known):
     began: float = 0.0
+    cut_off: str | None = None
 
 
 @dataclasses.dataclass
@@ -55,7 +54,7 @@ class EvictionChecker(Checker):
         super().__init__(keys)
         self.reads = self.hits = self.acknowledgements = 0
         self.misses: collections.Counter[Miss] = collections.Counter()
-        # The node that the latest fault has cut off from the others.
+        # The node that is cut off from the others, until it has recovered.
         self.cut_off: str | None = None
         self._clock = clock
         self._histories = {key: _History(0) for key in keys}
@@ -74,7 +73,7 @@ class EvictionChecker(Checker):
 
     def before_read(self, key: str) -> Known:
         known = super().before_read(key)
-        return _Read(known.number, known.deleted, known.uncertain, self._clock())
+        return _Read(known.number, known.deleted, known.uncertain, self._clock(), self.cut_off)
 
     def read(self, key: str, before: Known, data: bytes | None, where: str) -> Verdict:
         assert isinstance(before, _Read), "it must come from before_read"
@@ -91,7 +90,7 @@ class EvictionChecker(Checker):
             if history.number == before.number and verdict is Verdict.HIT:
                 self._hit(history, before.began)
             elif history.number == before.number and verdict is Verdict.MISS:
-                self._miss(key, history, before.began, where)
+                self._miss(key, history, before, where)
         return verdict
 
     def _hit(self, history: _History, began: float) -> None:
@@ -102,13 +101,13 @@ class EvictionChecker(Checker):
             history.miss = None
             self._losses = [loss for loss in self._losses if loss is not history]
 
-    def _miss(self, key: str, history: _History, began: float, where: str) -> None:
+    def _miss(self, key: str, history: _History, before: _Read, where: str) -> None:
         if history.miss:
             return
-        now = self._clock()
-        if where.partition(" ")[0] == self.cut_off and now - began >= GIVEN_UP_SECONDS:
-            self.misses[Miss.FALSE] += 1
+        if where.partition(" ")[0] in (before.cut_off, self.cut_off):
+            self.misses[Miss.CUT_OFF] += 1
             return
+        began, now = before.began, self._clock()
         history.miss = Miss.LOST if now - history.last_hit <= RECENT_SECONDS else Miss.EVICTED
         history.missed_at = now
         self.misses[history.miss] += 1

@@ -7,7 +7,7 @@ import pathlib
 import shutil
 from collections.abc import Iterator
 
-from . import disk
+from . import chaos_aside, disk
 from .chaos_record import DiskUse, GatewayUse
 from .chaos_series import FIRST_MEMBERS, NODES
 from .chaos_target import LINK
@@ -124,6 +124,7 @@ def henge_target(
     *,
     has_gateways: bool = False,
     has_disks: bool = False,
+    has_cache_aside: bool = False,
 ) -> Iterator[HengeTarget]:
     """A settled cluster. At the end, the processes' logs are copied into the directory `logs`."""
     cluster = NetworkCluster(
@@ -135,6 +136,9 @@ def henge_target(
                 key = add_key(cluster.henge, cluster.directory / "gateways", "chaos")
                 for node in cluster.nodes:
                     node.arguments = ("--gateways-file", str(cluster.directory / "gateways"))
+            if has_cache_aside:
+                for node in cluster.nodes:
+                    node.arguments += ("--cache-aside", chaos_aside.PREFIX)
             disk_bytes = DISK_PER_MEMORY * size_bytes(memory) if has_disks else 0
             if has_disks:
                 for node in cluster.nodes:

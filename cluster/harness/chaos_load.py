@@ -66,6 +66,13 @@ def store_first_values(checker: EvictionChecker, addresses: Addresses, profile: 
                 raise ClusterError(f"{key} was not stored before the first fault: {dict(session.trouble)}")
 
 
+def errors_at(name: str, running: load.Load) -> int:
+    """The error replies and timeouts of one address so far."""
+    # Copies, because the threads add to them.
+    troubles = [dict(worker.session.trouble) for worker in running.workers]
+    return sum(count for trouble in troubles for text, count in trouble.items() if text.startswith(f"{name}: "))
+
+
 @contextlib.contextmanager
 def checked_load(
     checker: EvictionChecker, addresses: Addresses, profile: Profile, memory_bytes: int, seed: int

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import dataclasses
+import math
 
+from . import chaos_aside
 from .chaos_checker import RECENT_SECONDS
 from .chaos_series import Fault
 from .memory_watch import MIB, OVERHEAD_BYTES
 
-PASSED, STALE, INCOMPLETE = 0, 1, 2
+PASSED, FAILED, INCOMPLETE = 0, 1, 2
 # With a disk tier, a run in which fewer of the hits came from the disk has tested too little.
 DISK_HIT_SHARE_MIN = 0.05
 
@@ -27,6 +29,8 @@ class Sample:
     evicted: int = 0
     errors: int = 0
     false_misses: int = 0
+    # The errors and misses of clients behind a partition, which the two counts above leave out.
+    cut_off: int = 0
     # Of the operations that ended since the sample before.
     longest_seconds: float = 0.0
     # Of the largest server process.
@@ -34,7 +38,28 @@ class Sample:
 
     @property
     def failed(self) -> int:
-        return self.errors + self.false_misses
+        return self.errors + self.false_misses + self.cut_off
+
+
+@dataclasses.dataclass(frozen=True)
+class Limits:
+    """How many of each a run of Henge may have in a million checked reads and writes."""
+
+    lost: float = 20
+    false_misses: float = 100
+    errors: float = 20
+
+    def exceeded(self, total: Sample) -> list[str]:
+        millions = (total.reads + total.writes) / 1e6
+        return [
+            f"{count:,} {name} (at most {math.ceil(limit * millions):,})"
+            for name, count, limit in (
+                ("lost items", total.lost, self.lost),
+                ("false misses", total.false_misses, self.false_misses),
+                ("errors and timeouts", total.errors, self.errors),
+            )
+            if count > math.ceil(limit * millions)
+        ]
 
 
 @dataclasses.dataclass(frozen=True)
@@ -83,6 +108,7 @@ class GatewayUse:
 class Record:
     seed: int
     is_henge: bool
+    limits: Limits = dataclasses.field(default_factory=Limits)
     title: str = ""
     memory_bytes: int = 0
     peak_bytes: int = 0
@@ -102,13 +128,17 @@ class Record:
         """The exit code and its reason. The proxy makes no promise about stale values, so they do not fail its run."""
         total = self.samples[-1]
         if self.is_henge and (total.stale or total.wrong):
-            return STALE, "FAILED: stale values or wrong results were returned"
+            return FAILED, "FAILED: stale values or wrong results were returned"
         if self.disk and self.peak_bytes > self.memory_bytes + OVERHEAD_BYTES:
-            return STALE, f"FAILED: a node used more than --memory plus {OVERHEAD_BYTES // MIB} MiB"
+            return FAILED, f"FAILED: a node used more than --memory plus {OVERHEAD_BYTES // MIB} MiB"
         if self.gateways and self.gateways.peak_bytes > self.gateways.near_bytes + OVERHEAD_BYTES:
-            return STALE, f"FAILED: a gateway used more than --near-memory plus {OVERHEAD_BYTES // MIB} MiB"
+            return FAILED, f"FAILED: a gateway used more than --near-memory plus {OVERHEAD_BYTES // MIB} MiB"
         if self.problem is not None:
             return INCOMPLETE, f"INCOMPLETE: {self.problem}"
+        if self.is_henge and (exceeded := self.limits.exceeded(total)):
+            return FAILED, f"FAILED: {', '.join(exceeded)}"
+        if 0 in (self.counters.get(chaos_aside.HITS), self.counters.get(chaos_aside.RACES)):
+            return INCOMPLETE, "INCOMPLETE: with cache-aside, no row was read or no update met a refill"
         if not total.hits:
             return INCOMPLETE, "INCOMPLETE: no read returned a value, so nothing was checked"
         if self.gateways and not self.gateways.saved_bytes:
@@ -131,7 +161,9 @@ class Record:
             ("wrong", f"{total.wrong:,}"),
             ("lost", f"{total.lost:,} (missing within {RECENT_SECONDS:g} s of a hit on the same value)"),
             ("evicted", f"{total.evicted:,} (missing without such a hit)"),
-            ("failed", f"{total.failed:,} ({total.errors:,} errors and timeouts, {total.false_misses:,} false misses)"),
+            ("false misses", f"{total.false_misses:,} (the value was returned again later)"),
+            ("errors", f"{total.errors:,} (error replies and timeouts)"),
+            ("cut off", f"{total.cut_off:,} (misses and errors behind a partition)"),
             ("longest wait", f"{max(sample.longest_seconds for sample in self.samples) * 1e3:,.0f} ms"),
             ("peak memory", f"{peak:,} MiB in one process; --memory is {memory:,} MiB"),
             *((name, f"{count:,}") for name, count in self.counters.items()),
