@@ -16,10 +16,16 @@ from harness import nodes
 from harness.ports import text_of
 from stalls import ProcessIds, StallMonitor
 from support import reports
-from test_clients import CLIENTS, GO, JAR, PYTHON
+from test_clients import CLIENTS, ENVIRONMENT, GO, JAR, PYTHON
 
 # The others have no login of their own.
 WITH_LOGIN = ("dalli", "rails", "django", "pylibmc", "php-persistent", "php-per-request", "spymemcached")
+# The libraries that `running` leaves out.
+FURTHER_COMMANDS = {
+    **{name: [PYTHON, str(CLIENTS / "steady.py")] for name in ("binary-memcached", "pylibmc-binary")},
+    **{name: [str(ENVIRONMENT), str(CLIENTS / "steady.py")] for name in ("emcache", "meta-memcache")},
+    "memcached-fast": ["/usr/bin/perl", str(CLIENTS / "steady.pl")],
+}
 
 
 @dataclasses.dataclass
@@ -51,6 +57,25 @@ def commands(built: pathlib.Path, only: str) -> dict[str, list[str]]:
 
 
 @contextlib.contextmanager
+def program(
+    command: list[str], addresses: list[tuple[str, int]], log: pathlib.Path, environment: dict[str, str] | None = None
+) -> Iterator[subprocess.Popen]:
+    with open(log, "wb") as output, open(f"{log}.errors", "wb") as errors:
+        arguments = [*command, *map(text_of, addresses)]
+        process = subprocess.Popen(arguments, stdin=subprocess.PIPE, stdout=output, stderr=errors, env=environment)
+    with process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+def cycles(log: pathlib.Path) -> list[str]:
+    """The faults that a program has printed in each of its completed cycles."""
+    return log.read_text().split("ready\n")[:-1]
+
+
+@contextlib.contextmanager
 def running(
     addresses: list[tuple[str, int]],
     servers: ProcessIds,
@@ -71,13 +96,7 @@ def running(
         for name, command in commands(directory, only).items():
             for count in sorted({1, len(addresses)}) if not login or name in WITH_LOGIN else ():
                 log = directory / f"{name} with {count} of {len(addresses)} addresses"
-                with open(log, "wb") as output, open(f"{log}.errors", "wb") as errors:
-                    arguments = [*command, name, *map(text_of, addresses[:count])]
-                    programs[log] = subprocess.Popen(
-                        arguments, stdin=subprocess.PIPE, stdout=output, stderr=errors, env=environment
-                    )
-                stack.callback(programs[log].wait)
-                stack.callback(programs[log].kill)
+                programs[log] = stack.enter_context(program([*command, name], addresses[:count], log, environment))
 
         def is_ready(log: pathlib.Path) -> bool:
             if programs[log].poll() is not None:
@@ -88,14 +107,14 @@ def running(
         # Calls can time out while twenty programs start.
         skipped = {log: len(log.read_text().splitlines()) for log in programs}
         # The other libraries have timeouts too long for their own stalls to matter.
-        impatient = [program.pid for log, program in programs.items() if log.name.startswith("gomemcache")]
+        impatient = [process.pid for log, process in programs.items() if log.name.startswith("gomemcache")]
         with StallMonitor(lambda: [*servers(), *impatient]).running() as monitor:
             yield outcome
-            for program in programs.values():
-                program.stdin.close()
-            for log, program in programs.items():
-                program.wait(30)
-                lines[log.name] = log.read_text().splitlines()[skipped[log] :]
+            for process in programs.values():
+                process.stdin.close()
+            for log, process in programs.items():
+                process.wait(30)
+                lines[log.name] = [line for line in log.read_text().splitlines()[skipped[log] :] if line != "ready"]
     outcome.faults = _faults(lines, monitor, allowed_timeouts)
 
 

@@ -36,6 +36,10 @@ class ConformanceTest(support.ClusterTest):
     def test_items_on_disk_get_the_replies_of_memcached_in_all_cases(self) -> None:
         self.conform("--generated", "1000")
 
+    @support.long
+    def test_items_on_disk_get_the_replies_of_memcached_with_cache_aside(self) -> None:
+        self.conform("--cache-aside")
+
     # On busy cores a replica answers for a late primary, and reports its own reads for `mg` with `h`.
     @support.long
     @support.quiet

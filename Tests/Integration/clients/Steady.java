@@ -32,16 +32,15 @@ public final class Steady {
         for (input.join(50); input.isAlive(); input.join(50)) {
             String old = prefix + cycle++;
             try {
-                if (!"value".equals(cache.get(old)) || !cache.set(prefix + cycle, 0, "value").get()
-                        || !cache.delete(old).get() || cache.get(old) != null) {
+                // Without short-circuiting, so that a miss does not skip the writes.
+                if (!"value".equals(cache.get(old)) | !cache.set(prefix + cycle, 0, "value").get()
+                        | !cache.delete(old).get() | cache.get(old) != null) {
                     System.out.println("FAILED wrong answer");
                 }
             } catch (Exception problem) {
                 System.out.println("FAILED " + problem);
             }
-            if (cycle == 1) {
-                System.out.println("ready");
-            }
+            System.out.println("ready");
         }
         System.out.println("cycles " + cycle);
         cache.shutdown();

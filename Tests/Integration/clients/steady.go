@@ -69,8 +69,6 @@ func main() {
 		if wasStored && remove(cycle) {
 			get(cycle, memcache.ErrCacheMiss)
 		}
-		if cycle == 0 {
-			fmt.Println("ready")
-		}
+		fmt.Println("ready")
 	}
 }

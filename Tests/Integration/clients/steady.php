@@ -29,13 +29,11 @@ for ($cycle = 0; ; ) {
     }
     $cache = connect($persistentId, $addresses);
     $old = $prefix . $cycle++;
-    if ($cache->get($old) !== 'value' || !$cache->set($prefix . $cycle, 'value') || !$cache->delete($old)
-        || $cache->get($old) !== false || $cache->getResultCode() !== Memcached::RES_NOTFOUND) {
-        echo "FAILED {$cache->getResultMessage()}\n";
+    $results = [$cache->get($old), $cache->set($prefix . $cycle, 'value'), $cache->delete($old), $cache->get($old)];
+    if ($results !== ['value', true, true, false] || $cache->getResultCode() !== Memcached::RES_NOTFOUND) {
+        echo 'FAILED ', json_encode($results), " {$cache->getResultMessage()}\n";
     }
     unset($cache);
-    if ($cycle === 1) {
-        echo "ready\n";
-    }
+    echo "ready\n";
 }
 echo "cycles $cycle\n";

@@ -39,6 +39,6 @@ until IO.select([$stdin], nil, nil, 0.05)
   rescue StandardError => e
     puts "FAILED #{e.inspect}"
   end
-  puts 'ready' if cycle == 1
+  puts 'ready'
 end
 puts "cycles #{cycle}"

@@ -1,0 +1,249 @@
+"""Deletes that fail in an outage are kept, and carried out when service returns."""
+
+from __future__ import annotations
+
+import contextlib
+import signal
+import time
+from collections.abc import Iterable, Iterator
+
+import support
+from harness import nodes
+from harness.gateways import Gateway
+from harness.nodes import Cluster
+from released import directories
+from test_outages import PATIENCE_SECONDS, Address, OutageTest
+from test_users import PASSWORD, Talk, edit
+
+KEPT, DROPPED = "henge_kept_deletes", "henge_dropped_deletes_total"
+# A kept delete spares an item that is not older by more than the clocks' uncertainty.
+AGE_SECONDS = 2.0
+# Longer than a failed request is retried.
+RETRIES_SECONDS = 6.0
+ADVICE = "run 'henge flush'"
+
+
+def keys(prefix: str, count: int = 20) -> list[str]:
+    return [f"{prefix}:{number}" for number in range(count)]
+
+
+class FailedDeletes(OutageTest):
+    """Three nodes, each with all items, so that only a delete can remove one."""
+
+    def prepare(self, *arguments: str, workers: int = 2) -> Cluster:
+        self.nodes = self.cluster(start=False, memory="32M", replicas=2, workers=workers, arguments=arguments)
+        self.node, self.other = self.nodes.node("n1").client, self.nodes.node("n2").client
+        return self.nodes
+
+    def start(self) -> None:
+        self.nodes.start_all()
+        self.wait_serving(self.nodes, self.node)
+
+    def gateway(self, *arguments: str) -> Gateway:
+        gateway = self.enterContext(Gateway(self.nodes, arguments=arguments))
+        self.wait_serving(self.nodes, gateway.client)
+        return gateway
+
+    def store(self, talk: Talk, names: Iterable[str], value: str = "old") -> None:
+        self.assertEqual({talk.set(key, value) for key in names}, {"STORED"})
+
+    def assert_fail(self, talk: Talk, requests: Iterable[str]) -> None:
+        for request in requests:
+            self.assertRegex(talk.ask(request), "^SERVER_ERROR", request)
+
+    def assert_values(self, talk: Talk, names: Iterable[str], value: str | None) -> None:
+        self.assertEqual({key: found for key in names if (found := talk.get(key)) != value}, {})
+
+    @contextlib.contextmanager
+    def outage(self, *addresses: Address, paused: tuple[str, ...] = ("n2", "n3")) -> Iterator[None]:
+        """The block begins when those servers know of the outage."""
+        for name in paused:
+            self.nodes.pause(name)
+        for address in addresses:
+            self.wait_outage(self.nodes, address)
+        yield
+        for name in paused:
+            self.nodes.resume(name)
+
+    def wait_carried_out(self, *gateways: Gateway) -> None:
+        def are_none_kept() -> bool:
+            return not any(each[KEPT] for each in (self.nodes.metrics("n1"), *map(Gateway.metrics, gateways)))
+
+        nodes.poll("the kept deletes", time.monotonic() + PATIENCE_SECONDS, are_none_kept)
+
+    def wait_advice(self, is_shown: bool) -> None:
+        def has_advice() -> bool:
+            return ADVICE in " ".join(self.nodes.run("status", via="n2").stdout.split())
+
+        nodes.poll(f"advice to flush: {is_shown}", time.monotonic() + 30, lambda: has_advice() == is_shown, 0.2)
+
+
+class FailedDeleteTest(FailedDeletes):
+    def test_a_node_and_a_gateway_keep_deletes_with_their_conditions_and_failed_sets_only_of_covered_keys(self) -> None:
+        self.prepare("--cache-aside", "row:")
+        self.start()
+        gateway = self.gateway("--workers", "2")
+        talks = {"node": self.talk(self.node), "gateway": self.talk(gateway.client)}
+        outcomes = {"deleted": None, "quiet": None, "same-cas": None, "row": None}
+        outcomes |= {"other-cas": "old", "session": "old", "malformed": "old"}
+        other = self.talk(self.other)
+        self.store(other, (key for kind in outcomes for name in talks for key in keys(f"{kind}:{name}")))
+        uniques = {key: other.ask(f"mg {key} c")[4:] for name in talks for key in keys(f"same-cas:{name}")}
+
+        with self.outage(self.node, gateway.client):
+            for name, talk in talks.items():
+                talk.socket.sendall("".join(f"delete {key} noreply\r\n" for key in keys(f"quiet:{name}")).encode())
+                self.assert_fail(talk, (f"delete {key}" for key in keys(f"deleted:{name}")))
+                self.assert_fail(talk, (f"md {key} C{uniques[key]}" for key in keys(f"same-cas:{name}")))
+                self.assert_fail(talk, (f"md {key} C1" for key in keys(f"other-cas:{name}")))
+                written = keys(f"row:{name}") + keys(f"session:{name}")
+                self.assert_fail(talk, (f"set {key} 0 0 3\r\nnew" for key in written))
+                for key in keys(f"malformed:{name}"):
+                    self.assertRegex(talk.ask(f"delete {key} 5"), "^CLIENT_ERROR")
+
+        # While service returns, the process that has kept a delete never serves the old value.
+        def serve_again() -> bool:
+            for name, talk in talks.items():
+                self.assert_values(talk, keys(f"deleted:{name}"), None)
+            return all(talk.get(key) for name, talk in talks.items() for key in keys(f"session:{name}"))
+
+        nodes.poll("service", time.monotonic() + PATIENCE_SECONDS, serve_again, 0.005)
+        self.wait_serving(self.nodes, self.other)
+        self.wait_carried_out(gateway)
+        for kind, value in outcomes.items():
+            self.assert_values(self.talk(self.other), (key for name in talks for key in keys(f"{kind}:{name}")), value)
+
+    def check_pause_of_all(self, seconds: int) -> None:
+        """Deletes fail by the write timeout from the first moment, before the outage is known."""
+        self.prepare()
+        self.start()
+        gateway = self.gateway("--write-timeout", "100ms")
+        talk, deleted = self.talk(gateway.client), keys("deleted", 10 * seconds)
+        self.store(self.talk(self.other), deleted + keys("spared"))
+        time.sleep(AGE_SECONDS)
+        with self.outage(paused=("n1", "n2", "n3")):
+            for key in deleted:
+                next_at = time.monotonic() + 0.1
+                self.assert_fail(talk, [f"delete {key}"])
+                time.sleep(max(0, next_at - time.monotonic()))
+        self.wait_serving(self.nodes, gateway.client)
+        self.assert_values(talk, deleted, None)
+        self.wait_carried_out(gateway)
+        self.assert_values(self.talk(self.other), deleted, None)
+        self.assert_values(talk, keys("spared"), "old")
+
+    @support.long
+    def test_deletes_at_a_gateway_are_carried_out_after_all_nodes_paused_for_3_seconds(self) -> None:
+        self.check_pause_of_all(3)
+
+    @support.long
+    def test_deletes_at_a_gateway_are_carried_out_after_all_nodes_paused_for_8_seconds(self) -> None:
+        self.check_pause_of_all(8)
+
+    def check_hot_restart(self, gateway: Gateway | None) -> None:
+        address = gateway.client if gateway else self.node
+        talk = self.talk(address)
+        self.store(talk, keys("deleted") + keys("spared"))
+        time.sleep(AGE_SECONDS)
+        log = gateway.log if gateway else self.nodes.node("n1").log
+        with self.outage(address):
+            self.assert_fail(talk, (f"delete {key}" for key in keys("deleted")))
+            if gateway:
+                gateway.run("restart", "--detach")
+            else:
+                done = self.nodes.run("restart", "--force", "--detach", via="n1")
+                self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+            nodes.poll("the restart", time.monotonic() + 60, lambda: "took over from" in log.read_text())
+        self.wait_serving(self.nodes, address)
+        self.assert_values(talk, keys("deleted"), None)
+        self.assert_values(talk, keys("spared"), "old")
+
+    @support.long
+    def test_kept_deletes_survive_a_hot_restart_of_their_gateway(self) -> None:
+        self.prepare()
+        self.start()
+        self.check_hot_restart(self.gateway())
+
+    @support.long
+    def test_kept_deletes_survive_a_hot_restart_of_their_node(self) -> None:
+        self.prepare()
+        self.start()
+        self.check_hot_restart(None)
+
+    @support.long
+    def test_an_item_that_was_written_after_the_delete_survives(self) -> None:
+        self.prepare()
+        self.start()
+        gateway = self.gateway()
+        talk, names = self.talk(gateway.client), keys("deleted") + keys("lock")
+        self.store(talk, names)
+        time.sleep(AGE_SECONDS)
+        with self.outage(gateway.client):
+            self.assert_fail(talk, (f"delete {key}" for key in names))
+            gateway.process.send_signal(signal.SIGSTOP)
+        self.wait_serving(self.nodes, self.other)
+        self.store(self.talk(self.other), keys("lock"), "new")
+        time.sleep(AGE_SECONDS)
+        gateway.process.send_signal(signal.SIGCONT)
+        self.wait_serving(self.nodes, gateway.client)
+        self.assert_values(talk, keys("deleted"), None)
+        self.assert_values(talk, keys("lock"), "new")
+
+    @support.long
+    def test_a_kept_delete_stays_in_its_tenant_and_needs_the_right_to_write(self) -> None:
+        users = self.prepare().directory / "users"
+        users.write_text("default - read,write -\n")
+        edit(users, "add", "shop", "--tenant", "shop")
+        edit(users, "add", "blog", "--tenant", "blog")
+        edit(users, "add", "reader", "--tenant", "blog", "--rights", "read")
+        for node in self.nodes.nodes:
+            node.arguments += ("--users-file", str(users))
+        self.start()
+        for address in (self.node, self.gateway("--users-file", str(users)).client):
+            shop, blog, reader, default = (self.talk(address) for _ in range(4))
+            for talk, user in ((shop, "shop"), (blog, "blog"), (reader, "reader")):
+                self.assertEqual(talk.log_in(user, PASSWORD), "STORED")
+            for talk in (shop, blog, default):
+                self.store(talk, keys("cart"))
+            time.sleep(AGE_SECONDS)
+            with self.outage(address):
+                self.assert_fail(shop, (f"delete {key}" for key in keys("cart")))
+                self.assertNotIn("DELETED", {reader.ask(f"delete {key}") for key in keys("cart")})
+            self.wait_serving(self.nodes, address)
+            for talk, value in ((shop, None), (blog, "old"), (default, "old")):
+                self.assert_values(talk, keys("cart"), value)
+
+    @support.long
+    def test_an_overflow_is_counted_and_status_advises_a_flush(self) -> None:
+        small = ("--buffer-memory", "4M")
+        self.prepare(*small, workers=1)
+        self.start()
+        gateway, names = self.gateway(*small, "--workers", "1"), keys("k" * 240, 4_000)
+        for address, metrics in ((self.node, lambda: self.nodes.metrics("n1")), (gateway.client, gateway.metrics)):
+            with self.outage(address):
+                self.assert_fail(self.talk(address), (f"delete {key}" for key in names))
+                support.await_metric(lambda read=metrics: read()[KEPT] + read()[DROPPED], lambda n: n == len(names))
+                found = metrics()
+                self.assertGreater(min(found[KEPT], found[DROPPED]), 0)
+                self.assertLessEqual(found["henge_kept_delete_bytes"], found["henge_kept_delete_limit_bytes"])
+            self.wait_serving(self.nodes, address)
+            self.wait_carried_out(gateway)
+            self.wait_advice(True)
+            self.nodes.run("flush", "--yes", via="n2").check_returncode()
+            self.wait_advice(False)
+            self.wait_serving(self.nodes, self.node, gateway.client)
+
+    @support.long
+    def test_before_cluster_version_4_failed_deletes_are_dropped_and_counted(self) -> None:
+        directories.restore("0.4", self.prepare())
+        self.start()
+        talk = self.talk(self.node)
+        self.store(talk, keys("deleted"))
+        with self.outage(self.node):
+            self.assert_fail(talk, (f"delete {key}" for key in keys("deleted")))
+            time.sleep(RETRIES_SECONDS)
+            metrics = self.nodes.metrics("n1")
+            self.assertEqual((metrics[KEPT], metrics[DROPPED]), (0, len(keys("deleted"))))
+        self.wait_serving(self.nodes, self.node)
+        self.assert_values(talk, keys("deleted"), "old")
+        self.wait_advice(True)
