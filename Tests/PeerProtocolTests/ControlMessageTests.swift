@@ -83,6 +83,7 @@ import Testing
                 fields: {
                     $0.appendInteger(UInt64(1))
                     $0.append(order)
+                    $0.appendShortText("")
                 }
             )
             #expect(isMalformed, "order \(order)")
