@@ -112,7 +112,7 @@ import Testing
         let configuration = rig.primary.plane.configuration
         rig.primary.demote(["a"])
         rig.client.send("incr a 1\r\n")
-        let taken = rig.primary.plane.takeDiskRead()
+        let taken = rig.primary.plane.takeDiskRead(now: rig.primary.now.instant)
         let read = try #require(taken)
         for _ in 0..<(configuration.lookupMilliseconds / 10 + 10) { rig.primary.pass(10) }
         #expect(rig.client.take() == "")

@@ -368,15 +368,16 @@ import Testing
         #expect(client.take() == "")
     }
 
-    @Test func `busy is an error for a write and a miss in a multi-get`() throws {
+    @Test func `a busy primary delays reads and writes`() throws {
         let worker = worker()
         let client = TestClient(worker)
         client.send("get far near\r\nset far 0 0 1\r\nx\r\n")
-        for _ in 0..<2 {
-            for request in try worker.takeForwarded() { worker.respond(request, .busy) }
+        for status in [ReplyStatus.busy, .hit, .busy, .stored] {
+            worker.respond(try #require(try worker.takeForwarded().first), status, status == .hit ? [70] : [])
+            worker.pass(2)
             client.pump()
         }
-        #expect(client.take() == "END\r\nSERVER_ERROR busy; try again\r\n")
+        #expect(client.take() == "VALUE far 0 1\r\nF\r\nEND\r\nSTORED\r\n")
     }
 
     @Test func `an answer for a client that is gone is dropped`() throws {

@@ -32,7 +32,7 @@ import Testing
     @Test func `a report has only what is new, and reaches the node's sum`() throws {
         var old = Latencies()
         old.record(.forwardedRead, nanoseconds: 1000)
-        #expect(GatewayReport(from: old, to: old) == nil)
+        #expect(GatewayReport(from: old, to: old) == GatewayReport())
         var new = old
         new.record(.forwardedWrite, nanoseconds: 6_000_000_000)
         new.countError(.forwardedWrite)

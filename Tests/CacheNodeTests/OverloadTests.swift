@@ -51,20 +51,20 @@ import Testing
         #expect(cluster.request(0, .set, keys[1], large) == .pending)
         try cluster.run()
         cluster.nodes[0].turn.backlog.add(limits.entryBacklogBytes, for: cluster.nodes[1].number)
-        #expect(cluster.request(0, .set, keys[0], large) == .elsewhere(.none))
-        #expect(cluster.request(0, .append, keys[1], "a") == .elsewhere(.none))
+        #expect(cluster.request(0, .set, keys[0], large) == .later)
+        #expect(cluster.request(0, .append, keys[1], "a") == .later)
         #expect(cluster.request(0, .get, keys[0]) == .done(.miss, []))
         #expect(cluster.request(0, .set, keys[0], "a") == .pending)
         cluster.nodes[0].turn.backlog.add(limits.entryBacklogBytes, for: cluster.nodes[1].number)
-        #expect(cluster.request(0, .set, keys[0], "a") == .elsewhere(.none))
+        #expect(cluster.request(0, .set, keys[0], "a") == .later)
     }
 
     @Test func `the values of reads that wait for the replica are bounded`() throws {
         let cluster = try cluster()
         cluster.request(0, .set, keys[0], large)
         #expect(cluster.request(0, .get, keys[0]) == .pending)
-        #expect(cluster.request(0, .get, keys[0]) == .elsewhere(.none))
-        #expect(cluster.request(0, .getAndTouch, keys[0]) == .elsewhere(.none))
+        #expect(cluster.request(0, .get, keys[0]) == .later)
+        #expect(cluster.request(0, .getAndTouch, keys[0]) == .later)
         try cluster.run()
         #expect(cluster.request(0, .getAndTouch, keys[0]) == .pending)
     }

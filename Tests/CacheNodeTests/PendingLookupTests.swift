@@ -1,3 +1,4 @@
+import CacheStore
 import ClusterCore
 import MemcacheProtocol
 import PeerProtocol
@@ -140,22 +141,65 @@ import Testing
         #expect(rig.reader.take() == old)
     }
 
-    @Test func `each read misses at its own deadline, which a wake does not extend`() throws {
+    @Test func `reads miss when the device has had their record for the timeout`() throws {
         let rig = Rig()
         rig.reader.send("get a\r\n")
         rig.forwardRead()
         rig.worker.pass(300)
-        rig.other.send("get a\r\n")
-        rig.wake(isReady: false)
-        rig.worker.pass(199)
+        let taken = rig.worker.plane.takeDiskRead(now: rig.worker.now.instant)
+        rig.worker.pass(499)
         #expect(rig.reader.take() == "")
         rig.worker.pass(1)
-        #expect(rig.reader.take() == "END\r\n" && rig.other.take() == "")
+        #expect(rig.reader.take() == "END\r\n")
         #expect(try rig.takeResponses() == ["miss"])
-        #expect(rig.statistics.lookupTimeouts == 2)
+        #expect(rig.other.ask("get a\r\n") == "END\r\n", "nobody joins a read that is late")
+        #expect(rig.statistics.lookupTimeouts == 3 && rig.statistics.falseMisses.diskTimeout == 3)
+        rig.worker.disk?.finish(try #require(taken)) { rig.worker.plane.finishDiskRead($0, $1, &rig.worker.turn) }
+        rig.other.send("get a\r\n")
         rig.wake()
         #expect(rig.other.take() == old)
         #expect(rig.isIdle)
+    }
+
+    @Test(arguments: [false, true])
+    func `time in the queue of a working disk does not count`(isOff: Bool) {
+        let rig = Rig { if isOff { $0.rules = .without(\.timesOnlyTheDevice) } }
+        let keys = (0..<(4 * DiskRead.countMax)).map { "k\($0)" }
+        for key in keys { #expect(rig.other.ask("set \(key) 0 0 1\r\nx\r\n") == "STORED\r\n") }
+        rig.worker.demote(keys)
+        rig.reader.send("get \(keys.joined(separator: " "))\r\n")
+        for _ in 0..<4 { rig.worker.finishDiskReads(afterMilliseconds: 400) }
+        #expect((rig.reader.take().ranges(of: "VALUE").count == keys.count) != isOff)
+    }
+
+    @Test func `an unreadable record counts as a false miss`() {
+        let rig = Rig()
+        rig.worker.disk?.isUnreadable = true
+        rig.reader.send("get a\r\n")
+        rig.wake()
+        #expect(rig.reader.take() == "END\r\n" && rig.statistics.falseMisses.diskError == 1)
+    }
+
+    @Test(arguments: [false, true], [300, 20_000])
+    func `a multi-get beyond all limits hits, and reads each record once`(isForwarded: Bool, bytes: Int) throws {
+        let rig = Rig { $0.buffers = BufferLimits(workerBytes: 256 << 10) }
+        let (keys, value) = ((0..<30).map { "k\($0)" }, String(repeating: "x", count: bytes))
+        for key in keys {
+            #expect(rig.other.ask("set \(key) 0 0 \(bytes)\r\n\(value)\r\n") == "STORED\r\n")
+            rig.worker.demote([key])
+        }
+        let front = isForwarded ? TestWorker.gateway(configuration: rig.worker.plane.configuration) : rig.worker
+        let client = TestClient(front)
+        var reply = client.ask("get \(keys.joined(separator: " "))\r\n")
+        for _ in 0..<200 where !reply.hasSuffix("END\r\n") {
+            if isForwarded { try front.exchange(with: rig.worker) }
+            rig.worker.finishDiskReads()
+            reply += client.take()
+            front.pass(1)
+            client.pump()
+        }
+        #expect(reply.ranges(of: "VALUE").count == keys.count)
+        #expect(rig.worker.disk?.readCount == keys.count)
     }
 
     @Test func `a shorter read timeout ends the wait`() {
@@ -167,14 +211,17 @@ import Testing
         #expect(rig.reader.take() == "" && rig.isIdle)
     }
 
-    @Test func `a read beyond the budget misses at once`() throws {
-        let rig = Rig { $0.buffers = BufferLimits(workerBytes: 16 * 2 * PendingLookups.waiterBytes) }
-        rig.reader.send("get a\r\n")
+    @Test(arguments: [false, true])
+    func `a forwarded read beyond the budget waits at its coordinator`(isOff: Bool) throws {
+        let rig = Rig {
+            $0.buffers = BufferLimits(workerBytes: 16 * WaitTable.waiterBytes)
+            if isOff { $0.rules = .without(\.limitsDelayReads) }
+        }
         rig.forwardRead()
-        #expect(rig.other.ask("get a\r\n") == "END\r\n")
         rig.forwardRead()
-        #expect(try rig.takeResponses() == ["miss"])
-        #expect(rig.statistics.lookupOverflows == 2)
+        #expect(rig.reader.ask("get a\r\n") == "")
+        #expect(try rig.takeResponses() == [isOff ? "miss" : "notPrimary"])
+        #expect(rig.statistics.lookupOverflows == 1)
         rig.wake()
         #expect(rig.reader.take() == old)
         #expect(try rig.takeResponses() == ["old"])

@@ -117,10 +117,10 @@ import Testing
                     case 0: cluster.request(0, .delete, key)
                     case 1: cluster.request(0, .set, key, "b\(steps)")
                     case 2: cluster.request(0, .flush, [])
-                    default: Result.busy
+                    default: Result.later
                     }
                 let isRequired = cluster.look(0) { $0.replicas(of: cluster.slice) } == [PeerNumber(2)]
-                #expect((result == .pending) == (result != .busy && isRequired), "seed \(seed)")
+                #expect((result == .pending) == (result != .later && isRequired), "seed \(seed)")
                 if !cluster.network.isEmpty { try cluster.deliver(cluster.network.removeFirst()) }
             }
             try cluster.run()

@@ -41,23 +41,24 @@ import Testing
             var value = ByteBuffer()
             reply.value.append(to: &value)
             let text = String(decoding: value.array(), as: UTF8.self)
-            results.append("\(request.pointee.tag) " + (ending == .answered ? "\(reply.status) \(text)" : "\(ending)"))
+            results.append("\(request.pointee.tag as Int) " + (ending == .answered ? "\(reply.status) \(text)" : "\(ending)"))
         }
 
-        mutating func finishFlush(_ tag: String, _ failure: SweepFailure?, hasRoom: Bool) {
+        mutating func finishFlush(_ tag: String, _ failure: SweepFailure?) {
             results.append("\(tag) \(failure == nil)")
         }
 
-        mutating func finishListing(_ tag: String, _ part: Swift.Result<ListingPart, SweepFailure>, hasRoom: Bool) {
+        mutating func finishListing(_ tag: String, _ part: Swift.Result<ListingPart, SweepFailure>) {
             results.append(tag)
         }
 
         func abandonment(of request: UnsafeMutablePointer<PendingRequest<Int>>, _ now: Instant) -> Abandonment? { nil }
 
         func admits(valueBytes: Int, for tag: Int) -> Bool { true }
+        func reserve(valueBytes: Int, for tag: Int) -> Bool { true }
 
         mutating func deferValue(of request: UnsafeMutablePointer<PendingRequest<Int>>, id: UInt64, valueBytes: Int) {
-            results.append("\(request.pointee.tag) deferred")
+            results.append("\(request.pointee.tag as Int) deferred")
         }
 
         static func prefetch(_ tag: Int) {}

@@ -118,9 +118,9 @@ import Testing
         let cluster = try TestCluster.inSync(2, configuration: configuration)
         #expect(cluster.request(0, .set, keys[0], "a") == .pending)
         #expect(cluster.request(0, .set, keys[1], "a") == .pending)
-        #expect(cluster.request(0, .set, keys[2], "a") == .busy)
+        #expect(cluster.request(0, .set, keys[2], "a") == .later)
         // A read that would have to wait for one of them is none the better.
-        #expect(cluster.request(0, .get, keys[0]) == .busy)
+        #expect(cluster.request(0, .get, keys[0]) == .later)
         #expect(cluster.request(0, .get, keys[2]) == .done(.miss, []))
         try cluster.run()
         #expect(cluster.request(0, .set, keys[2], "a") == .pending)

@@ -12,7 +12,7 @@ enum Result: Equatable {
     case pending
     case awaitsItem
     case elsewhere(PeerNumber)
-    case busy
+    case later
 }
 
 /// Keys of one slice, found by trying.
@@ -420,7 +420,7 @@ final class TestCluster {
                     case .pending: return .pending
                     case .elsewhere(let peer): return .elsewhere(peer)
                     case .awaitsItem: return .awaitsItem
-                    case .busy: return .busy
+                    case .later: return .later
                     }
                 }
             }

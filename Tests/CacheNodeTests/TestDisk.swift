@@ -96,9 +96,10 @@ extension TestWorker {
 
     /// Completes the reads that the worker has asked for so far, and returns their number.
     @discardableResult
-    func finishDiskReads() -> Int {
+    func finishDiskReads(afterMilliseconds delay: UInt64 = 0) -> Int {
         var reads: [DiskRead] = []
-        while let read = plane.takeDiskRead() { reads.append(read) }
+        while let read = plane.takeDiskRead(now: now.instant) { reads.append(read) }
+        if delay > 0 { pass(delay) }
         for read in reads { disk?.finish(read) { plane.finishDiskRead($0, $1, &turn) } }
         return reads.count
     }

@@ -33,6 +33,7 @@ final class TestWorker {
         clusterVersion: ClusterVersion = .first,
         locks: (any ShardLocks)? = nil,
         openMisses: OpenMisses? = nil,
+        keptDeletes: KeptDeletes? = nil,
         disk: TestDisk? = nil
     ) {
         (self.clusterVersion, self.disk) = (clusterVersion, disk)
@@ -53,11 +54,36 @@ final class TestWorker {
             worker: 0,
             shards: hasStore ? shards : nil,
             openMisses: openMisses,
+            keptDeletes: keptDeletes,
             configuration: configuration,
             topology: Self.topology(1, primaries, clusterVersion: clusterVersion),
             firstUse: firstUse
         )
         serve((0..<Slice.count).filter { primaries[$0] == Self.own })
+    }
+
+    /// A worker without a store that is connected to node 2, which serves every slice.
+    static func gateway(
+        configuration: DataPlaneConfiguration = DataPlaneConfiguration(),
+        clusterVersion: ClusterVersion = .newest,
+        keptDeletes: KeptDeletes? = nil
+    ) -> TestWorker {
+        let worker = TestWorker(
+            others: Dictionary(uniqueKeysWithValues: (0..<Slice.count).map { ($0, PeerNumber(2)) }),
+            configuration: configuration,
+            hasStore: false,
+            clusterVersion: clusterVersion,
+            keptDeletes: keptDeletes
+        )
+        worker.connect(2)
+        return worker
+    }
+
+    /// Carries the requests to a worker that plays node 2, and its responses back.
+    func exchange(with node: TestWorker) throws {
+        for body in try node.serveRequests(of: &turn) {
+            try body.withUnsafeBytes { plane.receive(try ResponseFrame($0), from: PeerNumber(2), &turn) }
+        }
     }
 
     static func nodeGeneration(_ peer: PeerNumber) -> NodeGeneration {
@@ -71,6 +97,7 @@ final class TestWorker {
         needsPrimaryResponses: Bool = false,
         clusterVersion: ClusterVersion = .first,
         epoch: UInt32 = 1,
+        lacksQuorum: Bool = false,
         cacheAside: CacheAsideSettings = CacheAsideSettings()
     ) -> Topology {
         Topology(
@@ -91,6 +118,7 @@ final class TestWorker {
             desired: Array(repeating: own, count: Slice.count),
             clusterVersion: clusterVersion,
             needsPrimaryResponses: needsPrimaryResponses,
+            lacksQuorum: lacksQuorum,
             cacheAside: cacheAside
         )
     }
@@ -113,6 +141,11 @@ final class TestWorker {
         primaries[slice] = primary
         version += 1
         plane.adopt(Self.topology(version, primaries, without: gone, clusterVersion: clusterVersion), &turn)
+    }
+
+    func publish(lacksQuorum: Bool) {
+        version += 1
+        plane.adopt(Self.topology(version, primaries, clusterVersion: clusterVersion, lacksQuorum: lacksQuorum), &turn)
     }
 
     /// The worker and its shards get the settings. With `primary`, that node serves every slice from now on.

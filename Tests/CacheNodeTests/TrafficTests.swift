@@ -56,7 +56,7 @@ import Testing
         var traffic = Traffic(separator: UInt8(ascii: ":"))
         for round in 1...4000 {
             client.send("set near 0 0 3\r\nabc\r\nget near none far\r\n")
-            worker.respond(try #require(try worker.takeForwarded().first), round % 2 == 0 ? .hit : .busy)
+            worker.respond(try #require(try worker.takeForwarded().first), round % 2 == 0 ? .hit : .denied)
             _ = client.take()
             if round % 500 == 0 { traffic.add([worker.plane.drainSamples(now: at(0))]) }
         }

@@ -39,7 +39,7 @@ import Testing
         report.settingsLayout = .tagged
         report.diagnostics = NodeDiagnostics()
         report.diagnostics?.savedSliceWaitSeconds = 86_400
-        report.diagnostics?.hasOpenMissOverflow = true
+        report.diagnostics?.problems = [.openMissOverflow, .falseMisses, .droppedDeletes]
         var buffer = ByteBuffer()
         ControlMessage.report(report).append(to: &buffer)
         let (kind, body, _) = try #require(try Frame.next(in: buffer.bytes))
@@ -61,7 +61,7 @@ import Testing
     }
 
     @Test func `an overflow of open misses is a warning with the node and the remedy`() throws {
-        let overflowing = condition { $0.members[1].hasOpenMissOverflow = true }
+        let overflowing = condition { $0.members[1].problems = .openMissOverflow }
         let warning = try #require(overflowing.warnings.first)
         #expect(warning.contains("overflows on n2") && warning.contains("raise cache-aside.max-open-misses"))
         #expect(overflowing.health.level == condition { _ in }.health.level)

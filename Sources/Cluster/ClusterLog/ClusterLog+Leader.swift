@@ -118,6 +118,11 @@ extension ClusterLog {
         }
     }
 
+    /// The longest silence after which a node is fenced, given the cluster's setting.
+    package func longestFenceDelay(forMilliseconds delay: UInt64) -> UInt64 {
+        pace.isLarge ? delay * OverloadWatch.overloadFactor : delay
+    }
+
     private func fenceDelayMilliseconds(of node: NodeID) -> UInt64 {
         // At cluster version 1 the log has no value, and the leader uses its own.
         let delay = newestProfile?.settings.fenceDelayMilliseconds ?? configuration.leases.fenceDelayMilliseconds

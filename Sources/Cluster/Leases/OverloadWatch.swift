@@ -10,7 +10,7 @@ package struct OverloadWatch: Sendable {
     /// While they are only silent, they may have failed together, as with a zone.
     static let silenceFactor: UInt64 = 3
     /// Nodes that ping again were only slow.
-    static let overloadFactor: UInt64 = 10
+    package static let overloadFactor: UInt64 = 10
     /// For how long such a ping counts.
     static let memoryMilliseconds: UInt64 = 5000
 

@@ -1,10 +1,12 @@
+import PeerProtocol
+
 // Problems that do not affect the health, a sentence each.
 
 extension ClusterCondition {
     /// Those that `status` and `doctor` both show.
     package var warnings: [String] {
         diskWarnings + (settingsBeingAdopted == nil ? settingsWarnings : []) + zoneWarnings + gatewayWarnings
-            + openMissWarnings + diskTierWarnings + descriptorWarnings
+            + diskTierWarnings + requestWarnings + descriptorWarnings
     }
 
     /// The live members whose files or settings differ from this node's. `doctor` has findings for them instead.
@@ -56,9 +58,24 @@ extension ClusterCondition {
         """
     }
 
-    private var openMissWarnings: [String] {
-        let overflowing = members.filter { $0.isLiving && $0.hasOpenMissOverflow }
-        return overflowing.isEmpty ? [] : [Self.openMissWarning(on: Self.list(overflowing))]
+    private var requestWarnings: [String] {
+        func names(_ problem: RequestProblems) -> String? {
+            let affected = members.filter { $0.isLiving && $0.problems.contains(problem) }
+            return affected.isEmpty ? nil : Self.list(affected)
+        }
+        let dropped = names(.droppedDeletes).map {
+            """
+            failed deletes were dropped on \($0) or its gateways, so old values may be served: run 'henge flush'; \
+            keeping them needs cluster version 4 and enough store.buffer-memory
+            """
+        }
+        let missing = names(.falseMisses).map {
+            """
+            reads miss on \($0) or its gateways although their items may exist: the metric henge_false_misses_total \
+            has the reason
+            """
+        }
+        return [dropped, missing, names(.openMissOverflow).map(Self.openMissWarning)].compactMap(\.self)
     }
 
     private var descriptorWarnings: [String] {

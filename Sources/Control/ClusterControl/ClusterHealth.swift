@@ -66,8 +66,7 @@ package struct ClusterCondition: Hashable, Sendable {
         package var isConnected = true
         /// A gateway has recently reported timeouts to it.
         package var hasGatewayTimeouts = false
-        /// Its table of open cache-aside misses has recently dropped one.
-        package var hasOpenMissOverflow = false
+        var problems: RequestProblems = []
         /// Its limit on open files is below what its clients and the members may need.
         package var isShortOfDescriptors = false
         /// In which files and settings it differs from this node.

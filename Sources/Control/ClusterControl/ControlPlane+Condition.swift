@@ -39,7 +39,7 @@ extension ControlPlane {
             member.isConnected = index == PeerTable.ownIndex || peer.isControlConnected
             member.differingGroups = differingGroups(index, record)
             member.hasGatewayTimeouts = peer.report.diagnostics?.hasGatewayTimeouts ?? false
-            member.hasOpenMissOverflow = peer.report.diagnostics?.hasOpenMissOverflow ?? false
+            member.problems = peer.report.diagnostics?.problems ?? []
             member.isShortOfDescriptors = peer.report.diagnostics?.isShortOfDescriptors ?? false
             member.diskTier = peer.report.diskTier
             member.isStuckJoining =

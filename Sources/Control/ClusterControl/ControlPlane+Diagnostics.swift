@@ -14,7 +14,7 @@ extension ControlPlane {
     /// A gateway reports that requests of its clients have timed out.
     package mutating func noteGatewayTimeouts(now: Instant) { peers.noteGatewayTimeouts(now: now) }
 
-    package mutating func noteOpenMisses(areOverflowing: Bool) { peers.noteOpenMisses(areOverflowing: areOverflowing) }
+    package mutating func note(problems: RequestProblems) { peers.note(problems: problems) }
 
     package mutating func noteDescriptors(areShort: Bool) { peers.noteDescriptors(areShort: areShort) }
 
@@ -31,7 +31,7 @@ extension ControlPlane {
         diagnostics.savedSliceWaitSeconds = UInt32(clamping: savedSliceWaitSeconds(now: now))
         diagnostics.hasGatewayTimeouts =
             peers.gatewayTimeoutsAt.map { now.milliseconds(since: $0) < Self.gatewayTimeoutMilliseconds } ?? false
-        diagnostics.hasOpenMissOverflow = peers.hasOpenMissOverflow
+        diagnostics.problems = peers.problems
         diagnostics.isShortOfDescriptors = peers.isShortOfDescriptors
         return diagnostics
     }

@@ -180,7 +180,17 @@ extension ControlPlane {
 
     // MARK: - Topology
 
+    /// What a failover may take after the fence delay: elections, the end of the last lease, and slow syncs of the log.
+    private static let takeoverMilliseconds: UInt64 = 3000
+
+    /// See `Topology.failoverMillisecondsMax`. Unless the policy is safe, a side without a quorum first forks the log.
+    private var failoverMillisecondsMax: UInt64 {
+        log.longestFenceDelay(forMilliseconds: profiles.settings.fenceDelayMilliseconds) + Self.takeoverMilliseconds
+            + (isSafe ? 0 : configuration.branchMilliseconds)
+    }
+
     mutating func publishIfDue(_ call: inout ControlCall) {
+        publisher.note(lacksQuorum: !hasQuorum(now: call.now.instant), failoverMillisecondsMax: failoverMillisecondsMax)
         guard publisher.nextDeadline <= call.now.instant else { return }
         let (version, replicas, before) = (clusterVersion, replicas, self.topology.cacheAside)
         // After a hot restart, the inherited settings hold until the log has caught up.

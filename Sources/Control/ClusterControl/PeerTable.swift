@@ -52,8 +52,8 @@ struct PeerTable: RandomAccessCollection, Sendable {
     private(set) var changedAt: Instant
     /// When a gateway last reported timeouts to this node.
     private(set) var gatewayTimeoutsAt: Instant?
-    /// Whether this node's table of open cache-aside misses overflows.
-    private(set) var hasOpenMissOverflow = false
+    /// This node's.
+    private(set) var problems: RequestProblems = []
     /// Whether this node's limit on open files is too low.
     private(set) var isShortOfDescriptors = false
     /// This node's disk tier; nil without one.
@@ -195,7 +195,7 @@ struct PeerTable: RandomAccessCollection, Sendable {
 
     mutating func noteGatewayTimeouts(now: Instant) { gatewayTimeoutsAt = now }
 
-    mutating func noteOpenMisses(areOverflowing: Bool) { hasOpenMissOverflow = areOverflowing }
+    mutating func note(problems: RequestProblems) { self.problems = problems }
 
     mutating func noteDescriptors(areShort: Bool) { isShortOfDescriptors = areShort }
 

@@ -24,6 +24,9 @@ struct TopologyPublisher: Sendable {
     /// The applied index of the `KeptRoutes` in use; nil once the primaries come from this process's log.
     var keptIndex: UInt64?
     private var publishAt = Instant(nanoseconds: 0)
+    /// These two are the next topology's.
+    private var lacksQuorum = false
+    private var failoverMillisecondsMax: UInt64?
 
     init(own: PeerNumber, version: ClusterVersion, replicas: Int, cacheAside: CacheAsideSettings = .init()) {
         topology = Topology(
@@ -60,6 +63,11 @@ struct TopologyPublisher: Sendable {
         changedSlices.append(slice)
         epochs[slice] = epoch
         primaries[slice] = primary
+    }
+
+    mutating func note(lacksQuorum: Bool, failoverMillisecondsMax: UInt64) {
+        guard lacksQuorum != self.lacksQuorum || failoverMillisecondsMax != self.failoverMillisecondsMax else { return }
+        (self.lacksQuorum, self.failoverMillisecondsMax, isOutdated) = (lacksQuorum, failoverMillisecondsMax, true)
     }
 
     /// Something has changed that may wait for the end of the interval.
@@ -104,6 +112,8 @@ struct TopologyPublisher: Sendable {
             replicas: replicas,
             needsPrimaryResponses: isDeparting || peers.own.record?.lifecycle == .joining
                 || shown.contains { peers[Int($0.number.value)].isStopping },
+            lacksQuorum: lacksQuorum,
+            failoverMillisecondsMax: failoverMillisecondsMax,
             cacheAside: cacheAside
         )
         isOutdated = false

@@ -22,10 +22,12 @@ package struct DataPlane: ~Copyable {
     /// - Parameters:
     ///   - shards: nil on a node without a store, which forwards every request.
     ///   - openMisses: those of all workers; nil gives a worker that is alone a small table of its own.
+    ///   - keptDeletes: the same.
     package init(
         worker: UInt16,
         shards: ShardTable?,
         openMisses: OpenMisses? = nil,
+        keptDeletes: KeptDeletes? = nil,
         configuration: DataPlaneConfiguration,
         topology: Topology
     ) {
@@ -33,6 +35,7 @@ package struct DataPlane: ~Copyable {
             worker: worker,
             shards: shards,
             openMisses: openMisses,
+            keptDeletes: keptDeletes,
             configuration: configuration,
             topology: topology,
             firstUse: 1
@@ -44,6 +47,7 @@ package struct DataPlane: ~Copyable {
         worker: UInt16,
         shards: ShardTable?,
         openMisses: OpenMisses? = nil,
+        keptDeletes: KeptDeletes? = nil,
         configuration: DataPlaneConfiguration,
         topology: Topology,
         firstUse: UInt32
@@ -55,6 +59,7 @@ package struct DataPlane: ~Copyable {
         router = Router(
             worker: worker,
             shards: shards,
+            keptDeletes: keptDeletes,
             configuration: configuration,
             topology: topology,
             firstUse: firstUse
@@ -88,7 +93,9 @@ package struct DataPlane: ~Copyable {
     package var requestCount: Int { router.pendingCount }
 
     /// The next record that the shell is to read for this worker's requests. It asks after each iteration, until this is nil.
-    package mutating func takeDiskRead() -> DiskRead? { router.takeDiskRead() }
+    ///
+    /// - Parameter now: when the device gets it.
+    package mutating func takeDiskRead(now: @autoclosure () -> Instant) -> DiskRead? { router.takeDiskRead(now: now) }
 
     /// Ends such a read, and executes the requests again that have waited for it.
     ///
@@ -283,6 +290,9 @@ package struct DataPlane: ~Copyable {
     }
 
     package func isConnected(to peer: PeerNumber) -> Bool { router.isConnected(to: peer) }
+
+    /// Whether the requests for a slice fail at once; see `OutageWatch`.
+    package func isInOutage(slice: Int) -> Bool { router.isInOutage(slice) }
 
     /// How many routes this worker has derived from topologies.
     package var visitedSlices: UInt64 { router.visitedSlices }

@@ -13,7 +13,7 @@ package struct DataPlaneConfiguration: Sendable {
     /// The same for one that has waited behind another of its session which was given up: a client that sends many at once
     /// does not wait so long for each.
     package var requestBehindMilliseconds: UInt64 = 500
-    /// How long a read may wait for the disk, after which it is a miss.
+    /// How long the disk may take for a record, after which its reads miss.
     package var lookupMilliseconds: UInt64 = 500
     /// How often parked requests are tried again.
     package var retryMilliseconds: UInt64 = 2

@@ -68,6 +68,9 @@ package final class Topology: Sendable {
         }
     }
 
+    /// For a gateway whose nodes do not send their own figure. It covers the default fence delay under any partition policy.
+    private static let unknownFailoverMilliseconds: UInt64 = 6600
+
     /// Rises with every publication.
     package let version: UInt64
     package let own: PeerNumber
@@ -93,6 +96,10 @@ package final class Topology: Sendable {
     package let needsPrimaryResponses: Bool
     /// Of a gateway that reaches no node. Its requests fail at once.
     package let isCutOff: Bool
+    /// A node has no lease, or a gateway finds no node with one.
+    package let lacksQuorum: Bool
+    /// No failover takes longer under the cluster's settings. A slice that stays unserved for longer is in an outage.
+    package let failoverMillisecondsMax: UInt64
     /// The cluster's settings. They are off before cluster version 3, whose frames carry the bounds of misses.
     package let cacheAside: CacheAsideSettings
 
@@ -111,6 +118,8 @@ package final class Topology: Sendable {
         replicas: Int = 1,
         needsPrimaryResponses: Bool = false,
         isCutOff: Bool = false,
+        lacksQuorum: Bool = false,
+        failoverMillisecondsMax: UInt64? = nil,
         cacheAside: CacheAsideSettings = CacheAsideSettings()
     ) {
         self.version = version
@@ -128,6 +137,8 @@ package final class Topology: Sendable {
         self.replicas = replicas
         self.needsPrimaryResponses = needsPrimaryResponses
         self.isCutOff = isCutOff
+        self.lacksQuorum = lacksQuorum
+        self.failoverMillisecondsMax = failoverMillisecondsMax ?? Self.unknownFailoverMilliseconds
         self.cacheAside = clusterVersion >= .third ? cacheAside : CacheAsideSettings()
     }
 

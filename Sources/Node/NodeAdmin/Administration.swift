@@ -348,9 +348,9 @@ package final class Administration: NodeAdministration {
     /// Takes samples of the node's statistics until it is cancelled.
     package func keepHistory() async { await recorder.run() }
 
-    /// Reports overflows of the table of open misses to the log and the other members, until it is cancelled.
-    package func watchOpenMisses(logger: Logger) async {
-        await OpenMissWatch(shared: node.shared, logger: logger).run(node.noteOpenMisses)
+    /// Reports `RequestProblems` to the log and the other members, until it is cancelled.
+    package func watchProblems(logger: Logger) async {
+        await ProblemWatch(shared: node.shared, logger: logger).run(node.note(problems:))
     }
 
     /// Reports the disk tier, if there is one, to the log and the other members, until it is cancelled.

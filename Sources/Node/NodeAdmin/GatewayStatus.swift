@@ -5,6 +5,7 @@ package import ClusterCore
 import Glibc
 package import Logging
 package import NodeRuntime
+import PeerProtocol
 package import Restarts
 package import Startup
 import Synchronization
@@ -52,7 +53,7 @@ package final class GatewayStatus: GatewayObserver {
             events.serving()
         case .withoutQuorum:
             text = "no reachable node has a quorum"
-            logger.warning("no reachable node has a quorum; requests wait")
+            logger.warning("no reachable node has a quorum; requests wait for a failover, and then fail at once")
         case .cutOff:
             text = "no node is reachable: \(lastFailure)"
             logger.error("no node is reachable; reads miss and writes fail", metadata: ["reason": "\(lastFailure)"])
@@ -91,10 +92,10 @@ package final class GatewayStatus: GatewayObserver {
         _exit(1)
     }
 
-    /// Reports overflows of the table of open misses, until it is cancelled.
-    package func watchOpenMisses(of gateway: Gateway) async {
-        await OpenMissWatch(shared: gateway.shared, logger: logger).run { isOverflowing in
-            hasOverflow.store(isOverflowing, ordering: .relaxed)
+    /// Reports `RequestProblems`, until it is cancelled. A node warns of those that a `GatewayReport` has.
+    package func watchProblems(of gateway: Gateway) async {
+        await ProblemWatch(shared: gateway.shared, logger: logger).run { problems in
+            hasOverflow.store(problems.contains(.openMissOverflow), ordering: .relaxed)
             if !state.withLock({ $0.isStopping }) { notifier.status(summary) }
         }
     }

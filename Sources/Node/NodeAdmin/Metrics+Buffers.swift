@@ -46,18 +46,18 @@ extension Metrics.Page {
         )
         gauge(
             "henge_pending_lookup_bytes",
-            "Bytes of the reads that wait for their item; at most a sixteenth of store.buffer-memory.",
+            "Bytes of the requests that wait for the disk or for a refill.",
             UInt64(buffers.pendingLookupBytes)
         )
         counter("henge_lookup_waits_total", "Times a read waited for its item.", buffers.lookupWaits)
         counter(
             "henge_lookup_timeouts_total",
-            "Reads that missed because their item was not ready in time.",
+            "Reads for which the disk took longer than disk.read-timeout.",
             buffers.lookupTimeouts
         )
         counter(
             "henge_lookup_overflows_total",
-            "Reads that missed because too many others waited for their items.",
+            "Times a forwarded request had to wait at its sender, because too many others waited for the disk.",
             buffers.lookupOverflows
         )
     }

@@ -81,6 +81,8 @@ extension Metrics {
         clients(facts, &page)
         watchers(process.watch, &page)
         page.add(facts.buffers, clientBytesMax: facts.clientBufferBytesMax)
+        page.add(facts.buffers.falseMisses)
+        page.add(facts.keptDeletes)
         page.family("process_cpu_seconds_total", "counter", "User and system CPU time used by the process, in seconds.")
         page.sample(
             "process_cpu_seconds_total",

@@ -493,6 +493,11 @@ enum Metrics {
             counters.throttledRequests
         )
         page.counter(
+            "henge_doubtful_deletes_total",
+            "Kept deletes that left an item alone, because the clocks could not tell whether it was older.",
+            counters.doubtfulDeletes
+        )
+        page.counter(
             "henge_reorder_overflows_total",
             "Replication streams that this node restarted because too many of their entries arrived out of order.",
             counters.earlyOverflows

@@ -42,6 +42,7 @@ package final class Gateway: Restartable {
         clients: any ClientListenerSource,
         kept: InheritedConnections,
         previous: KnownNodes,
+        deletes: KeptDeletes.Contents,
         observer: any GatewayObserver
     ) throws(SystemError) {
         var loops: [EventLoop] = []
@@ -51,6 +52,7 @@ package final class Gateway: Restartable {
         let shared = SharedState(
             configuration: configuration,
             shards: nil,
+            deletes: deletes,
             workers: loops.map { WorkerPort(waker: $0.waker) },
             control: ControlPort(waker: controlLoop.waker),
             replication: ReplicationPort(waker: controlLoop.waker),

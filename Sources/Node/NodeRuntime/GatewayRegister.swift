@@ -1,6 +1,6 @@
 import Accounts
 package import CacheNode
-import ClusterCore
+package import ClusterCore
 import Encryption
 import PeerProtocol
 import Synchronization
@@ -15,6 +15,12 @@ package final class GatewayRegister: Sendable {
         package var latencies: GatewayLatencies
     }
 
+    /// What the gateways have reported.
+    package struct Problems: Sendable {
+        package var falseMissReports: UInt64 = 0
+        package var deleteDroppedAt: Instant?
+    }
+
     /// Each gateway's first worker has a link to every node that has slices.
     let gatewayCount = Atomic<Int>(0)
     let linkCount = Atomic<Int>(0)
@@ -23,6 +29,7 @@ package final class GatewayRegister: Sendable {
     let refusedCount = Atomic<UInt64>(0)
     private let keys = Mutex<[ClusterKey: GatewayKey]>([:])
     private let latencies = Mutex(GatewayLatencies())
+    private let reported = Mutex(Problems())
 
     func adopt(_ file: GatewayKeys?) {
         var all: [ClusterKey: GatewayKey] = [:]
@@ -46,7 +53,17 @@ package final class GatewayRegister: Sendable {
         return Dictionary(names.map { (StoredKey.number(ofTenant: $0), $0) }) { first, _ in first }
     }
 
-    func add(_ report: GatewayReport) { latencies.withLock { $0.add(report) } }
+    package var problems: Problems { reported.withLock { $0 } }
+
+    func add(_ report: GatewayReport, now: Instant) {
+        latencies.withLock { $0.add(report) }
+        reported.withLock { problems in
+            if report.hasFalseMisses { problems.falseMissReports += 1 }
+            guard let age = report.droppedDeleteAgeMilliseconds.map({ UInt64($0) * 1_000_000 }) else { return }
+            let droppedAt = Instant(nanoseconds: now.nanoseconds - min(age, now.nanoseconds))
+            problems.deleteDroppedAt = max(droppedAt, problems.deleteDroppedAt ?? droppedAt)
+        }
+    }
 
     /// Counts a new link; false if there are too many.
     func reserveLink() -> Bool {

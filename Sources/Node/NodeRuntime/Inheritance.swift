@@ -34,6 +34,7 @@ package struct Inheritance: Sendable {
     /// Nil unless a hot restart has started the process.
     package var routes: KeptRoutes?
     package var connections = InheritedConnections()
+    package var deletes = KeptDeletes.Contents()
 
     package init() {}
 }

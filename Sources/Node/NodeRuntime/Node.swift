@@ -125,6 +125,7 @@ package final class Node: Restartable {
             configuration: configuration,
             shards: shards,
             disk: inheritance.disk,
+            deletes: inheritance.deletes,
             workers: loops.map { WorkerPort(waker: $0.waker) },
             control: ControlPort(waker: controlLoop.waker),
             replication: ReplicationPort(waker: replicationLoop.waker),
@@ -411,9 +412,8 @@ package final class Node: Restartable {
         }
     }
 
-    /// The table of open misses has begun or ceased to overflow.
-    package func noteOpenMisses(areOverflowing: Bool) {
-        _ = post(.ask { plane, _ in plane.noteOpenMisses(areOverflowing: areOverflowing) })
+    package func note(problems: RequestProblems) {
+        _ = post(.ask { plane, _ in plane.note(problems: problems) })
     }
 
     /// The other members get this with the node's next report.

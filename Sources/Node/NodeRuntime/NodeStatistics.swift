@@ -14,6 +14,7 @@ package struct NodeStatistics: Sendable {
     package var latencies: Latencies
     package var store: StoreStatistics
     package var buffers: BufferStatistics
+    package var keptDeletes: KeptDeletes.Statistics
     /// The budget of all workers for client connections.
     package var clientBufferBytesMax: Int
     /// What each tenant's clients asked for, and what its items take, by name.
@@ -71,6 +72,7 @@ extension SharedState {
             latencies: latencies,
             store: store,
             buffers: buffers,
+            keptDeletes: keptDeletes.statistics,
             clientBufferBytesMax: configuration.dataPlane.buffers.clientBytes * workers.count,
             tenants: tenants(),
             handshakes: counters.handshakes.load(ordering: .relaxed),

@@ -1,6 +1,7 @@
 import CacheNode
 import CacheStore
 import Reactor
+import Synchronization
 
 /// The runtime's locks, one for each shard.
 final class RuntimeLocks: ShardLocks {
@@ -21,4 +22,18 @@ final class RuntimePoolLock: PoolLock {
 
     func lock() { own.lock() }
     func unlock() { own.unlock() }
+}
+
+final class RuntimeKeptDeletesLock: KeptDeletesLock {
+    private let own = Lock()
+    private let isEmpty = Atomic(true)
+
+    var isListEmpty: Bool { isEmpty.load(ordering: .acquiring) }
+
+    func lock() { own.lock() }
+
+    func unlock(isListEmpty: Bool) {
+        isEmpty.store(isListEmpty, ordering: .releasing)
+        own.unlock()
+    }
 }

@@ -15,6 +15,7 @@ package final class SharedState: Sendable {
     package let shards: ShardTable?
     package let disk: DiskTier?
     package let openMisses: OpenMisses
+    package let keptDeletes: KeptDeletes
     package let gateways = GatewayRegister()
     let workers: [WorkerPort]
     let control: ControlPort
@@ -43,8 +44,8 @@ package final class SharedState: Sendable {
     /// Nil where there is no users file.
     let logins: Logins?
     private let access: Mutex<Access>
-    /// A gateway's `latencies` at its last report.
-    private let reportedLatencies = Mutex(Latencies())
+    /// A gateway's `latencies` and `falseMissCount` at its last report.
+    private let reported = Mutex((latencies: Latencies(), falseMisses: 0 as UInt64))
 
     /// What clients are let in by.
     private struct Access {
@@ -86,6 +87,7 @@ package final class SharedState: Sendable {
         configuration: RuntimeConfiguration,
         shards: ShardTable?,
         disk: DiskTier? = nil,
+        deletes: KeptDeletes.Contents = .init(),
         workers: [WorkerPort],
         control: ControlPort,
         replication: ReplicationPort,
@@ -106,6 +108,11 @@ package final class SharedState: Sendable {
             mayHaveLostMissesAt: hasPredecessor ? SystemClock.monotonic() : nil,
             locks: RuntimeLocks(count: OpenMisses.stripeCount)
         )
+        keptDeletes = KeptDeletes(
+            bytesMax: KeptDeletes.bytesMax(workers: workers.count, configuration.dataPlane.buffers),
+            inherited: deletes,
+            lock: RuntimeKeptDeletesLock()
+        )
         self.workers = workers
         watchers = WatchHub(workers: workers)
         self.control = control
@@ -125,6 +132,8 @@ package final class SharedState: Sendable {
     /// How long the requests of all workers' clients have taken.
     var latencies: Latencies { workers.reduce(into: Latencies()) { $0.add($1.counters.loadLatencies()) } }
 
+    package var falseMissCount: UInt64 { workers.reduce(0) { $0 + $1.counters.loadBuffers().falseMisses.total } }
+
     /// The sum of a counter over all threads.
     func traffic(_ count: (TrafficCounters) -> UInt64) -> UInt64 {
         workers.reduce(count(backgroundTraffic)) { $0 &+ count($1.traffic) }
@@ -132,8 +141,15 @@ package final class SharedState: Sendable {
 
     /// What a gateway has to tell a node since the last call, which is on the same thread.
     func takeGatewayReport() -> GatewayReport? {
-        let present = latencies
-        return GatewayReport(from: reportedLatencies.withLock { exchange(&$0, with: present) }, to: present)
+        let present = (latencies: latencies, falseMisses: falseMissCount)
+        let before = reported.withLock { exchange(&$0, with: present) }
+        var report = GatewayReport(from: before.latencies, to: present.latencies)
+        report.hasFalseMisses = present.falseMisses != before.falseMisses
+        if let droppedAt = keptDeletes.statistics.droppedAt {
+            let age = SystemClock.monotonic().milliseconds(since: droppedAt)
+            if age < KeptDeletes.adviceMilliseconds { report.droppedDeleteAgeMilliseconds = UInt32(age) }
+        }
+        return report == GatewayReport() ? nil : report
     }
 
     /// Whether every loop has turned lately. The control and replication loops have timers; a worker that has

@@ -105,6 +105,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
                 worker: index,
                 shards: shared.shards,
                 openMisses: shared.openMisses,
+                keptDeletes: shared.keptDeletes,
                 configuration: configuration.dataPlane,
                 topology: topology
             )
@@ -267,7 +268,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         let areFramesWaiting = flushLinks(began: began, isUrgent: mustConfirm || isDraining || isPaused)
         let hasServedGateways = gateways?.hasOutput ?? false
         if hasServedGateways { gateways?.flush() }
-        disk?.startReads { plane.pointee.takeDiskRead() }
+        disk?.startReads { plane.pointee.takeDiskRead(now: loop.readMonotonicClock()) }
         if readBytes > 0 || writtenBytes > 0 || hasServedGateways {
             port.traffic.bytesRead.add(readBytes, ordering: .relaxed)
             port.traffic.bytesWritten.add(writtenBytes, ordering: .relaxed)

@@ -16,6 +16,7 @@ package struct RestartManifest: Sendable {
     private enum Tag: UInt8 {
         case node = 1
         case socket, lock, store, routes, connection, tasks, flags, nodes, seed, diskFile, eventLoop
+        case keptDelete, droppedDelete
     }
 
     /// The store's memory and its checkpoint.
@@ -47,6 +48,7 @@ package struct RestartManifest: Sendable {
     package var connections: [(descriptor: Int32, state: [UInt8])] = []
     /// Epoll descriptors, which the next process closes after the clients' pause.
     package var eventLoops: [Int32] = []
+    package var deletes = KeptDeletes.Contents()
     /// The restart tasks, as JSON.
     package var tasks: [UInt8] = []
     /// Of a gateway.
@@ -95,6 +97,8 @@ package struct RestartManifest: Sendable {
         if let routes { field(.routes) { routes.append(to: &$0) } }
         for (descriptor, state) in connections { field(.connection, descriptor) { $0.append(state) } }
         for descriptor in eventLoops { field(.eventLoop, descriptor) }
+        for delete in deletes.deletes { field(.keptDelete) { delete.append(to: &$0) } }
+        if let droppedAt = deletes.droppedAt { field(.droppedDelete) { $0.appendInteger(droppedAt.nanoseconds) } }
         field(.tasks) { $0.appendBlock { $0.append(tasks) } }
         for node in knownNodes.addresses { field(.nodes) { $0.appendShortText(node.description) } }
         for seed in knownNodes.seeds { field(.seed) { $0.appendBlock { $0.append(seed) } } }
@@ -154,6 +158,8 @@ package struct RestartManifest: Sendable {
             case .connection: connections.append((try descriptor(), Array(try field.bytes(field.remaining))))
             case .nodes: if let node = Endpoint(try field.shortText()) { knownNodes.addresses.append(node) }
             case .seed: knownNodes.seeds.append(try field.text())
+            case .keptDelete: deletes.deletes.append(try KeptDelete(&field))
+            case .droppedDelete: deletes.droppedAt = Instant(nanoseconds: try field.integer())
             case .tasks: tasks = Array(try field.block())
             case .flags:
                 flags = ([], try field.text())

@@ -147,6 +147,7 @@ package final class HotRestart: Sendable {
         manifest.store = memory?.forManifest
         manifest.flags = plan.reply.flags.map { (image.program.arguments, $0) }
         manifest.keep(process.shared.keptClients())
+        manifest.deletes = process.shared.keptDeletes.contents
         files?.finishSaving()
         manifest.isGenerationUnused = plan.generation == manifest.nodeGeneration.generation
         manifest.sockets = listeners.inUse

@@ -75,6 +75,7 @@ enum GatewayServer {
                 clients: listeners,
                 kept: kept,
                 previous: manifest?.knownNodes ?? KnownNodes(),
+                deletes: manifest?.deletes ?? KeptDeletes.Contents(),
                 observer: status
             )
         }
@@ -107,8 +108,8 @@ enum GatewayServer {
             Task { await restarts.finishInheritedWhenReady() }
         }
         let watchdog = Task { await status.report(on: gateway) }
-        let openMisses = Task { await status.watchOpenMisses(of: gateway) }
-        defer { openMisses.cancel() }
+        let problems = Task { await status.watchProblems(of: gateway) }
+        defer { problems.cancel() }
 
         let end = await gateway.ended()
         if case .restarting(let nodes) = end {

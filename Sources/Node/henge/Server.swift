@@ -114,6 +114,7 @@ enum Server {
         var inheritance = Inheritance()
         (inheritance.arena, inheritance.store, inheritance.routes) = (opened.arena, opened.kept, manifest?.routes)
         inheritance.disk = disk
+        if let manifest { inheritance.deletes = manifest.deletes }
         inheritance.connections = predecessor.connections(for: configuration, logger: logger)
         let restart = HotRestart(
             image: image,
@@ -170,8 +171,8 @@ enum Server {
         defer { diskTier.cancel() }
         if manifest != nil { try? await Task.sleep(for: adminDelay) }
         let history = Task { await administration.keepHistory() }
-        let openMisses = Task { [logger] in await administration.watchOpenMisses(logger: logger) }
-        defer { openMisses.cancel() }
+        let problems = Task { [logger] in await administration.watchProblems(logger: logger) }
+        defer { problems.cancel() }
         let admins = try await openAdminPorts(settings, listeners, administration, gate, logger)
         if let interim = image.interim {
             Task { [flags = manifest?.flags?.parsed] in await restart.complete(interim, node, flags: flags) }

@@ -20,6 +20,10 @@ package struct GatewayReport: Hashable, Sendable {
     package var writes = Requests()
     /// Whether a request got no response in time.
     package var hasTimeouts = false
+    /// Whether a read has missed although its item may exist. Peer protocol 16 lacks this and the next field.
+    package var hasFalseMisses = false
+    /// How long ago the gateway last dropped a failed delete, if that was recently. Every report repeats it.
+    package var droppedDeleteAgeMilliseconds: UInt32?
 
     package init() {}
 
@@ -30,6 +34,8 @@ package struct GatewayReport: Hashable, Sendable {
             buffer.appendInteger(requests.errors)
         }
         buffer.append(hasTimeouts ? 1 : 0)
+        buffer.append(hasFalseMisses ? 1 : 0)
+        buffer.appendInteger(droppedDeleteAgeMilliseconds ?? .max)
     }
 
     init(_ fields: inout ByteReader) throws(MalformedBytes) {
@@ -43,5 +49,9 @@ package struct GatewayReport: Hashable, Sendable {
         reads = try requests()
         writes = try requests()
         hasTimeouts = try fields.integer(UInt8.self) != 0
+        guard fields.remaining >= 5 else { return }
+        hasFalseMisses = try fields.integer(UInt8.self) != 0
+        let age = try fields.integer(UInt32.self)
+        droppedDeleteAgeMilliseconds = age == .max ? nil : age
     }
 }

@@ -1,5 +1,21 @@
 import ClusterCore
 
+/// What goes wrong with the requests of a process. A node also stands for the gateways that report to it.
+package struct RequestProblems: OptionSet, Hashable, Sendable {
+    /// These are bits of the flags of `NodeDiagnostics`.
+    package let rawValue: UInt8
+
+    package init(rawValue: UInt8) { self.rawValue = rawValue }
+
+    /// Its table of open cache-aside misses has recently dropped one.
+    package static let openMissOverflow = RequestProblems(rawValue: 2)
+    /// Reads have recently missed although their items may exist.
+    package static let falseMisses = RequestProblems(rawValue: 8)
+    /// A failed delete could not be kept, and no flush has followed.
+    package static let droppedDeletes = RequestProblems(rawValue: 16)
+    static let all: RequestProblems = [.openMissOverflow, .falseMisses, .droppedDeletes]
+}
+
 /// The part of a `NodeReport` that only `status` reads.
 package struct NodeDiagnostics: Hashable, Sendable {
     package static let digestCount = 5
@@ -13,8 +29,7 @@ package struct NodeDiagnostics: Hashable, Sendable {
     package var savedSliceWaitSeconds: UInt32 = 0
     /// A gateway has recently reported timeouts to it.
     package var hasGatewayTimeouts = false
-    /// Its table of open cache-aside misses has recently dropped one.
-    package var hasOpenMissOverflow = false
+    package var problems: RequestProblems = []
     /// Its limit on open files is below what its clients and the members may need.
     package var isShortOfDescriptors = false
 
@@ -23,7 +38,7 @@ package struct NodeDiagnostics: Hashable, Sendable {
     func appendFields(to buffer: inout ByteBuffer) {
         for digest in digests + [followedDigest] { buffer.appendInteger(digest) }
         buffer.appendInteger(savedSliceWaitSeconds)
-        let flags: [UInt8] = [hasGatewayTimeouts ? 1 : 0, hasOpenMissOverflow ? 2 : 0, isShortOfDescriptors ? 4 : 0]
+        let flags: [UInt8] = [hasGatewayTimeouts ? 1 : 0, problems.rawValue, isShortOfDescriptors ? 4 : 0]
         buffer.append(flags.reduce(0, |))
     }
 
@@ -32,7 +47,7 @@ package struct NodeDiagnostics: Hashable, Sendable {
         followedDigest = try fields.integer()
         savedSliceWaitSeconds = try fields.integer()
         let flags = try fields.integer(UInt8.self)
-        (hasGatewayTimeouts, hasOpenMissOverflow) = (flags & 1 != 0, flags & 2 != 0)
-        isShortOfDescriptors = flags & 4 != 0
+        (hasGatewayTimeouts, isShortOfDescriptors) = (flags & 1 != 0, flags & 4 != 0)
+        problems = RequestProblems(rawValue: flags).intersection(.all)
     }
 }

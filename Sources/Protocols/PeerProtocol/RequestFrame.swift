@@ -53,7 +53,7 @@ public struct RequestFrame {
     /// Of a frame with an age: a lower bound of the primary's steady time when that age was taken. 0: unknown.
     public var sentAt: UInt64 = 0
     /// Of a write whose client has closed: how long ago it was sent at most, by the primary's clock. If the key has changed
-    /// since, the primary responds `superseded`. 0 in other requests, and before cluster version 3.
+    /// since, the primary responds `superseded`. Of a kept delete: its age by the coordinator's clock. Otherwise 0.
     public var abandonedAgeMilliseconds: UInt32 = 0
     public var verb: Verb
     public var cacheAside = CacheAsideRole.none
@@ -122,12 +122,28 @@ public struct RequestFrame {
 
     /// Of a request that returns a value: the primary may answer `deferred` if the value is longer than this. 0: it may not.
     ///
-    /// It travels as `delta`, which reads do not use. Nodes of peer protocol 14 send 0 and ignore it.
+    /// It travels as `delta`, which reads do not use.
     @inlinable
     public var allowanceBytes: UInt64 {
         get { delta }
         set { delta = newValue }
     }
+
+    /// Whether it is a delete that has failed for its client, and is carried out later. From cluster version 4 on.
+    @inlinable
+    public var isKeptDelete: Bool { abandonedAgeMilliseconds != 0 && verb == .delete }
+
+    /// Of a kept delete: the coordinator's cluster time when it got the request. It travels as `delta`.
+    @inlinable
+    public var receivedAtUnixMilliseconds: UInt64 { delta }
+
+    /// Makes a delete a kept one. Each attempt sets its age.
+    package mutating func markKept(receivedAtUnixMilliseconds time: UInt64) {
+        (delta, abandonedAgeMilliseconds) = (time, 1)
+    }
+
+    /// The `sentAt` of a coordinator that does not know the primary's time.
+    @inlinable public static var unknownTime: UInt64 { 1 }
 
     /// The longest key, in bytes.
     @inlinable public static var keyBytesMax: Int { StoredKey.bytesMax }
@@ -210,6 +226,21 @@ public struct RequestFrame {
         }
         key = try reader.bytes(length)
         value = try reader.rest()
+    }
+
+    /// The whole frame.
+    package var encoded: [UInt8] {
+        var buffer = ByteBuffer()
+        append(to: &buffer)
+        return buffer.array()
+    }
+
+    /// Decodes a whole frame of this node's own making.
+    package init(ownFrame frame: UnsafeRawBufferPointer) {
+        guard let decoded = try? RequestFrame(UnsafeRawBufferPointer(rebasing: frame[Frame.headerBytes...])) else {
+            preconditionFailure("an own request cannot be read back")
+        }
+        self = decoded
     }
 
     /// The key in an encoded frame of this node's own making.
@@ -322,6 +353,13 @@ public struct ReplyHead: Sendable {
         self.flags = flags
         self.facts = facts
     }
+
+    /// The node has reached a limit, and the request is to wait at its coordinator. Nothing took effect.
+    ///
+    /// It is a `notPrimary`, which every release repeats. Peer protocol 16 would pass `busy` on to its client.
+    @inlinable public static var later: ReplyHead { ReplyHead(.notPrimary, flags: 1) }
+
+    @inlinable public var isLater: Bool { status == .busy || (status == .notPrimary && flags == 1) }
 }
 
 /// A response to a `RequestFrame`. `value` points into the frame that it was read from.

@@ -72,6 +72,8 @@ package struct TopologyUpdate: Hashable, Sendable {
     package var nodes: [Node] = []
     /// The cluster's settings, which are off before cluster version 3. They travel with `nodes`.
     package var cacheAside = CacheAsideSettings()
+    /// See `Topology.failoverMillisecondsMax`. It travels with `nodes`; peer protocol 16 neither sends nor reads it.
+    package var failoverMillisecondsMax: UInt32?
     /// The slices that have changed, in order.
     package var routes: [Route] = []
     /// The desired owners of those slices, `ownerCount` for each. From cluster version 3 on, none if they have not changed.
@@ -91,6 +93,7 @@ package struct TopologyUpdate: Hashable, Sendable {
             buffer.append(cacheAside.isOn ? 1 : 0)
             buffer.append(width > 0 ? 1 : 0)
         }
+        if let failoverMillisecondsMax { buffer.appendInteger(failoverMillisecondsMax) }
         Frame.endFields(start, in: &buffer)
         for node in nodes {
             buffer.appendVarint(node.number.value)
@@ -140,6 +143,7 @@ package struct TopologyUpdate: Hashable, Sendable {
         }
         var width = ownerCount
         if clusterVersion >= .third, try fields.integer(UInt8.self) == 0 { width = 0 }
+        if fields.remaining >= 4 { failoverMillisecondsMax = try fields.integer() }
         while reader.remaining > 0 {
             let slice = (routes.last.map { $0.slice + 1 } ?? 0) + Int(try reader.varint())
             guard slice < Slice.count else { throw MalformedBytes() }

@@ -70,7 +70,8 @@ final class DiskDriver: DiskHost, @unchecked Sendable {
     /// Starts the reads that a thread's iteration has asked for.
     func submitReads(of thread: SimulatedThread, _ process: Process) {
         while let read = thread.role == .worker
-            ? process.workers[thread.index - 1].plane.takeDiskRead() : process.replication.takeDiskRead()
+            ? process.workers[thread.index - 1].plane.takeDiskRead(now: process.node.instant(at: world.time))
+            : process.replication.takeDiskRead()
         {
             let isEarly = disk.newSeed().isMultiple(of: 2)
             let early = isEarly ? disk.read(at: read.offset, byteCount: read.byteCount, time: world.time) : nil

@@ -139,6 +139,7 @@ final class Process {
     /// What the control plane last passed to the workers. Its first iteration sets it.
     var clockSetting = ClockSetting(origin: 0)
     var workers: [WorkerBox] = []
+    var keptDeletes: KeptDeletes?
     /// Nil for a node.
     var gateway: SimulatedGateway?
     /// Nil without the disk tier.

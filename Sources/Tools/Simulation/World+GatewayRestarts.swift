@@ -8,6 +8,7 @@ import ClusterCore
 struct GatewayHandoff {
     var nodes: KnownNodes
     var clients: [KeptClient]
+    var deletes: KeptDeletes.Contents?
 }
 
 extension World {
@@ -66,7 +67,11 @@ extension World {
             case .resumeClients: setClientsPaused(false, process)
             case .finish: replaceGateway(process, with: nil)
             case .restart:
-                let next = GatewayHandoff(nodes: gateway.follower.knownNodes, clients: takeClients(of: process))
+                let next = GatewayHandoff(
+                    nodes: gateway.follower.knownNodes,
+                    clients: takeClients(of: process),
+                    deletes: process.keptDeletes?.contents
+                )
                 replaceGateway(process, with: next)
             case .abort: preconditionFailure("\(process.node.name) got a second signal")
             }

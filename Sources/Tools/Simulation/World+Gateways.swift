@@ -89,10 +89,12 @@ extension World {
         // Small, so that entries are evicted. The first gateway keeps values of any size.
         configuration.near.memoryBytes = NearRaceScript.memoryBytes
         if machine === gatewayMachines.first { configuration.near.valueBytesMin = 0 }
+        process.keptDeletes = makeKeptDeletes(handoff?.deletes)
         let plane = DataPlane(
             worker: 0,
             shards: nil,
             openMisses: makeOpenMisses(mayHaveLostMissesAt: now),
+            keptDeletes: process.keptDeletes,
             configuration: configuration,
             topology: follower.topology
         )

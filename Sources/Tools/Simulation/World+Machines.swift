@@ -104,6 +104,7 @@ extension World {
         process.hadEvicted = hasEvicted
         let hasRunBefore = node.directory.memory.members != nil
         let openMisses = makeOpenMisses(mayHaveLostMissesAt: hasRunBefore ? node.instant(at: time) : nil)
+        process.keptDeletes = makeKeptDeletes(handoff?.deletes)
         for worker in 0..<options.workers {
             process.workers.append(
                 WorkerBox(
@@ -111,6 +112,7 @@ extension World {
                         worker: UInt16(worker),
                         shards: shards,
                         openMisses: openMisses,
+                        keptDeletes: process.keptDeletes,
                         configuration: dataPlane,
                         topology: process.control.topology
                     )

@@ -15,6 +15,7 @@ struct KeptMemory {
 struct Handoff {
     var routes: KeptRoutes
     var clients: [KeptClient]
+    var deletes: KeptDeletes.Contents?
 }
 
 /// `life` tells whether the client is still on that connection.
@@ -91,7 +92,7 @@ extension World {
 
     func handOff(_ routes: KeptRoutes, _ process: Process) {
         log("\(process.node.name) is replaced")
-        let next = Handoff(routes: routes, clients: takeClients(of: process))
+        let next = Handoff(routes: routes, clients: takeClients(of: process), deletes: process.keptDeletes?.contents)
         end(process, isOrderly: true)
         process.node.handoff = next
         process.node.keptMemory = process.checkpoint
@@ -125,6 +126,12 @@ extension World {
     }
 
     // MARK: - The new process
+
+    /// The list has the default size, whatever the buffers are.
+    func makeKeptDeletes(_ inherited: KeptDeletes.Contents?) -> KeptDeletes {
+        let bytesMax = KeptDeletes.bytesMax(workers: 1, BufferLimits())
+        return KeptDeletes(bytesMax: bytesMax, inherited: inherited ?? .init(), lock: nil)
+    }
 
     func adopt(_ kept: [KeptClient], _ process: Process) {
         for (client, life, bytes) in kept where client.life == life {

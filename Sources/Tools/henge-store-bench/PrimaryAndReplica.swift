@@ -224,7 +224,7 @@ struct PrimaryAndReplica: ~Copyable {
             switch execution {
             case .done(.hit): return true
             case .done, .missed, .pending: return false
-            case .elsewhere, .busy, .awaitsItem: preconditionFailure("the holder answered \(verb) with \(execution)")
+            case .elsewhere, .later, .awaitsItem: preconditionFailure("the holder answered \(verb) with \(execution)")
             }
         }
     }

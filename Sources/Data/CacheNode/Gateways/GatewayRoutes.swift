@@ -27,6 +27,7 @@ struct GatewayRoutes {
     private var ownerCount = 1
     private var clusterVersion = ClusterVersion.first
     private var cacheAside = CacheAsideSettings()
+    private var failoverMillisecondsMax: UInt64?
 
     init(nodeGeneration: NodeGeneration, name: String, zone: String, clients: Topology.Clients) {
         own = Topology.Peer(
@@ -42,6 +43,7 @@ struct GatewayRoutes {
     mutating func apply(_ update: TopologyUpdate) {
         if update.nodes != nodes || update.ownerCount != ownerCount { changedSlices = nil }
         (nodes, clusterVersion, cacheAside) = (update.nodes, update.clusterVersion, update.cacheAside)
+        failoverMillisecondsMax = update.failoverMillisecondsMax.map(UInt64.init)
         if ownerCount != update.ownerCount {
             ownerCount = update.ownerCount
             desired = Array(repeating: .none, count: Slice.count * ownerCount)
@@ -58,7 +60,7 @@ struct GatewayRoutes {
     }
 
     /// The next topology. It leaves out the nodes without slices, such as witnesses.
-    mutating func publish(isCutOff: Bool) -> Topology {
+    mutating func publish(isCutOff: Bool, lacksQuorum: Bool = false) -> Topology {
         var next: (peers: [Topology.Peer], primaries: [PeerNumber], desired: [PeerNumber])
         if !departing.allSatisfy(primaries.contains) { changedSlices = nil }
         if let topology, let changedSlices {
@@ -84,6 +86,8 @@ struct GatewayRoutes {
             // A replica has no link on which it could respond to a gateway unasked.
             needsPrimaryResponses: true,
             isCutOff: isCutOff,
+            lacksQuorum: lacksQuorum,
+            failoverMillisecondsMax: failoverMillisecondsMax,
             cacheAside: cacheAside
         )
         topology = new

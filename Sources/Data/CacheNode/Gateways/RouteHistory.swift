@@ -41,6 +41,7 @@ struct RouteHistory: Sendable {
     func addChanges(since known: UInt64, to update: inout TopologyUpdate) {
         guard let topology else { return }
         (update.nodes, update.cacheAside) = (nodes, topology.cacheAside)
+        update.failoverMillisecondsMax = UInt32(clamping: topology.failoverMillisecondsMax)
         let width = ownersChangedIn > known || topology.clusterVersion < .third ? topology.ownerCount : 0
         for block in blocksChangedIn.indices where blocksChangedIn[block] > known {
             for slice in (block * Self.blockSize)..<((block + 1) * Self.blockSize) where changedIn[slice] > known {

@@ -159,8 +159,7 @@ package struct TopologyFollower {
         guard update.version != known else { return ask(known, now, &effects) }
         cluster.adopt(update)
         routes.apply(update)
-        publish(isCutOff: false, &effects)
-        change(to: .following, &effects)
+        publish(.following, &effects)
         guard isFirstChoice, !untried.isEmpty || update.nodes.count > 1 else {
             state = .pausing(known: update.version, until: now.advanced(byMilliseconds: Self.updateMilliseconds))
             return
@@ -217,16 +216,12 @@ package struct TopologyFollower {
         } else if now.milliseconds(since: heardAt) >= Self.cutOffMilliseconds {
             next = .cutOff
         }
-        if topology.isCutOff != (next == .cutOff) { publish(isCutOff: next == .cutOff, &effects) }
-        change(to: next, &effects)
+        if next != condition { publish(next, &effects) }
     }
 
-    private mutating func publish(isCutOff: Bool, _ effects: inout [Effect]) {
-        topology = routes.publish(isCutOff: isCutOff)
+    private mutating func publish(_ next: Condition, _ effects: inout [Effect]) {
+        topology = routes.publish(isCutOff: next == .cutOff, lacksQuorum: next != .following)
         effects.append(.publish(topology))
-    }
-
-    private mutating func change(to next: Condition, _ effects: inout [Effect]) {
         if exchange(&condition, with: next) != next { effects.append(.report(next)) }
     }
 

@@ -13,12 +13,13 @@ package struct BufferStatistics: Counts, Hashable {
     package var memoryWaits: UInt64 = 0
     /// Connections that were closed because they held memory without progress while others waited for it.
     package var stalledClients: UInt64 = 0
-    /// What the reads take that wait in `PendingLookups`, and how often one has begun to wait there.
+    /// What the requests take that wait for a record or a refill, and how often one has begun to.
     package var pendingLookupBytes = 0
     package var lookupWaits: UInt64 = 0
-    /// Reads that missed because they had waited until their deadline, or because there was no room to wait.
+    /// Reads for which the disk was late, and requests that were sent back to wait at their coordinator.
     package var lookupTimeouts: UInt64 = 0
     package var lookupOverflows: UInt64 = 0
+    package var falseMisses = FalseMisses()
     /// The entries of a gateway's near cache.
     package var nearBytes = 0
 

@@ -33,8 +33,8 @@ package struct GatewayLatencies: Sendable {
 }
 
 extension GatewayReport {
-    /// What has happened between two readings of a gateway's latencies; nil if nothing has.
-    package init?(from old: Latencies, to new: Latencies) {
+    /// What has happened between two readings of a gateway's latencies.
+    package init(from old: Latencies, to new: Latencies) {
         func requests(_ kinds: Latencies.Kind...) -> Requests {
             var requests = Requests()
             for kind in kinds {
@@ -50,6 +50,5 @@ extension GatewayReport {
         reads = requests(.localRead, .forwardedRead)
         writes = requests(.localWrite, .forwardedWrite)
         hasTimeouts = new.gaveUpAt != old.gaveUpAt
-        if self == GatewayReport() { return nil }
     }
 }

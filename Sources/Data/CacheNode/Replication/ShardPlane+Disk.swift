@@ -5,7 +5,7 @@ import PeerProtocol
 
 // What a shard does about its items on disk.
 //
-// Nothing waits under the shard's lock. A request that needs a record waits in its worker's `PendingLookups`, and other work
+// Nothing waits under the shard's lock. A request that needs a record waits in its worker's `WaitTable`, and other work
 // becomes a `DiskJob`. Either is then executed again from the start, with the record at hand.
 
 extension ShardPlane {
@@ -36,7 +36,7 @@ extension ShardPlane {
             configuration.rules.throttlesForDisk, disk.pressure(now: now.instant) != .none
         {
             counters.diskThrottledRequests += 1
-            return .elsewhere(.none)
+            return .later
         }
         guard needsRecord else { return nil }
         if let record = turn.diskRecord, record.item.hash == hash { store.promote(record, now: now) }
@@ -48,13 +48,17 @@ extension ShardPlane {
     mutating func promote(_ record: DiskRecord, now: Now) { store.promote(record, now: now) }
 
     /// An unreadable item is evicted. A replica does not make its primary evict too, but asks for the item.
-    mutating func discard(unreadable item: DiskItem, now: Now) {
-        let slice = Slice.index(of: item.hash)
+    ///
+    /// - Returns: whether its reads miss from now on. They do not if the record was merely outdated.
+    @discardableResult
+    mutating func discard(unreadable item: DiskItem, now: Now) -> Bool {
+        let (slice, wasOnDisk) = (Slice.index(of: item.hash), store.isOnDisk(hash: item.hash, now: now))
         store.discard(
             unreadable: item,
             isMissing: !serves(slice) && roles.isInSync(slice - slices.lowerBound),
             now: now
         )
+        return serves(slice) && wasOnDisk && !store.isOnDisk(hash: item.hash, now: now)
     }
 
     // MARK: - Background work

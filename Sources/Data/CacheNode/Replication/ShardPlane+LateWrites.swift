@@ -14,6 +14,9 @@ enum LateWrite {
 }
 
 extension ShardPlane {
+    /// A shorter time on the way only adds to the uncertainty, or a distant coordinator would repeat its delete for ever.
+    private static let keptDeleteDelayMillisecondsMax: UInt64 = 1000
+
     /// The epoch in which this node serves the slice, where it does and the request was sent in an earlier one; else 0.
     ///
     /// A write may have lain on a connection through a split, or a pause, while whoever sent it asked another primary
@@ -49,14 +52,21 @@ extension ShardPlane {
     /// decides, the coordinator has to send the frame again with new ages.
     @inline(never)
     private func refusalByAge(of frame: RequestFrame, hash: UInt64, _ context: Context) -> LateWrite? {
-        let (slice, now) = (Slice.index(of: hash), context.steadyMilliseconds)
+        let slice = Slice.index(of: hash)
         let isRetry = frame.ageMilliseconds > 0 && frame.isCarriedOutOnce
         guard serves(slice), !isRetry || requests.find(frame.requestID, slice: slice) == nil else { return nil }
-        let delay = frame.sentAt == 0 ? 0 : now - min(now, frame.sentAt)
+        let delay = frame.delay(context)
         if isRetry, configuration.rules.countsDelayOfRetries, wouldRecall(frame, slice, delay: 0, context.now),
             !wouldRecall(frame, slice, delay: delay, context.now)
         {
             return .overtaken
+        }
+        if frame.isKeptDelete {
+            let isLate = frame.sentAt == RequestFrame.unknownTime || delay > Self.keptDeleteDelayMillisecondsMax
+            let decides =
+                self.age(ofItemFor: frame, hash: hash, delay: 0, context.now)
+                != self.age(ofItemFor: frame, hash: hash, delay: delay, context.now)
+            return isLate && decides ? .overtaken : nil
         }
         let age = UInt64(frame.abandonedAgeMilliseconds)
         guard age > 0, configuration.rules.checksKeysOfAbandonedWrites else { return nil }
@@ -77,5 +87,12 @@ extension ShardPlane {
         let isDue = row.flushAt != 0 && row.flushDeadline <= context.now.unixMilliseconds
         if (isDue ? row.flushAt : row.flushVersion >> 16) + age >= context.now.unixMilliseconds { return true }
         return recentWrites.hasChanged(hash, slice - slices.lowerBound, since: now - min(now, age), ignoring: writer)
+    }
+}
+
+extension RequestFrame {
+    /// For how many milliseconds at most it has been on its way, if it has ages.
+    func delay(_ context: Context) -> UInt64 {
+        sentAt == 0 ? 0 : context.steadyMilliseconds - min(context.steadyMilliseconds, sentAt)
     }
 }

@@ -16,10 +16,10 @@ package enum Execution {
     case pending
     /// Its item is on disk. Nothing took effect, and it has to be executed again.
     case awaitsItem
-    /// This node does not serve the slice now, or has no room for the request; it may know who serves it. Nothing took effect.
+    /// This node does not serve the slice now; it may know who serves it. Nothing took effect.
     case elsewhere(PeerNumber)
-    /// Too many writes wait for replicas.
-    case busy
+    /// A limit is reached. Nothing took effect, and the request is to wait at its coordinator.
+    case later
 }
 
 /// What became of the flush of a slice.
@@ -76,10 +76,10 @@ extension ShardPlane {
         guard level != .none, turn.mayServe else { return .elsewhere(hint(local)) }
         turn.usedLease = true
         guard level != .reads else { return .elsewhere(.none) }
-        guard replies.hasRoom else { return .busy }
+        guard replies.hasRoom else { return .later }
         if level == .replicated, isShortOfBuffers(turn), mustThrottle(frame, local, hash: hash, turn) {
             counters.throttledRequests += 1
-            return .elsewhere(.none)
+            return .later
         }
         if hasDisk, let wait = prepareDisk(for: frame, hash: hash, turn) { return wait }
         if frame.ageMilliseconds > 0, let reply = recall(frame, slice, hash: hash, now) {
@@ -87,6 +87,9 @@ extension ShardPlane {
             return .pending
         }
         store.settle(slice: slice, now: now)
+        if frame.isKeptDelete, spareItem(from: frame, hash: hash, &turn) {
+            return answer(.exists, frame, slice, hash: hash, origin: origin, &turn)
+        }
         let version = stamp(slice, now)
         var operation = frame.operation(hash: hash, now: now)
         if refills != nil || frame.cacheAside.isWrite, !admit(&operation, of: frame, &turn) {
@@ -287,11 +290,11 @@ extension ShardPlane {
         origin: Origin,
         _ turn: inout Turn
     ) -> Execution {
-        guard replies.hasRoom else { return .busy }
+        guard replies.hasRoom else { return .later }
         inquire(slice, &turn)
         guard mayHoldReply(valueBytes: value?.count ?? 0) else {
             counters.throttledRequests += 1
-            return .elsewhere(.none)
+            return .later
         }
         let reply = Reply(head, value: value)
         let local = slice - slices.lowerBound
@@ -329,6 +332,7 @@ extension ShardPlane {
             let flushVersion = store.row(slice).pointee.flushVersion
             withRefills { $0.noteFlush(local, flushVersion: flushVersion, now: time) }
         }
+        if exptime == 0, tenant == nil { noteFlushRequest(at: turn.now.instant) }
         if exptime == 0, isFlushedEverywhere(slice) { return .done }
         store.settle(slice: slice, now: turn.now)
         let version = stamp(slice, turn.now)
@@ -388,7 +392,7 @@ extension ShardPlane {
     /// Whom to ask about a slice that is not served here.
     private func hint(_ local: Int) -> PeerNumber {
         let view = states[local].view
-        // Who is to serve it next asks the one before to be patient.
+        // Until a handoff has ended, the next primary refers to the previous one.
         guard let slot = view.isPrimary ? view.row.previous : view.row.primary, slot != view.own else { return .none }
         return peers[slot: slot].number
     }

@@ -75,6 +75,8 @@ package struct ShardPlane: ~Copyable {
     private(set) var missing = MissingItems()
     private(set) var changes: ChangedKeys
     private var lastFlushes: LastFlushes
+    /// When a client last had a whole slice flushed here.
+    package private(set) var flushRequestedAt = Instant(nanoseconds: 0)
     private(set) var recentWrites: RecentWrites
     var pulls = PullQueue()
     /// Nil while cache-aside is off.
@@ -108,6 +110,8 @@ package struct ShardPlane: ~Copyable {
         /// Attempts that were refused, and times that a stream's entry was held back, because the disk was behind.
         package var diskThrottledRequests: UInt64 = 0
         package var diskHeldEntries: UInt64 = 0
+        /// Kept deletes that have spared an item which may have been older.
+        package var doubtfulDeletes: UInt64 = 0
         /// Reads that this node answered as a replica of the slice.
         package var replicaReads: UInt64 = 0
         /// Reads that a replica was told of; one for each replica.
@@ -177,6 +181,8 @@ package struct ShardPlane: ~Copyable {
 
     /// This node has another generation from now on.
     package mutating func begin(_ nodeGeneration: NodeGeneration) { self.nodeGeneration = nodeGeneration }
+
+    mutating func noteFlushRequest(at now: Instant) { flushRequestedAt = now }
 
     /// The ring has changed.
     package mutating func follow(_ topology: Topology) {

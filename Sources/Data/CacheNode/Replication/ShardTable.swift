@@ -2,7 +2,8 @@ package import CacheStore
 package import ClusterCore
 import SliceTable
 
-/// The seam to the shell's locks, one for each shard. Only the `PoolLock` and those of `OpenMisses` are taken under them. A node on one thread has none.
+/// The seam to the shell's locks, one for each shard. Only the `PoolLock` and those of `OpenMisses` and `KeptDeletes` are
+/// taken under them. A node on one thread has none.
 package protocol ShardLocks: AnyObject, Sendable {
     func lock(_ shard: Int)
     func unlock(_ shard: Int)

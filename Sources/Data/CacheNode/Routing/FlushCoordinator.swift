@@ -232,10 +232,13 @@ struct FlushCoordinator<Tag>: ~Copyable {
         var index = 0
         while index < flushes.count {
             var isLeft = false
-            if routes.isCutOff { flushes[index].deadline = turn.now.instant }
             if turn.now.instant < flushes[index].deadline {
                 isLeft = flushes[index].run(shards, routes, worker: worker, &turn)
                 ask(index, routes, &turn)
+            }
+            // In an outage it fails as soon as the primaries within reach have been asked.
+            if routes.hasOutage, !isLeft, case .client = flushes[index].requester {
+                flushes[index].deadline = turn.now.instant
             }
             if flushes[index].isSettled || turn.now.instant >= flushes[index].deadline {
                 Self.answer(flushes.remove(at: index), &turn, finish)
@@ -260,7 +263,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
             slices[topology.primaries[slice], default: []].append(slice)
         }
         for peer in slices.keys.sorted() where peer != topology.own {
-            guard routes.isConnected(to: peer), let theirs = slices[peer] else { continue }
+            guard routes.canAsk(peer), let theirs = slices[peer] else { continue }
             inquiryCounter = (inquiryCounter + 1) & (1 << Flush<Tag>.partBits - 1)
             let id = flushes[index].mark | inquiryCounter
             var list = ByteBuffer(capacity: theirs.count * 6)

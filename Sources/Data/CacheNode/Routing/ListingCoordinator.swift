@@ -80,7 +80,8 @@ struct ListingCoordinator<Tag>: ~Copyable {
     mutating func advance(_ routes: borrowing RouteTable, _ turn: inout Turn, finish: Finish) {
         let now = turn.now.instant
         for index in fetches.indices.reversed() where fetches[index].retryAt <= now {
-            if fetches[index].deadline <= now || routes.isCutOff {
+            let query = fetches[index].query
+            if fetches[index].deadline <= now || (!query.isLocal && routes.isInOutage(query.cursor.slice)) {
                 finish(fetches.remove(at: index).tag, .failure(.timedOut))
             } else {
                 attempt(index, routes, &turn, finish)

@@ -1,4 +1,5 @@
 import CacheStore
+import ClusterCore
 
 /// A node's shards, used without reference counting. The `Router` keeps the table alive.
 struct LocalShards {
@@ -29,6 +30,11 @@ struct LocalShards {
         let shard = lock(index)
         defer { unlock(index) }
         return body(&shard.pointee)
+    }
+
+    /// See `ShardPlane.valueBytes`.
+    func valueBytes(_ hash: UInt64, _ key: UnsafeRawBufferPointer, _ now: Now) -> Int? {
+        withShard(of: Slice.index(of: hash)) { $0.valueBytes(hash: hash, key: key, now: now) }
     }
 
     /// What the store holds, for one tenant or, where that is 0, for everybody. Of a tenant's items only number and size are

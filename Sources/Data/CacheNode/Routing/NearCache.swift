@@ -42,14 +42,10 @@ struct NearCache<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     private let configuration: NearCacheConfiguration
     private let rules: ReplicationRules
     /// How long reads wait for a leader, whose node may be silent.
-    private let waitMilliseconds: UInt64
+    let waitMilliseconds: UInt64
     /// Nil until a value is long enough to be kept.
     private var store: NearStore?
     private var leaders: [Leader]
-    /// By the id of their leader.
-    private var waits: [UInt64: (until: Instant, reads: [UInt64])] = [:]
-    /// When `takeOverdue` may have something.
-    private(set) var nextDeadline = Instant.distantFuture
 
     init(_ configuration: DataPlaneConfiguration) {
         (self.configuration, rules) = (configuration.near, configuration.rules)
@@ -73,14 +69,13 @@ struct NearCache<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     // MARK: - Requests
 
-    /// Writes the validator into a covered read that is about to be sent. Returns false if it waits for a fetch instead.
+    /// Writes the validator into a covered read that is about to be sent. Returns the leader's id if it is to wait instead.
     mutating func prepare(
         _ id: UInt64,
         _ request: Requests.Pending,
         _ requests: borrowing Requests,
-        _ counters: inout RoutingCounters,
         _ now: Now
-    ) -> Bool {
+    ) -> UInt64? {
         let (key, detours) = (key(of: request), request.pointee.near.detourCount)
         let validator = detours < Self.detoursMax ? store?.validator(of: key, now: now) : nil
         let needsFetch = validator == nil && store?.isLarge(key) == true
@@ -96,9 +91,9 @@ struct NearCache<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             leaders[place] = Leader(hash: key.hash, id: requests.successor(of: id))
         }
         if isFollower, needsFetch, detours < Self.detoursMax - 1 {
-            wait(id, request, for: leaders[place].id, now.instant)
-            counters.nearWaits &+= 1
-            return false
+            // It waits only once.
+            request.pointee.near.detourCount = Self.detoursMax - 1
+            return leaders[place].id
         }
         request.pointee.validate(
             Validation(
@@ -107,17 +102,7 @@ struct NearCache<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
                 sharesFetch: isFollower && detours == 0
             )
         )
-        return true
-    }
-
-    @inline(never)
-    private mutating func wait(_ id: UInt64, _ request: Requests.Pending, for leader: UInt64, _ now: Instant) {
-        let until = now.advanced(byMilliseconds: waitMilliseconds)
-        waits[leader, default: (until, [])].reads.append(id)
-        nextDeadline = min(nextDeadline, until)
-        // It waits only once.
-        request.pointee.near.detourCount = Self.detoursMax - 1
-        request.pointee.awaitFetch()
+        return nil
     }
 
     // MARK: - Responses
@@ -176,23 +161,5 @@ struct NearCache<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         )
         counters.nearRepeats &+= 1
         return nil
-    }
-
-    // MARK: - Waits
-
-    @inline(__always)
-    var hasWaits: Bool { nextDeadline != .distantFuture }
-
-    /// The reads that have waited for the attempt with this id. Some may have ended.
-    mutating func takeFollowers(of id: UInt64) -> [UInt64] {
-        defer { if waits.isEmpty { nextDeadline = .distantFuture } }
-        return waits.removeValue(forKey: id)?.reads ?? []
-    }
-
-    /// The same for all that have waited too long.
-    mutating func takeOverdue(now: Instant) -> [UInt64] {
-        let reads = waits.filter { $0.value.until <= now }.keys.sorted().flatMap { takeFollowers(of: $0) }
-        nextDeadline = waits.values.map(\.until).min() ?? .distantFuture
-        return reads
     }
 }

@@ -4,33 +4,36 @@ import PeerProtocol
 
 /// The requests of a worker's clients that have left the call stack, until the delegate has their results.
 ///
-/// It keeps those that cannot be attempted now. Large values wait for the window to their primary (`TransferWindows`).
-/// A read whose value fits neither the link nor its caller is deferred: only the value's size is kept, and the read is
-/// repeated when the caller has reserved room for it. Requests whose slice nobody serves are parked. `Router` makes the
-/// attempts.
+/// It keeps each request's state in step with the `WaitTable`, and limits the memory of their values. `Coordinator` makes
+/// the attempts.
 struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     typealias Submitted = UnsafeMutablePointer<RoutedRequest<Delegate.Details>>
     typealias Pending = UnsafeMutablePointer<PendingRequest<Delegate.Tag>>
 
+    /// The large values in flight to or from one node. The limit keeps the link's queue short for small requests.
+    private struct Window {
+        var bytes = 0
+        /// When one of them was last answered.
+        var answeredAt = Instant(nanoseconds: 0)
+    }
+
     private let inPlace = InPlace()
     private let configuration: DataPlaneConfiguration
     private var table: RequestTable<Delegate.Tag>
-    private var windows: TransferWindows
+    /// Only this type adds and removes the waits of requests.
+    var waits = WaitTable()
+    /// Those in use. Requests wait only for a window that is full.
+    private var windows: [PeerNumber: Window] = [:]
     private var deferredCount = 0
-    /// Oldest first. Some may have ended or been sent since.
-    private var parked: [UInt64] = []
-    /// When `takeParked` is due.
-    private(set) var retryAt = Instant.distantFuture
     /// When the requests are next checked for their deadlines.
     private(set) var timeoutCheckAt = Instant.distantFuture
-    /// Only its counts of deferred reads and of waits for a window.
-    private(set) var buffers = BufferStatistics()
+    /// Only its counts of waits and of false misses.
+    var statistics = BufferStatistics()
 
     /// - Parameter firstUse: see `RequestTable`.
     init(_ configuration: DataPlaneConfiguration, firstUse: UInt32) {
         self.configuration = configuration
         table = RequestTable(firstUse: firstUse)
-        windows = TransferWindows(bytesMax: configuration.buffers.windowBytes)
     }
 
     deinit {
@@ -47,9 +50,6 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     @inline(__always)
     var freeCount: Int { configuration.requestsMax &- table.count &+ deferredCount }
 
-    @inline(__always)
-    var hasRoom: Bool { freeCount > 0 }
-
     // These are `RequestTable`'s.
     @inline(__always)
     subscript(id: UInt64) -> Pending? { table[id] }
@@ -64,51 +64,62 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     // MARK: - Beginning and end
 
-    /// Keeps a request until it is answered.
+    /// Keeps a request until it is answered. A large write whose window is full waits for it.
+    ///
+    /// - Parameter isExecuted: it has taken effect here, and waits for replicas.
     mutating func add(
         _ entry: Submitted,
         _ caller: Delegate.Caller,
-        isForwarded: Bool,
-        isQueued: Bool = false,
+        isExecuted: Bool,
         _ routes: borrowing RouteTable,
         _ delegate: inout Delegate,
         _ now: Instant
-    ) -> UInt64 {
-        let suspension = delegate.suspend(entry, of: caller, isForwarded: isForwarded)
+    ) -> (id: UInt64, request: Pending) {
+        let suspension = delegate.suspend(entry, of: caller, isForwarded: !isExecuted)
         var frame = entry.pointee.frame
         if frame.returnsValue { frame.allowanceBytes = UInt64(truncatingIfNeeded: configuration.buffers.tinyBytes) }
         // Makes room in the frame; each attempt sets the time.
         if AbandonedWrite.concerns(frame.verb) { frame.abandonableAt = .max }
         if frame.writer != 0, !routes.checksAbandonedKeys { frame.writer = 0 }
-        if timeoutCheckAt == .distantFuture {
-            timeoutCheckAt = now.advanced(byMilliseconds: configuration.checkMilliseconds)
-        }
         let isBehind = now.milliseconds(since: suspension.lastTimeout) < configuration.requestBehindMilliseconds
         let timeout =
             suspension.isAwaited
             ? configuration.timeoutMilliseconds(isRead: frame.isRead) : configuration.requestMilliseconds
         let patience = isBehind ? min(timeout, configuration.requestBehindMilliseconds) : timeout
-        var request = PendingRequest(
+        var request = PendingRequest<Delegate.Tag>(
             suspension.tag,
             slice: Int(entry.pointee.slice),
             frame: frame,
-            state: isForwarded ? .parked : .executing,
             since: now,
             deadline: now.advanced(byMilliseconds: patience)
         )
         if configuration.rules.forwardsWritesAsOverdue { request.noteWait(since: suspension.waitsSince) }
         if now < suspension.overdueUntil, configuration.rules.forwardsWritesAsOverdue { request.markOverdue() }
-        if frame.value.count > configuration.buffers.smallBytes, !isQueued {
-            let primary = routes.primary(of: request.slice)
-            request.occupyWindow(of: primary)
-            windows.occupy(request.transferBytes, of: primary)
+        if isExecuted {
+            request.executeHere()
+            // Only a read is attempted again if this node loses the slice meanwhile.
+            frame.value = UnsafeRawBufferPointer(start: nil, count: 0)
         }
-        if !isForwarded, frame.isCarriedOutOnce {
-            // Only a read is asked for again where this node loses the slice meanwhile, so the value is not needed.
-            let bare = RequestFrame(id: 0, epoch: 0, verb: frame.verb, exptime: frame.exptime, key: frame.key)
-            return table.insert(request, frame: bare, attachment: suspension.attachment)
+        scheduleCheck(now)
+        let (id, added) = table.insert(request, frame: frame, attachment: suspension.attachment)
+        if request.transferBytes > configuration.buffers.smallBytes {
+            enterWindow(of: routes.primary(of: request.slice), id, added)
         }
-        return table.insert(request, frame: frame, attachment: suspension.attachment)
+        return (id, added)
+    }
+
+    /// The same for a kept delete, which has no caller.
+    mutating func add(_ delete: KeptDelete, _ now: Instant) -> (id: UInt64, request: Pending) {
+        scheduleCheck(now)
+        let deadline = now.advanced(byMilliseconds: configuration.requestMilliseconds)
+        return delete.withFrame { frame in
+            let slice = Slice.index(of: KeyHash.hash(frame.key))
+            return table.insert(
+                PendingRequest(nil, slice: slice, frame: frame, since: delete.receivedAt, deadline: deadline),
+                frame: frame,
+                attachment: UnsafeRawBufferPointer(start: nil, count: 0)
+            )
+        }
     }
 
     /// Answers a request of the table and forgets it.
@@ -121,117 +132,139 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     ) {
         if reply.value.count > configuration.buffers.tinyBytes, dropValue(id, reply, &delegate, now) { return }
         guard let request = table.remove(id) else { return }
+        if waits.count > 0 { leaveWaits(request) }
         if request.pointee.window != nil { leaveWindow(request, answeredAt: ending == .answered ? now : nil) }
-        if !request.pointee.isDetached { delegate.finish(request, reply, ending, hasRoom: hasRoom, now) }
+        if !request.pointee.isDetached { delegate.finish(request, reply, ending, hasRoom: freeCount > 0, now) }
         if request.pointee.transferBytes > RequestTable<Delegate.Tag>.frameBytesKept { table.releaseFrame(of: id) }
     }
 
-    /// Reports a timeout. A removal that the write timeout has cut short stays in the table, and is still carried out.
-    mutating func giveUp(
-        _ id: UInt64,
-        _ request: Pending,
-        _ counters: inout RoutingCounters,
-        _ delegate: inout Delegate,
-        _ now: Instant
-    ) {
-        let reply = ReplyView(ReplyHead(.unknown))
-        if request.pointee.isDetached { return finish(id, reply, .timedOut, &delegate, now) }
-        counters.timedOut += 1
-        let isUnclear = request.pointee.mayBeDone && request.pointee.isCarriedOutOnce
-        if isUnclear { counters.ambiguous += 1 }
-        guard request.pointee.isRemoval, configuration.writeMilliseconds < configuration.requestMilliseconds else {
-            return finish(id, reply, request.pointee.isUnsent && !isUnclear ? .unserved : .timedOut, &delegate, now)
+    @inline(__always)
+    private mutating func scheduleCheck(_ now: Instant) {
+        if timeoutCheckAt == .distantFuture {
+            timeoutCheckAt = now.advanced(byMilliseconds: configuration.checkMilliseconds)
         }
-        delegate.finish(request, reply, .timedOut, hasRoom: hasRoom, now)
-        request.pointee.detach(until: request.pointee.since.advanced(byMilliseconds: configuration.requestMilliseconds))
     }
 
     /// All requests have been checked for their deadlines.
     mutating func noteChecked(now: Instant) {
-        timeoutCheckAt = table.isEmpty ? .distantFuture : now.advanced(byMilliseconds: configuration.checkMilliseconds)
+        timeoutCheckAt = .distantFuture
+        if !table.isEmpty { scheduleCheck(now) }
     }
 
-    // MARK: - Parked requests
+    // MARK: - Waits
 
-    mutating func park(_ id: UInt64, _ counters: inout RoutingCounters, _ now: Instant) {
-        table[id]?.pointee.park()
-        keepParked(id, now)
-        counters.parked += 1
+    /// Nil unless the request waits.
+    func reason(of request: Pending) -> WaitReason? { request.pointee.row.map { waits[$0].reason } }
+
+    /// How many reads wait, and how many writes of other processes.
+    func count(waitingFor reason: WaitReason) -> (reads: Int, returnedWrites: Int) {
+        var (reads, writes) = (0, 0)
+        waits.forEach(reason) { waiter in
+            switch waiter {
+            case .request(let id): if table[id]?.pointee.isCarriedOutOnce == false { reads += 1 }
+            case .remote(_, _, let frame): if frame == nil { writes += 1 } else { reads += 1 }
+            case .failover: break
+            }
+        }
+        return (reads, writes)
     }
 
-    /// What was asked may or may not have happened: whoever is the primary next knows, and does it once.
-    mutating func lost(_ id: UInt64, _ counters: inout RoutingCounters, _ now: Instant) {
-        guard let request = table[id] else { return }
-        request.pointee.loseAnswer()
-        park(id, &counters, now)
+    /// Lets a request wait, in place of any earlier wait.
+    mutating func wait(
+        _ id: UInt64,
+        _ request: Pending,
+        for reason: WaitReason,
+        until: Instant = .distantFuture,
+        bytes: Int = 0
+    ) {
+        endWait(of: request)
+        if case .clientRoom = reason { deferredCount += 1 }
+        let wait = WaitTable.Wait(waiter: .request(id: id), reason: reason, until: until, bytes: bytes)
+        request.pointee.wait(in: waits.add(wait))
     }
 
-    /// Returns a request from `takeParked` without an attempt.
-    mutating func keepParked(_ id: UInt64, _ now: Instant) {
-        parked.append(id)
-        retryAt = min(retryAt, now.advanced(byMilliseconds: configuration.retryMilliseconds))
+    mutating func endWait(of request: Pending) {
+        guard let row = request.pointee.row else { return }
+        if case .clientRoom = waits.remove(row).reason { deferredCount -= 1 }
+        request.pointee.wake()
     }
 
-    mutating func takeParked() -> [UInt64] {
-        retryAt = .distantFuture
-        defer { parked.removeAll(keepingCapacity: true) }
-        return parked
+    /// Removes the next wait that has been woken.
+    mutating func takeWoken() -> WaitTable.Wait? {
+        let wait = waits.takeWoken()
+        if case .request(let id) = wait?.waiter { table[id]?.pointee.wake() }
+        return wait
+    }
+
+    /// A request ends. That makes room at its node for one that was refused there.
+    @inline(never)
+    private mutating func leaveWaits(_ request: Pending) {
+        guard !request.pointee.isUnsent else { return endWait(of: request) }
+        let node = if case .forwarded(let peer) = request.pointee.state { peer } else { PeerNumber.none }
+        if let row = waits.first(of: .primaryRoom(node)) { waits.wake(row) }
     }
 
     // MARK: - Windows
 
-    /// Whether `takeQueued` may have something.
-    var isWindowDue: Bool { windows.isDue }
+    func hasRoom(inWindowOf peer: PeerNumber) -> Bool { windows[peer]?.bytes ?? 0 < configuration.buffers.windowBytes }
 
-    /// Queues a large write if the window to its primary is full. Returns whether it did.
+    /// Occupies the window, or waits for it.
     @inline(never)
-    mutating func enqueue(
-        _ entry: Submitted,
-        _ caller: Delegate.Caller,
-        _ routes: borrowing RouteTable,
-        _ delegate: inout Delegate,
-        _ now: Instant
-    ) -> Bool {
-        let primary = routes.primary(of: Int(entry.pointee.slice))
-        if windows.hasRoom(for: primary) { return false }
-        enqueue(add(entry, caller, isForwarded: true, isQueued: true, routes, &delegate, now), for: primary)
-        return true
+    private mutating func enterWindow(of peer: PeerNumber, _ id: UInt64, _ request: Pending) {
+        if hasRoom(inWindowOf: peer) { return occupyWindow(of: peer, request) }
+        wait(id, request, for: .window(peer))
+        statistics.windowWaits += 1
     }
 
-    private mutating func enqueue(_ id: UInt64, for primary: PeerNumber) {
-        table[id]?.pointee.enqueue(for: primary)
-        windows.enqueue(id, for: primary)
-        buffers.windowWaits += 1
+    private mutating func occupyWindow(of peer: PeerNumber, _ request: Pending) {
+        request.pointee.occupyWindow(of: peer)
+        windows[peer, default: Window()].bytes += request.pointee.transferBytes
     }
 
-    /// The next queued request for which there is room. It occupies its window, and is to be attempted.
-    mutating func takeQueued() -> (id: UInt64, request: Pending)? {
-        while let id = windows.takeReady() {
-            guard let request = table[id], let window = request.pointee.window else { continue }
-            extendQueued(request)
-            windows.occupy(request.pointee.transferBytes, of: window)
-            request.pointee.park()
-            return (id, request)
-        }
-        return nil
-    }
-
-    /// A queued request does not time out as long as its primary answers those before it.
-    func extendQueued(_ request: Pending) {
-        guard let answeredAt = request.pointee.window.flatMap(windows.lastAnswer) else { return }
+    /// A request does not time out in a window's queue as long as the node answers those before it.
+    func extendDeadline(of request: Pending) {
+        guard case .window(let peer) = reason(of: request), let window = windows[peer] else { return }
         let timeout = configuration.timeoutMilliseconds(isRead: request.pointee.isRead)
-        let deadline = answeredAt.advanced(byMilliseconds: timeout)
+        let deadline = window.answeredAt.advanced(byMilliseconds: timeout)
         request.pointee.restart(until: max(request.pointee.deadline, deadline))
     }
 
+    /// - Parameter answeredAt: nil if the request has timed out.
     private mutating func leaveWindow(_ request: Pending, answeredAt: Instant?) {
-        guard let primary = request.pointee.window else { return }
-        if case .queued = request.pointee.state { return }
-        windows.release(request.pointee.transferBytes, of: primary, answeredAt: answeredAt)
+        guard let peer = request.pointee.window else { return }
+        windows[peer]?.bytes -= request.pointee.transferBytes
+        if let answeredAt { windows[peer]?.answeredAt = answeredAt }
+        while hasRoom(inWindowOf: peer), let row = waits.first(of: .window(peer)),
+            case .request(let id) = waits[row].waiter, let next = table[id]
+        {
+            extendDeadline(of: next)
+            occupyWindow(of: peer, next)
+            waits.wake(row)
+        }
+        if windows[peer]?.bytes == 0 { windows[peer] = nil }
     }
 
-    // MARK: - Deferred reads
+    // MARK: - The client's room
 
+    /// Reserves the client's memory for a value before it is read from the disk. Returns false if the read is deferred instead.
+    mutating func reserve(
+        _ id: UInt64,
+        _ request: Pending,
+        valueBytes: Int,
+        _ delegate: inout Delegate,
+        _ now: Instant
+    ) -> Bool {
+        guard valueBytes > max(request.pointee.transferBytes, configuration.buffers.tinyBytes) else { return true }
+        guard request.pointee.transferBytes == 0, delegate.reserve(valueBytes: valueBytes, for: request.pointee.tag)
+        else {
+            deferValue(id, request, valueBytes: valueBytes, &delegate, now)
+            return false
+        }
+        request.pointee.expectValue(of: valueBytes)
+        return true
+    }
+
+    /// Keeps only the size of a read's value. The read is repeated when its caller has reserved room for it.
     mutating func deferValue(
         _ id: UInt64,
         _ request: Pending,
@@ -242,8 +275,8 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         leaveWindow(request, answeredAt: now)
         delegate.deferValue(of: request, id: id, valueBytes: valueBytes)
         request.pointee.deferValue(of: valueBytes)
-        deferredCount += 1
-        buffers.deferredReads += 1
+        wait(id, request, for: .clientRoom)
+        statistics.deferredReads += 1
     }
 
     /// Drops a value that its caller has no room for, and defers the read. Returns whether it did.
@@ -264,26 +297,18 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         return true
     }
 
-    /// Ends a read's deferral. Returns whether it is to be attempted at `peer` now; otherwise it waits for that window.
-    mutating func resume(_ id: UInt64, _ request: Pending, at peer: PeerNumber, _ now: Instant) -> Bool {
-        deferredCount -= 1
+    /// Ends a read's deferral. It may have to wait for the window to `peer` next.
+    mutating func resume(_ id: UInt64, _ request: Pending, at peer: PeerNumber, _ now: Instant) {
+        endWait(of: request)
         let timeout = configuration.timeoutMilliseconds(isRead: request.pointee.isRead)
         request.pointee.restart(until: now.advanced(byMilliseconds: timeout))
-        request.pointee.park()
-        guard request.pointee.transferBytes > configuration.buffers.smallBytes else { return true }
-        guard windows.hasRoom(for: peer) else {
-            enqueue(id, for: peer)
-            return false
-        }
-        request.pointee.occupyWindow(of: peer)
-        windows.occupy(request.pointee.transferBytes, of: peer)
-        return true
+        if request.pointee.transferBytes > configuration.buffers.smallBytes { enterWindow(of: peer, id, request) }
     }
 
     /// Forgets a deferred read.
     mutating func cancel(_ id: UInt64) {
         guard let request = table.remove(id) else { preconditionFailure("request \(id) is not deferred") }
-        deferredCount -= 1
+        endWait(of: request)
         Delegate.discard(request.pointee.tag)
     }
 }

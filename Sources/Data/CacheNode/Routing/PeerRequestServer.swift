@@ -27,12 +27,10 @@ struct PeerRequestServer {
     private let buffers: BufferLimits
     private let allowsFlush: Bool
     private let allowsListings: Bool
-    private let returnsDiskWrites: Bool
 
     init(worker: UInt16, shards: LocalShards?, configuration: DataPlaneConfiguration) {
         backlogBytesMax = configuration.rules.boundsLinkBacklog ? configuration.buffers.responseBacklogBytes : .max
         (allowsFlush, allowsListings) = (configuration.allowsFlush, configuration.listings != .none)
-        returnsDiskWrites = configuration.rules.returnsDiskWrites
         buffers = configuration.buffers
         self.worker = worker
         self.shards = shards
@@ -43,38 +41,52 @@ struct PeerRequestServer {
     func admit(_ frame: inout RequestFrame, _ access: GatewayAccess, link: UInt32, _ turn: inout Turn) -> Bool {
         let hasAccess = access.admit(&frame)
         if hasAccess, frame.verb == .flush ? allowsFlush : frame.verb != .list || allowsListings { return true }
-        deny(frame.id, hasAccess ? .setting : .key, link, &turn)
+        send((hasAccess ? Denial.setting : .key).head, as: frame.id, link, &turn)
         return false
     }
 
     @inline(never)
-    private func deny(_ id: UInt64, _ denial: Denial, _ link: UInt32, _ turn: inout Turn) {
-        turn.send(to: .link(link)) { ResponseFrame(id: id, denial.head).append(to: &$0) }
+    private func send(_ head: ReplyHead, as id: UInt64, _ link: UInt32, _ turn: inout Turn) {
+        turn.send(to: .link(link)) { ResponseFrame(id: id, head).append(to: &$0) }
     }
 
-    /// Serves a request about one key.
-    ///
-    /// - Parameter deadline: see `PendingLookups.add`.
+    /// Serves a request about one key. Returns false, without a response, if its item has to be read from the disk first.
     @inline(__always)
     func serve(
         _ frame: RequestFrame,
         hash: UInt64,
         for caller: RemoteCaller,
-        until deadline: Instant? = nil,
         _ routes: borrowing RouteTable,
-        _ lookups: inout PendingLookups,
+        _ counters: inout RoutingCounters,
+        _ turn: inout Turn
+    ) -> Bool {
+        switch execute(frame, hash: hash, from: caller.peer, link: caller.link, routes, &counters, &turn) {
+        case .served(let served): count(served, frame, caller, &counters)
+        case .refused: break
+        case .awaitsItem: return false
+        }
+        return true
+    }
+
+    /// Responds to a request that does not wait for its item.
+    func respond(
+        to frame: RequestFrame,
+        _ head: ReplyHead,
+        _ caller: RemoteCaller,
         _ counters: inout RoutingCounters,
         _ turn: inout Turn
     ) {
-        let served: ServedRequest
-        switch execute(frame, hash: hash, from: caller.peer, link: caller.link, routes, &counters, &turn) {
-        case .served(let result): served = result
-        case .refused: return
-        case .awaitsItem:
-            guard frame.isRead else { return awaitPromotion(frame, hash: hash, for: caller, routes, &lookups, &turn) }
-            if awaitItem(frame, hash: hash, for: caller, until: deadline, &lookups, &turn) { return }
-            served = ServedRequest(frame, foundBytes: nil)
-        }
+        send(head, as: frame.id, caller.link, &turn)
+        if head.status == .miss { count(ServedRequest(frame, foundBytes: nil), frame, caller, &counters) }
+    }
+
+    @inline(__always)
+    private func count(
+        _ served: ServedRequest,
+        _ frame: RequestFrame,
+        _ caller: RemoteCaller,
+        _ counters: inout RoutingCounters
+    ) {
         // A repetition may have been counted already, here or at the previous primary.
         guard let sampler = caller.sampler, frame.ageMilliseconds == 0 else { return }
         switch served.outcome {
@@ -85,62 +97,8 @@ struct PeerRequestServer {
         if sampler.pointee.isDue() { sampler.pointee.note(frame.key, served.outcome, valueBytes: served.valueBytes) }
     }
 
-    /// Returns whether a read waits for its item. If it may not, it responds with a miss.
-    @inline(never)
-    private func awaitItem(
-        _ frame: RequestFrame,
-        hash: UInt64,
-        for caller: RemoteCaller,
-        until deadline: Instant?,
-        _ lookups: inout PendingLookups,
-        _ turn: inout Turn
-    ) -> Bool {
-        if lookups.add(Self.reader(frame, caller), hash: hash, until: deadline, turn.now) { return true }
-        turn.send(to: .link(caller.link)) { ResponseFrame(id: frame.id, ReplyHead(.miss)).append(to: &$0) }
-        return false
-    }
-
-    private static func reader(_ frame: RequestFrame, _ caller: RemoteCaller) -> PendingLookups.Reader {
-        var bytes = ByteBuffer()
-        frame.append(to: &bytes)
-        return .remote(caller, frame: bytes.array())
-    }
-
-    /// Has the item of a write brought into memory. `returnWrite` follows then.
-    @inline(never)
-    private func awaitPromotion(
-        _ frame: RequestFrame,
-        hash: UInt64,
-        for caller: RemoteCaller,
-        _ routes: borrowing RouteTable,
-        _ lookups: inout PendingLookups,
-        _ turn: inout Turn
-    ) {
-        let reader = returnsDiskWrites ? .write(caller, id: frame.id) : Self.reader(frame, caller)
-        if lookups.add(reader, hash: hash, until: nil, turn.now) { return }
-        redirect(frame.id, slice: Slice.index(of: hash), hint: .none, caller.link, routes, &turn)
-    }
-
     /// Has the coordinator send a write again at once.
     func returnWrite(_ id: UInt64, to caller: RemoteCaller, _ turn: inout Turn) { sendTime(as: id, caller.link, &turn) }
-
-    /// Serves a read again that has waited for its item.
-    @inline(never)
-    func serve(
-        _ waiter: PendingLookups.Waiter,
-        frame bytes: UnsafeRawBufferPointer,
-        for caller: RemoteCaller,
-        _ routes: borrowing RouteTable,
-        _ lookups: inout PendingLookups,
-        _ counters: inout RoutingCounters,
-        _ turn: inout Turn
-    ) {
-        guard let frame = try? RequestFrame(UnsafeRawBufferPointer(rebasing: bytes[Frame.headerBytes...])) else {
-            preconditionFailure("a waiting read cannot be read back")
-        }
-        let hash = KeyHash.hash(frame.key)
-        serve(frame, hash: hash, for: caller, until: waiter.deadline, routes, &lookups, &counters, &turn)
-    }
 
     @inline(__always)
     private func execute(
@@ -163,7 +121,7 @@ struct PeerRequestServer {
         if frame.validation?.sharesFetch == true, reportChange(frame, hash: hash, shard, link, &turn) {
             return .refused
         }
-        if turn.unsentBytes >= backlogBytesMax, deferValue(frame, hash: hash, shard, peer, link, routes, &turn) {
+        if turn.unsentBytes >= backlogBytesMax, deferValue(frame, hash: hash, shard, peer, link, &turn) {
             return .refused
         }
         if frame.verb == .get, !frame.cacheAside.isAfterWait {
@@ -209,7 +167,7 @@ struct PeerRequestServer {
             sendTime(as: frame.id, link, &turn)
             return .refused
         case .superseded:
-            turn.send(to: .link(link)) { ResponseFrame(id: frame.id, ReplyHead(.superseded)).append(to: &$0) }
+            send(ReplyHead(.superseded), as: frame.id, link, &turn)
             return .refused
         }
         let execution = shard.pointee.execute(
@@ -222,8 +180,7 @@ struct PeerRequestServer {
         switch execution {
         case .done(let outcome): return respond(to: frame, with: outcome, shard, link, &turn)
         case .missed(let head): return respond(to: frame, withMiss: head, link, &turn)
-        case .busy:
-            turn.send(to: .link(link)) { ResponseFrame(id: frame.id, ReplyHead(.busy)).append(to: &$0) }
+        case .later: send(.later, as: frame.id, link, &turn)
         case .pending:
             let bytes =
                 frame.isCarriedOutOnce ? nil : shard.pointee.valueBytes(hash: hash, key: frame.key, now: turn.now)
@@ -263,8 +220,7 @@ struct PeerRequestServer {
     /// Sends this node's steady time. With the id of a write, that also returns the write.
     @inline(never)
     private func sendTime(as id: UInt64, _ link: UInt32, _ turn: inout Turn) {
-        let response = ResponseFrame(id: id, ReplyHead(.overtaken, number: turn.context.steadyMilliseconds))
-        turn.send(to: .link(link)) { response.append(to: &$0) }
+        send(ReplyHead(.overtaken, number: turn.context.steadyMilliseconds), as: id, link, &turn)
     }
 
     /// Serves a read that comes because the primary is silent.
@@ -323,9 +279,7 @@ struct PeerRequestServer {
             let validator = shard.pointee.peekValidator(hash: hash, key: frame.key, bytesMin: bytesMin, now: turn.now),
             validator != known.validator
         else { return false }
-        turn.send(to: .link(link)) {
-            ResponseFrame(id: frame.id, ReplyHead(.changed, number: validator)).append(to: &$0)
-        }
+        send(ReplyHead(.changed, number: validator), as: frame.id, link, &turn)
         return true
     }
 
@@ -337,7 +291,6 @@ struct PeerRequestServer {
         _ shard: UnsafeMutablePointer<ShardPlane>,
         _ peer: PeerNumber,
         _ link: UInt32,
-        _ routes: borrowing RouteTable,
         _ turn: inout Turn
     ) -> Bool {
         // A meta get may turn into a write, whose response has the value in any case.
@@ -351,15 +304,16 @@ struct PeerRequestServer {
             shard.pointee.valueBytes(hash: hash, key: frame.key, now: turn.now) ?? 0 > buffers.smallBytes
         {
             shard.pointee.counters.throttledRequests += 1
-            redirect(frame.id, slice: Slice.index(of: hash), hint: .none, link, routes, &turn)
+            send(.later, as: frame.id, link, &turn)
             return true
         }
-        guard frame.returnsValue, frame.allowanceBytes > 0, turn.isCongested(peer, limit: backlogBytesMax),
+        // A read that has waited for its record was charged for the value, which is not read twice.
+        guard frame.returnsValue, frame.allowanceBytes > 0, turn.diskRecord?.item.hash != hash,
+            turn.isCongested(peer, limit: backlogBytesMax),
             let bytes = shard.pointee.valueBytes(hash: hash, key: frame.key, now: turn.now),
             bytes > frame.allowanceBytes
         else { return false }
-        let response = ResponseFrame(id: frame.id, ReplyHead(.deferred, number: UInt64(bytes)))
-        turn.send(to: .link(link)) { response.append(to: &$0) }
+        send(ReplyHead(.deferred, number: UInt64(bytes)), as: frame.id, link, &turn)
         return true
     }
 

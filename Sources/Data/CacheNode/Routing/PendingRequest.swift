@@ -9,24 +9,16 @@ enum RequestState {
     case readFromDisk
     /// Another node was asked.
     case forwarded(to: PeerNumber)
-    /// Nobody serves the slice, as far as is known; it is tried again.
-    case parked
-    /// It waits for the window to its primary.
-    case queued
-    /// A read that waits until its caller has room for the value. It does not time out.
-    case deferred
-    /// It waits for its item's record in `PendingLookups`.
-    case awaitingItem
-    /// A read that waits there for another client's refill.
-    case awaitingRefill
-    /// A read that waits in the `NearCache` for another read's value.
-    case awaitingFetch
+    /// It is about to be attempted.
+    case ready
+    /// The row has the reason.
+    case waiting(WaitTable.Row)
 }
 
 /// A client's request that left the call stack.
 struct PendingRequest<Tag> {
-    /// The delegate's own data.
-    var tag: Tag
+    /// The delegate's own data. It is nil only if the request is detached, and the delegate gets no such request.
+    var tag: Tag!
     let slice: Int
     /// See `RequestFrame`.
     let isCarriedOutOnce: Bool
@@ -42,8 +34,8 @@ struct PendingRequest<Tag> {
     private(set) var cacheAside: CacheAsideRole
     /// A primary has responded `superseded`.
     private var isSuperseded = false
-    /// The caller has had its answer, and `tag` is no longer valid.
-    private(set) var isDetached = false
+    /// It carries out a `KeptDelete`, and `since` is when that was received.
+    let isKept: Bool
     /// This node's steady time when the request got its request id, before any node could execute it.
     private var signedAt: UInt64 = 0
     /// How often a primary has responded `overtaken`.
@@ -52,9 +44,9 @@ struct PendingRequest<Tag> {
     private var hasWaited = false
     /// Whether its value can be fetched again. A read that expires its item cannot be repeated.
     let isRepeatable: Bool
-    /// The length of the value that it carries, or that it is known to return; 0 for a read that was never deferred.
+    /// The length of the value that it carries, or that it is known to return; 0 for a read of unknown size.
     private(set) var transferBytes: Int
-    /// The primary whose window it occupies or waits for.
+    /// The primary whose window it occupies.
     private(set) var window: PeerNumber?
     /// Some primary may have carried it out, whose answer is lost.
     private(set) var mayBeDone = false
@@ -62,7 +54,7 @@ struct PendingRequest<Tag> {
     private(set) var isAnswerable = false
     /// The epoch in which a primary said that it serves the slice, where this node's topology does not know it yet.
     private var epoch: UInt32 = 0
-    private(set) var state: RequestState
+    private(set) var state = RequestState.ready
     /// The serial of its attempt in `FailoverReads`; 0 if it has none.
     var failoverSerial: UInt32 = 0
     var near = NearRead()
@@ -74,11 +66,11 @@ struct PendingRequest<Tag> {
     private(set) var sentAt = Instant(nanoseconds: 0)
     /// Of a refill, the bound of its miss. Of a read that waits for a refill, the bound that it has as a miss.
     private(set) var bound: UInt64
-    /// How often a node said that it is not the primary, since the request was parked last.
+    /// How often a node said that it is not the primary, since the request last waited.
     private var attempts = 0
 
     @inline(__always)
-    init(_ tag: Tag, slice: Int, frame: RequestFrame, state: RequestState, since: Instant, deadline: Instant) {
+    init(_ tag: Tag?, slice: Int, frame: RequestFrame, since: Instant, deadline: Instant) {
         self.tag = tag
         self.slice = slice
         isCarriedOutOnce = frame.isCarriedOutOnce
@@ -91,7 +83,7 @@ struct PendingRequest<Tag> {
         isAbandonable = AbandonedWrite.concerns(frame.verb)
         isRepeatable = returnsValue && frame.exptime >= 0
         transferBytes = frame.value.count
-        self.state = state
+        isKept = frame.isKeptDelete
         self.since = since
         waitsSince = since
         self.deadline = deadline
@@ -101,17 +93,19 @@ struct PendingRequest<Tag> {
     @inline(__always)
     var frame: UnsafeRawBufferPointer { UnsafeRawBufferPointer(bytes) }
 
-    var decodedFrame: RequestFrame {
-        guard let decoded = try? RequestFrame(UnsafeRawBufferPointer(rebasing: frame[Frame.headerBytes...])) else {
-            preconditionFailure("an own request cannot be read back")
-        }
-        return decoded
-    }
+    var decodedFrame: RequestFrame { RequestFrame(ownFrame: frame) }
+
+    /// Whether no caller waits for it.
+    @inline(__always)
+    var isDetached: Bool { tag == nil }
+
+    /// Nil unless it waits.
+    var row: WaitTable.Row? { if case .waiting(let row) = state { row } else { nil } }
 
     /// Whether `frame` is not what the primary is to get, because it lacks a time or the substitute.
     @inline(__always)
     var needsCurrentFrame: Bool {
-        if case .execute = substitute { mayBeDone && isCarriedOutOnce } else { true }
+        if case .execute = substitute { isKept || (mayBeDone && isCarriedOutOnce) } else { true }
     }
 
     /// The request as it is to be executed now. A substitute keeps the request id, so a primary that has executed the write
@@ -122,6 +116,11 @@ struct PendingRequest<Tag> {
         var frame = decodedFrame
         frame.sentAt = sentAt ?? 0
         if substitute != .execute || sentAt == nil { frame.abandonableAt = 0 }
+        if isKept {
+            frame.abandonedAgeMilliseconds = UInt32(clamping: context.latestInstant.milliseconds(since: since) + 1)
+            // What is known of the primary's clock dates from before the outage.
+            if sentAt != nil, refusalCount == 0 { frame.sentAt = RequestFrame.unknownTime }
+        }
         switch substitute {
         case .execute, .drop: break
         case .executeIfUnchanged(let since):
@@ -156,15 +155,13 @@ struct PendingRequest<Tag> {
         isAnswerable && now.milliseconds(since: sentAt) >= 250
     }
 
-    /// Whether it is too early to send it again. A large frame waits a millisecond for each 32 KiB, up to 50.
-    func isBackingOff(_ now: Instant) -> Bool {
-        now.milliseconds(since: sentAt) < UInt64(min(50, bytes.count >> 15))
-    }
+    /// When it may be sent again. A large frame waits a millisecond for each 32 KiB, up to 50.
+    var resendAt: Instant { sentAt.advanced(byMilliseconds: UInt64(min(50, bytes.count >> 15))) }
 
     /// Whether it has been sent nowhere since its last attempt ended.
     var isUnsent: Bool {
         switch state {
-        case .parked, .queued, .deferred, .awaitingItem, .awaitingRefill, .awaitingFetch: true
+        case .ready, .waiting: true
         case .executing, .readFromDisk, .forwarded: false
         }
     }
@@ -173,7 +170,7 @@ struct PendingRequest<Tag> {
     var maySendAtOnce: Bool {
         switch state {
         case .forwarded, .readFromDisk: true
-        case .executing, .parked, .queued, .deferred, .awaitingItem, .awaitingRefill, .awaitingFetch: false
+        case .executing, .ready, .waiting: false
         }
     }
 
@@ -251,29 +248,23 @@ struct PendingRequest<Tag> {
     mutating func supersede() { isSuperseded = true }
 
     /// Lets the request go on without its caller.
-    mutating func detach(until deadline: Instant) { (isDetached, self.deadline) = (true, deadline) }
+    mutating func detach(until deadline: Instant) { (tag, self.deadline) = (nil, deadline) }
 
-    mutating func park() {
-        state = .parked
-        attempts = 0
-    }
+    mutating func wait(in row: WaitTable.Row) { (state, attempts) = (.waiting(row), 0) }
+
+    mutating func wake() { state = .ready }
 
     mutating func executeHere(isFromDisk: Bool = false) { state = isFromDisk ? .readFromDisk : .executing }
-
-    mutating func awaitItem() { state = .awaitingItem }
-
-    mutating func awaitFetch() { state = .awaitingFetch }
 
     @inline(__always)
     mutating func validate(_ validation: Validation) { validation.write(toFrame: bytes) }
 
-    mutating func awaitRefill(bound: UInt64) { (state, failoverSerial, self.bound) = (.awaitingRefill, 0, bound) }
+    mutating func beginRefillWait(bound: UInt64) { (failoverSerial, self.bound) = (0, bound) }
 
     /// Prepares a read that has waited for a refill for its next attempt.
-    mutating func endWait(isTimeout: Bool, _ now: Instant) {
+    mutating func endRefillWait(isTimeout: Bool, _ now: Instant) {
         assign(isTimeout ? .hasTimedOut : .hasWaited)
         sentAt = now
-        park()
     }
 
     /// Makes a write `unmatched` if it could be a refill.
@@ -289,17 +280,14 @@ struct PendingRequest<Tag> {
 
     mutating func occupyWindow(of primary: PeerNumber) { window = primary }
 
-    mutating func enqueue(for primary: PeerNumber) {
-        state = .queued
-        window = primary
+    /// Prepares a read to wait until its caller has room for a value of this length.
+    mutating func deferValue(of valueBytes: Int) {
+        (failoverSerial, window, deadline) = (0, nil, .distantFuture)
+        expectValue(of: valueBytes)
     }
 
-    /// Makes a read wait, and entitles its next attempt to a value of this length.
-    mutating func deferValue(of valueBytes: Int) {
-        state = .deferred
-        failoverSerial = 0
-        window = nil
-        deadline = .distantFuture
+    /// Entitles its next attempt to a value of this length.
+    mutating func expectValue(of valueBytes: Int) {
         transferBytes = valueBytes
         bytes.storeBytes(
             of: UInt64(valueBytes).littleEndian,
@@ -314,7 +302,7 @@ struct PendingRequest<Tag> {
     /// The result of the last attempt will never be known.
     mutating func loseAnswer() { mayBeDone = true }
 
-    /// Counts a response that names another primary; true for the first since the request was parked.
+    /// Counts a response that names another primary; true for the first since the request last waited.
     mutating func countRedirect() -> Bool {
         attempts += 1
         return attempts == 1

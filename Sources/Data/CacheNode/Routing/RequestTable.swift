@@ -62,7 +62,7 @@ struct RequestTable<Tag>: ~Copyable {
         _ request: PendingRequest<Tag>,
         frame: RequestFrame,
         attachment: UnsafeRawBufferPointer
-    ) -> UInt64 {
+    ) -> (id: UInt64, request: UnsafeMutablePointer<PendingRequest<Tag>>) {
         count += 1
         let index: Int
         if let row = free.popLast() {
@@ -83,7 +83,7 @@ struct RequestTable<Tag>: ~Copyable {
         let kept = row.pointee.request
         kept.initialize(to: request)
         kept.pointee.locateFrame(at: UnsafeMutableRawBufferPointer(rebasing: bytes[..<frameBytes]))
-        return identifier(index, row.pointee.use)
+        return (identifier(index, row.pointee.use), kept)
     }
 
     private mutating func grow() {

@@ -24,7 +24,11 @@ struct RouteTable: ~Copyable {
     private(set) var topology: Topology
     private(set) var own: PeerNumber
     /// The topology's.
-    private(set) var isCutOff = false
+    private var isCutOff = false
+    /// See `OutageWatch`.
+    var failed: [PeerNumber] = []
+    /// Of how many slices each peer is the primary, by its number.
+    private var sliceCounts = [Slice.count]
     /// Where reads are served. Nil on a node without a store, which has no role in any slice. A gateway owns none.
     private let reads: ReadPlace?
     private let roles: UnsafeMutablePointer<SliceRole>
@@ -56,6 +60,7 @@ struct RouteTable: ~Copyable {
         own = topology.own
         roles = .allocate(capacity: Slice.count)
         routes = .allocate(capacity: Slice.count)
+        routes.initialize(repeating: Route(primary: .none, epoch: 0), count: Slice.count)
         refresh(0..<Slice.count)
     }
 
@@ -87,6 +92,34 @@ struct RouteTable: ~Copyable {
     @inline(__always)
     func isConnected(to peer: PeerNumber) -> Bool { connected.contains(peer) }
 
+    /// With `PeerNumber.none` if a slice has no primary.
+    var primaries: [PeerNumber] { sliceCounts.enumerated().compactMap { $1 > 0 ? PeerNumber(UInt32($0)) : nil } }
+
+    func isPrimary(_ peer: PeerNumber) -> Bool {
+        Int(peer.value) < sliceCounts.count && sliceCounts[Int(peer.value)] > 0
+    }
+
+    /// Whether the requests for any slice fail at once.
+    @inline(__always)
+    var hasOutage: Bool { isCutOff || !failed.isEmpty }
+
+    @inline(__always)
+    func hasFailed(_ peer: PeerNumber) -> Bool { hasOutage && (isCutOff || failed.contains(peer)) }
+
+    func isInOutage(_ slice: Int) -> Bool { hasFailed(primary(of: slice)) }
+
+    /// Whether it is another node to which requests are sent.
+    @inline(__always)
+    func canAsk(_ peer: PeerNumber) -> Bool { peer != own && isConnected(to: peer) && !hasFailed(peer) }
+
+    /// Whether a node that should have the slice may be able to answer a read.
+    func canAskReplica(of slice: Int) -> Bool {
+        for owner in topology.desiredOwners(of: slice) where owner == own ? !topology.lacksQuorum : canAsk(owner) {
+            return true
+        }
+        return false
+    }
+
     mutating func adopt(_ topology: Topology) {
         let old = exchange(&self.topology, with: topology)
         (own, isCutOff) = (topology.own, topology.isCutOff)
@@ -114,15 +147,24 @@ struct RouteTable: ~Copyable {
         // Local copies, because the compiler reloads properties after every store through a pointer.
         let (primaries, epochs, own, roles, routes) = (topology.primaries, topology.epochs, own, roles, routes)
         for slice in slices {
+            if routes[slice].primary != primaries[slice] {
+                moveSlice(from: routes[slice].primary, to: primaries[slice])
+            }
             roles[slice] = primaries[slice] == own ? ownRole : .none
             routes[slice] = Route(primary: primaries[slice], epoch: epochs[slice])
         }
-        hasBeenPrimary = hasBeenPrimary || slices.contains { primaries[$0] == own }
+        hasBeenPrimary = hasBeenPrimary || isPrimary(own)
         guard reads == .nearest else { return }
         for slice in slices where roles[slice] == .none && topology.desiredOwners(of: slice).contains(own) {
             roles[slice] = .replica
         }
         refreshZoneReplicas(slices)
+    }
+
+    private mutating func moveSlice(from old: PeerNumber, to new: PeerNumber) {
+        while sliceCounts.count <= Int(new.value) { sliceCounts.append(0) }
+        sliceCounts[Int(old.value)] -= 1
+        sliceCounts[Int(new.value)] += 1
     }
 
     /// Goes by the desired placement. A replica that is not in sync yet redirects its reads to the primary.

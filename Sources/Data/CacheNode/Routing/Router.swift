@@ -4,14 +4,12 @@ import PeerProtocol
 
 // Requests on their way to the slice's primary and back.
 //
-//   submit ─▶ route by topology ─┬─▶ own shard ───────────────┬─▶ delegate
-//                                ├─▶ another node ─▶ response ┤
-//                                └─▶ parked: nobody serves it ┘   (tried again, then given up)
+//   submit ─▶ route by topology ─┬─▶ own shard ───┬─▶ delegate
+//                                └─▶ Coordinator ─┘
 //
-// A request that leaves the call stack lives in `OpenRequests` until it is answered. Being wrong about who is the
-// primary of a slice costs a hop: the asked node says who does. While nobody serves a slice (a handoff, a crash that
-// is not yet certain) requests are parked. Plain reads also try the replicas then (`FailoverCoordinator`). A request whose
-// item is on disk, or is being refilled (`RefillWaits`), waits in `PendingLookups` and is executed again.
+// What this node's shard answers at once never leaves the call stack. `Coordinator` sees to all other requests of clients,
+// and `PeerRequestServer` to those of other processes. Being wrong about a slice's primary costs a hop: the asked node
+// names the right one. Whatever has to wait does so in one `WaitTable`, and `runWoken` continues it.
 
 /// A worker's routing. It works without a local store, too: then every request is forwarded.
 struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
@@ -28,23 +26,18 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     private let prefetcher: BatchPrefetcher
     private let server: PeerRequestServer
     private var frames: FramePrefetcher<Delegate>
-    private var routes: RouteTable
-    private var requests: OpenRequests<Delegate>
-    private var forwarder: Forwarder<Delegate>
-    private var near: NearCache<Delegate>
-    private var lookups: PendingLookups
-    private let refills: RefillWaits<Delegate>
-    private var failover: FailoverCoordinator<Delegate>
+    private var coordinator: Coordinator<Delegate>
     private var sweeps: Sweeps
     private var progress = ProgressReporter()
-    private(set) var counters = RoutingCounters()
 
     /// - Parameters:
     ///   - table: nil on a node without a store.
+    ///   - keptDeletes: those of all workers; nil gives a worker that is alone a list of its own.
     ///   - firstUse: see `RequestTable`.
     init(
         worker: UInt16,
         shards table: ShardTable?,
+        keptDeletes: KeptDeletes? = nil,
         configuration: DataPlaneConfiguration,
         topology: Topology,
         firstUse: UInt32 = 1
@@ -57,72 +50,71 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         prefetcher = BatchPrefetcher(shards)
         server = PeerRequestServer(worker: worker, shards: shards, configuration: configuration)
         frames = FramePrefetcher(shards)
-        routes = RouteTable(topology, reads: table?.reads ?? configuration.gatewayReads)
-        requests = OpenRequests(configuration, firstUse: firstUse)
-        forwarder = Forwarder(worker: worker, rules: configuration.rules, topology: topology)
-        near = NearCache(configuration)
-        lookups = PendingLookups(shards: shards, configuration: configuration)
-        refills = RefillWaits(shards: shards)
-        failover = FailoverCoordinator(shards: shards, rules: configuration.rules)
+        coordinator = Coordinator(
+            worker: worker,
+            shards: shards,
+            routes: RouteTable(topology, reads: table?.reads ?? configuration.gatewayReads),
+            keptDeletes: keptDeletes
+                ?? KeptDeletes(bytesMax: KeptDeletes.bytesMax(workers: 1, configuration.buffers), lock: nil),
+            configuration,
+            firstUse: firstUse
+        )
         sweeps = Sweeps(worker: worker, shards: shards, timeoutMilliseconds: configuration.requestMilliseconds)
     }
 
-    var topology: Topology { routes.topology }
-    var visitedSlices: UInt64 { routes.visitedSlices }
+    var topology: Topology { coordinator.routes.topology }
+    var visitedSlices: UInt64 { coordinator.routes.visitedSlices }
+    var counters: RoutingCounters { coordinator.counters }
 
     /// The clients' requests that have no result yet, and other processes' reads that wait for their items.
     @inline(__always)
-    var pendingCount: Int { requests.count &+ lookups.remoteCount }
+    var pendingCount: Int {
+        coordinator.requests.count &- coordinator.deletes.claimCount &+ coordinator.requests.waits.remote.count
+    }
 
     /// See `OpenRequests.freeCount`.
     @inline(__always)
-    var freeCount: Int { requests.freeCount }
+    var freeCount: Int { coordinator.requests.freeCount }
 
     @inline(__always)
-    var hasRoom: Bool { requests.hasRoom }
+    var hasRoom: Bool { freeCount > 0 }
 
     var hasRoomForFlush: Bool { sweeps.hasRoomForFlush }
 
     var hasRoomForListing: Bool { sweeps.hasRoomForListing }
 
-    /// Only its counts of deferred reads, of waits for a window and of lookups, and the size of the near cache.
-    var buffers: BufferStatistics {
-        var buffers = lookups.statistics
-        (buffers.deferredReads, buffers.windowWaits) = (requests.buffers.deferredReads, requests.buffers.windowWaits)
-        buffers.nearBytes = near.usedBytes
-        return buffers
-    }
+    /// Only its counts of waits and of false misses, and the size of the near cache.
+    var buffers: BufferStatistics { coordinator.buffers }
 
-    func isConnected(to peer: PeerNumber) -> Bool { routes.isConnected(to: peer) }
+    func isConnected(to peer: PeerNumber) -> Bool { coordinator.routes.isConnected(to: peer) }
 
-    mutating func resetCounters() { counters = RoutingCounters() }
+    func isInOutage(_ slice: Int) -> Bool { coordinator.routes.isInOutage(slice) }
+
+    mutating func resetCounters() { coordinator.counters = RoutingCounters() }
+
+    /// A read has missed because its user lacks a right.
+    mutating func countDeniedRead() { coordinator.requests.statistics.falseMisses.denied += 1 }
 
     /// A new value for `RequestFrame.writer`.
-    mutating func drawWriter() -> UInt32 { forwarder.drawWriter() }
+    mutating func drawWriter() -> UInt32 { coordinator.drawWriter() }
 
     // MARK: - Topology and connections
 
     /// A new topology: whoever waits for a node that is no longer the primary is sent on.
     mutating func adopt(_ topology: Topology, _ delegate: inout Delegate, _ turn: inout Turn) {
-        if routes.topology.ownNodeGeneration != topology.ownNodeGeneration { forwarder.restartRequestIDs(topology) }
-        routes.adopt(topology)
-        retry(&delegate, &turn)
-        forwarder.recallMoved(&requests, routes, &counters, turn.now.instant)
-        executeAgain(lookups.takeMoved(routes), &delegate, &turn)
+        coordinator.adopt(topology, turn.now.instant)
+        runWoken(&delegate, &turn)
         sweeps.adopt(topology, turn.context)
     }
 
     mutating func connected(to peer: PeerNumber, _ delegate: inout Delegate, _ turn: inout Turn) {
-        routes.connect(peer)
-        forwarder.connect(peer)
-        retry(&delegate, &turn)
+        coordinator.connected(to: peer, turn.now.instant)
+        runWoken(&delegate, &turn)
     }
 
     /// The connection to a member broke: what was on it has an unknown fate.
     mutating func disconnected(from peer: PeerNumber, _ turn: inout Turn) {
-        routes.disconnect(peer)
-        failover.disconnected(from: peer)
-        forwarder.disconnected(from: peer, &requests, &counters, turn.now.instant)
+        coordinator.disconnected(from: peer, turn.now.instant)
         sweeps.disconnected(from: peer, turn.context)
     }
 
@@ -130,17 +122,18 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     /// Finds out where the keys of a batch belong, and prefetches what they need. Call it before they are submitted.
     @inline(__always)
-    func prepare(_ keys: Submitted, count: Int) {
+    mutating func prepare(_ keys: Submitted, count: Int) {
+        coordinator.deletes.refresh()
         if let shards {
             for index in 0..<count {
                 let entry = keys + index
                 let slice = Int(entry.pointee.slice)
-                let role = routes.role(in: slice)
+                let role = coordinator.routes.role(in: slice)
                 let isHere = role == .primary || (role == .replica && entry.pointee.isPlainRead)
                 entry.pointee.shard = isHere ? Int32(truncatingIfNeeded: shards.index(of: slice)) : -1
             }
         }
-        if count > 1 { prefetcher.prefetch(keys, count, routes) }
+        if count > 1 { prefetcher.prefetch(keys, count, coordinator.routes) }
     }
 
     /// Executes or forwards a prepared request; there must be room. The delegate gets its result, or suspends it.
@@ -157,13 +150,14 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ delegate: inout Delegate,
         _ turn: inout Turn
     ) {
-        if entry.pointee.frame.value.count > configuration.buffers.smallBytes,
-            requests.enqueue(entry, caller, routes, &delegate, turn.now.instant)
+        if entry.pointee.frame.value.count > configuration.buffers.smallBytes || coordinator.deletes.mayHoldBack,
+            mustWait(entry)
         {
-            return
+            return submit(delayed: entry, of: caller, &delegate, &turn)
         }
         guard entry.pointee.shard >= 0, let shards else {
-            let peer = destination(Int(entry.pointee.slice), isPlainRead: entry.pointee.isPlainRead, turn.now.instant)
+            let (slice, now) = (Int(entry.pointee.slice), turn.now.instant)
+            let peer = coordinator.destination(slice, isPlainRead: entry.pointee.isPlainRead, now)
             sendAway(entry, to: peer, caller, &delegate, &turn)
             return
         }
@@ -174,28 +168,38 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         }
     }
 
-    /// The same for a write whose caller may have given up on it already.
+    /// The same for a request that has to wait first, or whose caller may have given up on it already.
     @inline(never)
     mutating func submit(
-        overdue entry: Submitted,
+        delayed entry: Submitted,
         of caller: Delegate.Caller,
         _ delegate: inout Delegate,
         _ turn: inout Turn
     ) {
-        let now = turn.now.instant
-        if entry.pointee.frame.value.count > configuration.buffers.smallBytes,
-            requests.enqueue(entry, caller, routes, &delegate, now)
-        {
-            return
-        }
-        let id = requests.add(entry, caller, isForwarded: true, routes, &delegate, now)
-        guard let request = requests[id] else { return }
-        dispatch(id, request, to: routes.primary(of: request.pointee.slice), &delegate, &turn)
+        let (id, request) = add(entry, caller, &delegate, turn.now.instant)
+        guard request.pointee.row == nil else { return }
+        coordinator.attempt(id, request, at: coordinator.routes.primary(of: request.pointee.slice), &delegate, &turn)
     }
 
+    /// Whether a kept delete has to go first, or the window for a large value is full.
+    @inline(never)
+    private mutating func mustWait(_ entry: Submitted) -> Bool {
+        if coordinator.deletes.holdsBack(entry.pointee.frame.key) { return true }
+        let primary = coordinator.routes.primary(of: Int(entry.pointee.slice))
+        return entry.pointee.frame.value.count > configuration.buffers.smallBytes
+            && !coordinator.requests.hasRoom(inWindowOf: primary)
+    }
+
+    /// See `OpenRequests.add`.
     @inline(__always)
-    private func destination(_ slice: Int, isPlainRead: Bool, _ now: Instant) -> PeerNumber {
-        forwarder.destination(slice, isPlainRead: isPlainRead, routes, now)
+    private mutating func add(
+        _ entry: Submitted,
+        _ caller: Delegate.Caller,
+        isExecuted: Bool = false,
+        _ delegate: inout Delegate,
+        _ now: Instant
+    ) -> (id: UInt64, request: Pending) {
+        coordinator.requests.add(entry, caller, isExecuted: isExecuted, coordinator.routes, &delegate, now)
     }
 
     /// A plain read of a slice that this node is the primary of: the answer goes from the item to the delegate.
@@ -213,7 +217,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         let lookup = shard.pointee.lookUp(
             KeyRead(entry.pointee.frame, hash: entry.pointee.hash, slice: slice),
             as: .settledPrimary,
-            mayUsePermit: mayReadReplica && routes.role(in: slice) == .replica,
+            mayUsePermit: mayReadReplica && coordinator.routes.role(in: slice) == .replica,
             &turn
         ) { delegate.hit($0, isReplica: $1, entry, of: caller, now) }
         switch lookup {
@@ -228,15 +232,15 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
                 turn.context
             )
             shards.unlock(index)
-            if let head, head.status == .refilling { return awaitRefill(entry, head, caller, &delegate, now.instant) }
+            if let head, head.status == .refilling { return suspend(entry, .missed(head), caller, &delegate, &turn) }
             delegate.miss(entry, head, of: caller)
         case .pending:
             shards.unlock(index)
-            awaitItem(entry, caller, &delegate, turn.now)
+            suspend(entry, .awaitsItem, caller, &delegate, &turn)
         case .elsewhere:
             shards.unlock(index)
-            if mayReadReplica, routes.role(in: slice) == .replica {
-                sendAway(entry, to: routes.primary(of: slice), caller, &delegate, &turn)
+            if mayReadReplica, coordinator.routes.role(in: slice) == .replica {
+                sendAway(entry, to: coordinator.routes.primary(of: slice), caller, &delegate, &turn)
             } else {
                 executeHere(entry, shards, caller, &delegate, &turn)
             }
@@ -252,7 +256,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ turn: inout Turn
     ) {
         let index = Int(entry.pointee.shard)
-        let id = requests.nextIdentifier
+        let id = coordinator.requests.nextIdentifier
         let shard = shards.lock(index)
         let execution = shard.pointee.execute(
             entry.pointee.frame,
@@ -270,24 +274,30 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
                 delegate.answer(ReplyView(outcome), entry, of: caller)
                 shards.unlock(index)
             }
-        case .missed(let head):
+        case .missed(let head) where head.status != .refilling:
             shards.unlock(index)
-            if head.status == .refilling { return awaitRefill(entry, head, caller, &delegate, turn.now.instant) }
             delegate.answer(ReplyView(head), entry, of: caller)
-        case .busy:
-            shards.unlock(index)
-            delegate.answer(ReplyView(ReplyHead(.busy)), entry, of: caller)
         case .pending:
             shards.unlock(index)
-            let added = requests.add(entry, caller, isForwarded: false, routes, &delegate, turn.now.instant)
+            let added = add(entry, caller, isExecuted: true, &delegate, turn.now.instant).id
             precondition(added == id, "request \(added) was executed as \(id)")
-        case .awaitsItem:
+        case .missed, .later, .awaitsItem, .elsewhere:
             shards.unlock(index)
-            awaitItem(entry, caller, &delegate, turn.now)
-        case .elsewhere(let hint):
-            shards.unlock(index)
-            sendAway(entry, to: hint, caller, &delegate, &turn)
+            suspend(entry, execution, caller, &delegate, &turn)
         }
+    }
+
+    /// Leaves a request to the coordinator that this node's shard cannot answer now.
+    @inline(never)
+    private mutating func suspend(
+        _ entry: Submitted,
+        _ execution: Execution,
+        _ caller: Delegate.Caller,
+        _ delegate: inout Delegate,
+        _ turn: inout Turn
+    ) {
+        let (id, request) = add(entry, caller, &delegate, turn.now.instant)
+        coordinator.follow(execution, id, request, hash: entry.pointee.hash, &delegate, &turn)
     }
 
     /// Sends a request that another node is to answer on its way to that one.
@@ -298,54 +308,49 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ delegate: inout Delegate,
         _ turn: inout Turn
     ) {
-        let id = requests.add(entry, caller, isForwarded: true, routes, &delegate, turn.now.instant)
-        forward(id, to: peer, &turn)
+        let (id, request) = add(entry, caller, &delegate, turn.now.instant)
+        coordinator.forward(id, request, to: peer, &delegate, &turn)
     }
 
     /// What a prepared read would find on this node, without a trace. Nil if another node has to tell.
     func peek(_ entry: Submitted, _ now: Now) -> (isHit: Bool, valueBytes: Int)? {
         guard entry.pointee.shard >= 0, let shards else { return nil }
-        let (slice, hash, key) = (Int(entry.pointee.slice), entry.pointee.hash, entry.pointee.frame.key)
-        let bytes = shards.withShard(of: slice) { $0.valueBytes(hash: hash, key: key, now: now) }
+        let bytes = shards.valueBytes(entry.pointee.hash, entry.pointee.frame.key, now)
         // What a replica lacks is asked of the primary.
-        guard bytes != nil || routes.role(in: slice) == .primary else { return nil }
+        guard bytes != nil || coordinator.routes.role(in: Int(entry.pointee.slice)) == .primary else { return nil }
         return (bytes != nil, bytes ?? 0)
     }
 
     /// See `LocalShards.statistics`.
     func storeStatistics(tenant: UInt32) -> StoreStatistics { shards?.statistics(tenant: tenant) ?? StoreStatistics() }
 
-    // MARK: - Pending lookups
+    // MARK: - Waits
 
-    /// Lets a new request wait for its item.
+    /// Continues whatever has been woken.
     @inline(never)
-    private mutating func awaitItem(
-        _ entry: Submitted,
-        _ caller: Delegate.Caller,
-        _ delegate: inout Delegate,
-        _ now: Now
-    ) {
-        let id = requests.add(entry, caller, isForwarded: true, routes, &delegate, now.instant)
-        if let request = requests[id] { awaitItem(id, request, hash: entry.pointee.hash, until: nil, &delegate, now) }
-    }
-
-    /// A read that may not wait misses. A write is tried again until its own deadline.
-    private mutating func awaitItem(
-        _ id: UInt64,
-        _ request: Pending,
-        hash: UInt64,
-        until deadline: Instant?,
-        _ delegate: inout Delegate,
-        _ now: Now
-    ) {
-        if lookups.add(.client(id: id), hash: hash, until: deadline, now) { return request.pointee.awaitItem() }
-        guard request.pointee.isRead else { return requests.park(id, &counters, now.instant) }
-        request.pointee.executeHere()
-        requests.finish(id, ReplyView(ReplyHead(.miss)), .answered, &delegate, now.instant)
+    private mutating func runWoken(_ delegate: inout Delegate, _ turn: inout Turn) {
+        let now = turn.now.instant
+        while let wait = coordinator.requests.takeWoken() {
+            var isDiskLate = false
+            if case .record(let hash) = wait.reason, wait.until <= now {
+                isDiskLate = coordinator.records.isLate(with: hash, now)
+            }
+            switch wait.waiter {
+            case .request(let id): coordinator.resume(id, after: wait, isDiskLate: isDiskLate, &delegate, &turn)
+            case .failover(let attempt):
+                if !isDiskLate { coordinator.resumeFailover(attempt, after: wait.reason, &delegate, &turn) }
+            case .remote(let caller, let id, nil): server.returnWrite(id, to: caller, &turn)
+            case .remote(let caller, _, let bytes?):
+                bytes.withUnsafeBytes {
+                    let frame = RequestFrame(ownFrame: $0)
+                    execute(frame, hash: KeyHash.hash(frame.key), for: caller, isDiskLate: isDiskLate, &turn)
+                }
+            }
+        }
     }
 
     @inline(__always)
-    mutating func takeDiskRead() -> DiskRead? { lookups.takeRead() }
+    mutating func takeDiskRead(now: () -> Instant) -> DiskRead? { coordinator.records.takeRead(now: now) }
 
     /// See `DataPlane.finishDiskRead`.
     mutating func finishDiskRead(
@@ -354,80 +359,63 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ delegate: inout Delegate,
         _ turn: inout Turn
     ) {
-        turn.diskRecord = lookups.finishRead(hash, bytes, turn.now)
-        wake(hash: hash, &delegate, &turn)
+        let (slice, reason, now) = (Slice.index(of: hash), WaitReason.record(hash: hash), turn.now)
+        if let item = coordinator.records.finish(hash), let shards {
+            turn.diskRecord = bytes.flatMap { DiskRecord(item, verifying: $0) }
+            let waiting = coordinator.requests.count(waitingFor: reason)
+            if let record = turn.diskRecord {
+                if waiting.returnedWrites > 0 { shards.withShard(of: slice) { $0.promote(record, now: now) } }
+            } else if shards.withShard(of: slice, { $0.discard(unreadable: item, now: now) }) {
+                coordinator.requests.statistics.falseMisses.diskError += UInt64(waiting.reads)
+            }
+        }
+        coordinator.requests.waits.wake(reason)
+        runWoken(&delegate, &turn)
         turn.diskRecord = nil
     }
 
-    private mutating func advanceLookups(_ delegate: inout Delegate, _ turn: inout Turn) {
-        while let (hash, bytes) = lookups.takeLocalRead() {
-            (bytes ?? []).withUnsafeBytes { finishDiskRead(hash, $0, &delegate, &turn) }
-        }
-        executeAgain(lookups.takeOverdue(now: turn.now.instant), &delegate, &turn)
-    }
+    // MARK: - Refills
 
-    /// Executes the requests that wait for a key again.
-    private mutating func wake(hash: UInt64, _ delegate: inout Delegate, _ turn: inout Turn) {
-        executeAgain(lookups.take(hash: hash), &delegate, &turn)
-    }
-
-    private mutating func executeAgain(
-        _ waiters: [PendingLookups.Waiter],
-        _ delegate: inout Delegate,
-        _ turn: inout Turn
-    ) {
-        let now = turn.now.instant
-        for waiter in waiters {
-            switch waiter.reader {
-            case .client(let id):
-                guard let request = requests[id], case .awaitingItem = request.pointee.state else { continue }
-                dispatch(id, request, to: routes.own, lookupDeadline: waiter.deadline, &delegate, &turn)
-            case .refill(let id, _):
-                guard let request = requests[id], case .awaitingRefill = request.pointee.state else { continue }
-                request.pointee.endWait(isTimeout: waiter.deadline <= now, now)
-                dispatch(id, request, to: routes.primary(of: request.pointee.slice), &delegate, &turn)
-            case .failover(let attempt): failover.wake(attempt, routes, now: now)
-            case .write(let caller, let id): server.returnWrite(id, to: caller, &turn)
-            case .remote(let caller, let frame):
-                frame.withUnsafeBytes {
-                    server.serve(waiter, frame: $0, for: caller, routes, &lookups, &counters, &turn)
-                }
-            }
-        }
-        if failover.nextDeadline <= now { failover.advance(&requests, &lookups, routes, &counters, &delegate, &turn) }
-    }
-
-    // MARK: - Waits for refills
-
-    @inline(never)
-    private mutating func awaitRefill(
-        _ entry: Submitted,
-        _ head: ReplyHead,
-        _ caller: Delegate.Caller,
-        _ delegate: inout Delegate,
-        _ now: Instant
-    ) {
-        let id = requests.add(entry, caller, isForwarded: true, routes, &delegate, now)
-        requests[id]?.pointee.executeHere()
-        refills.begin(id, head, &requests, &lookups, routes, &delegate, now)
-    }
-
-    /// See `RefillWaits.interrupt`.
+    /// Ends a read's wait for a refill early, with a miss.
+    ///
+    /// - Parameter hasClientLeft: if its own timeout may be the reason, a last attempt has the primary count the timeout.
     mutating func interrupt(_ id: UInt64, hasClientLeft: Bool, _ delegate: inout Delegate, _ turn: inout Turn) {
-        guard let request = refills.interrupt(id, hasClientLeft: hasClientLeft, &requests, &delegate, turn.now.instant)
-        else { return }
-        dispatch(id, request, to: routes.primary(of: request.pointee.slice), &delegate, &turn)
+        guard let request = coordinator.requests[id], case .refill = coordinator.requests.reason(of: request) else {
+            return
+        }
+        let waited = turn.now.instant.milliseconds(since: request.pointee.since)
+        let isTimeout = hasClientLeft && waited >= AbandonedWrite.overdueMilliseconds
+        coordinator.requests.endWait(of: request)
+        request.pointee.endRefillWait(isTimeout: isTimeout, turn.now.instant)
+        let miss = ReplyView(ReplyHead(.miss, bound: request.pointee.bound))
+        let primary = coordinator.routes.primary(of: request.pointee.slice)
+        coordinator.follow(isTimeout ? .attempt(at: primary) : .reply(miss), id, request, &delegate, &turn)
     }
 
     /// Makes the pending writes of such keys `unmatched`, if they could be refills.
     mutating func doubtWrites(under prefixes: KeyPrefixes) {
-        for id in requests.identifiers {
-            if let request = requests[id], prefixes.index(of: request.pointee.key) != nil { request.pointee.doubt() }
+        for id in coordinator.requests.identifiers {
+            if let request = coordinator.requests[id], prefixes.index(of: request.pointee.key) != nil {
+                request.pointee.doubt()
+            }
         }
     }
 
-    /// See `RefillWaits.end`.
-    func end(_ refill: AwaitedRefill, _ turn: inout Turn) { refills.end(refill, routes, &turn) }
+    /// Tells a key's primary that the client which was to refill it has closed. If that is lost, the readers time out.
+    func endRefill(hash: UInt64, bound: UInt64, tenant: UInt32, _ turn: inout Turn) {
+        let primary = coordinator.routes.primary(of: Slice.index(of: hash))
+        let isLocal = primary == coordinator.routes.own
+        guard isLocal || coordinator.routes.isConnected(to: primary) else { return }
+        StoredKey.prefix(of: tenant).withUnsafeBytes { prefix in
+            var frame = RequestFrame(id: 0, epoch: 0, verb: .endRefill, key: prefix)
+            (frame.refillHash, frame.bound) = (hash, bound)
+            if isLocal { endRefill(frame, &turn) } else { turn.send(to: .peer(primary)) { frame.append(to: &$0) } }
+        }
+    }
+
+    private func endRefill(_ frame: RequestFrame, _ turn: inout Turn) {
+        shards?.withShard(of: Slice.index(of: frame.refillHash)) { $0.endRefill(frame, &turn) }
+    }
 
     // MARK: - Deferred reads
 
@@ -439,132 +427,21 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ delegate: inout Delegate,
         _ now: Instant
     ) {
-        let id = requests.add(entry, caller, isForwarded: true, routes, &delegate, now)
-        if let request = requests[id] { requests.deferValue(id, request, valueBytes: valueBytes, &delegate, now) }
+        let (id, request) = add(entry, caller, &delegate, now)
+        coordinator.requests.deferValue(id, request, valueBytes: valueBytes, &delegate, now)
     }
 
     /// Repeats a deferred read, for whose value the caller has reserved room.
     mutating func fetch(_ id: UInt64, _ delegate: inout Delegate, _ turn: inout Turn) {
-        guard let request = requests[id] else { preconditionFailure("request \(id) is not deferred") }
-        let peer = destination(request.pointee.slice, isPlainRead: request.pointee.isPlainRead, turn.now.instant)
-        if requests.resume(id, request, at: peer, turn.now.instant) {
-            dispatch(id, request, to: peer, &delegate, &turn)
-        }
+        guard let request = coordinator.requests[id] else { preconditionFailure("request \(id) is not deferred") }
+        let now = turn.now.instant
+        let peer = coordinator.destination(request.pointee.slice, isPlainRead: request.pointee.isPlainRead, now)
+        coordinator.requests.resume(id, request, at: peer, now)
+        if request.pointee.row == nil { coordinator.attempt(id, request, at: peer, &delegate, &turn) }
     }
 
     /// Forgets a deferred read.
-    mutating func cancel(_ id: UInt64) { requests.cancel(id) }
-
-    // MARK: - Attempts
-
-    private mutating func forward(_ id: UInt64, to peer: PeerNumber, _ turn: inout Turn) {
-        if near.isOn, let request = requests[id], near.covers(request),
-            !near.prepare(id, request, requests, &counters, turn.now)
-        {
-            return
-        }
-        forwarder.forward(id, to: peer, &requests, &failover, routes, &counters, &turn)
-    }
-
-    /// Sends the reads that have waited for another read's value.
-    @inline(never)
-    private mutating func sendFollowers(
-        _ ids: [UInt64],
-        after response: ResponseFrame?,
-        _ delegate: inout Delegate,
-        _ turn: inout Turn
-    ) {
-        let now = turn.now.instant
-        for id in ids {
-            guard let request = requests[id], case .awaitingFetch = request.pointee.state else { continue }
-            if !configuration.rules.validatesAfterFetches, let response, response.head.status == .hit {
-                requests.finish(id, ReplyView(response.head, value: response.value), .answered, &delegate, now)
-            } else {
-                forward(id, to: destination(request.pointee.slice, isPlainRead: true, now), &turn)
-            }
-        }
-    }
-
-    /// Tries every parked request again, oldest first.
-    private mutating func retry(_ delegate: inout Delegate, _ turn: inout Turn) {
-        let now = turn.now.instant
-        for id in requests.takeParked() {
-            guard let request = requests[id], case .parked = request.pointee.state else { continue }
-            if request.pointee.deadline <= now || routes.isCutOff {
-                requests.giveUp(id, request, &counters, &delegate, now)
-                if requests[id] == nil { continue }
-            }
-            if now.milliseconds(since: request.pointee.since) >= FailoverReads.parkedMilliseconds {
-                failover.begin(id, request, routes, now)
-            }
-            if request.pointee.isBackingOff(now) {
-                requests.keepParked(id, now)
-                continue
-            }
-            dispatch(id, request, to: routes.primary(of: request.pointee.slice), &delegate, &turn)
-        }
-    }
-
-    /// One try of a request that is in the table, at this node or another.
-    ///
-    /// - Parameter lookupDeadline: see `PendingLookups.add`.
-    private mutating func dispatch(
-        _ id: UInt64,
-        _ request: Pending,
-        to primary: PeerNumber,
-        lookupDeadline: Instant? = nil,
-        _ delegate: inout Delegate,
-        _ turn: inout Turn
-    ) {
-        if request.pointee.isAbandonable, primary == routes.own || routes.isConnected(to: primary),
-            let abandonment = delegate.abandonment(of: request, turn.now.instant)
-        {
-            request.pointee.abandon(abandonment, checksKey: routes.checksAbandonedKeys, configuration.rules)
-            if request.pointee.substitute == .drop {
-                return requests.finish(id, ReplyView(ReplyHead(.notStored)), .answered, &delegate, turn.now.instant)
-            }
-        }
-        guard primary == routes.own, let shards else {
-            forward(id, to: primary, &turn)
-            return
-        }
-        if request.pointee.mayBeDone, request.pointee.isRemembered { forwarder.sign(request, turn.context) }
-        let frame = request.pointee.currentFrame(sentAt: nil, turn.context)
-        let hash = KeyHash.hash(frame.key)
-        let index = shards.index(of: request.pointee.slice)
-        let shard = shards.lock(index)
-        if shard.pointee.refusal(of: frame, hash: hash, turn.context) == .superseded {
-            shards.unlock(index)
-            request.pointee.supersede()
-            return dispatch(id, request, to: primary, &delegate, &turn)
-        }
-        let execution = shard.pointee.execute(frame, hash: hash, origin: Origin(worker: worker, link: 0, id: id), &turn)
-        switch execution {
-        case .done(let outcome):
-            request.pointee.executeHere(isFromDisk: turn.diskRecord != nil && turn.permittedUntil == .distantFuture)
-            requests.finish(id, ReplyView(outcome), .answered, &delegate, turn.now.instant)
-            shards.unlock(index)
-        case .missed(let head):
-            shards.unlock(index)
-            request.pointee.executeHere()
-            if head.status == .refilling {
-                return refills.begin(id, head, &requests, &lookups, routes, &delegate, turn.now.instant)
-            }
-            requests.finish(id, ReplyView(head), .answered, &delegate, turn.now.instant)
-        case .busy:
-            shards.unlock(index)
-            requests.finish(id, ReplyView(ReplyHead(.busy)), .answered, &delegate, turn.now.instant)
-        case .pending:
-            shards.unlock(index)
-            request.pointee.executeHere()
-        case .awaitsItem:
-            shards.unlock(index)
-            awaitItem(id, request, hash: hash, until: lookupDeadline, &delegate, turn.now)
-        case .elsewhere(let hint):
-            shards.unlock(index)
-            forward(id, to: hint, &turn)
-        }
-    }
+    mutating func cancel(_ id: UInt64) { coordinator.requests.cancel(id) }
 
     // MARK: - Answers
 
@@ -572,24 +449,14 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     mutating func complete(_ completion: Turn.Completion, _ delegate: inout Delegate, _ turn: inout Turn) {
         let origin = completion.origin
         if origin.link == 0, Sweeps.isSweep(origin.id) {
-            return sweeps.complete(completion, hasRoom: requests.hasRoom, &delegate, &turn)
+            return sweeps.complete(completion, &delegate, &turn)
         }
         if origin.link != 0 || origin.peer != .none {
             server.complete(completion, &turn)
             return
         }
-        if completion.reply.head.status == .refillEnded {
-            return wake(hash: completion.reply.head.number, &delegate, &turn)
-        }
-        if completion.reply.head.status == .unknown, requests[origin.id]?.pointee.isCarriedOutOnce == false {
-            // A read, whose item lives on with another primary: a miss would be a lie.
-            requests.lost(origin.id, &counters, turn.now.instant)
-            return
-        }
-        completion.reply.withValue { value in
-            let reply = ReplyView(completion.reply.head, value: value)
-            requests.finish(origin.id, reply, .answered, &delegate, turn.now.instant)
-        }
+        coordinator.complete(origin.id, completion.reply, &delegate, turn.now)
+        if coordinator.requests.waits.count > 0 { runWoken(&delegate, &turn) }
     }
 
     /// A response from another node.
@@ -600,22 +467,10 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ turn: inout Turn
     ) {
         if Sweeps.isSweep(response.id) {
-            return sweeps.receive(response, from: peer, hasRoom: requests.hasRoom, &delegate, &turn)
+            return sweeps.receive(response, from: peer, &delegate, &turn)
         }
-        if FailoverReads.isAttempt(response.id) {
-            return failover.receive(response, from: peer, &requests, &near, routes, &counters, &delegate, turn.context)
-        }
-        defer {
-            if near.hasWaits { sendFollowers(near.takeFollowers(of: response.id), after: response, &delegate, &turn) }
-        }
-        if response.head.status == .refillEnded { return wake(hash: response.head.number, &delegate, &turn) }
-        if response.head.status == .refilling {
-            guard case .forwarded(peer) = requests[response.id]?.pointee.state else { return }
-            return refills.begin(response.id, response.head, &requests, &lookups, routes, &delegate, turn.now.instant)
-        }
-        let next = forwarder.receive(response, from: peer, &requests, &near, routes, &counters, &delegate, turn.context)
-        guard let next, let request = requests[response.id] else { return }
-        dispatch(response.id, request, to: next, &delegate, &turn)
+        coordinator.receive(response, from: peer, &delegate, &turn)
+        if coordinator.requests.waits.count > 0 { runWoken(&delegate, &turn) }
     }
 
     // MARK: - Flushes and key listings
@@ -628,7 +483,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ delegate: inout Delegate,
         _ turn: inout Turn
     ) {
-        sweeps.flush(tag, tenant: tenant, exptime: exptime, hasRoom: requests.hasRoom, routes, &delegate, &turn)
+        sweeps.flush(tag, tenant: tenant, exptime: exptime, coordinator.routes, &delegate, &turn)
     }
 
     /// Fetches the next part of a listing; see `ListingCoordinator.begin`.
@@ -638,20 +493,22 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ delegate: inout Delegate,
         _ turn: inout Turn
     ) {
-        sweeps.list(tag, query, hasRoom: requests.hasRoom, routes, &delegate, &turn)
+        sweeps.list(tag, query, coordinator.routes, &delegate, &turn)
     }
 
     // MARK: - Requests from other nodes
 
     /// Bytes have come from a member's worker.
     mutating func noteProgress(of peer: PeerNumber, now: Instant) {
-        failover.hear(peer, now: now)
+        coordinator.hear(peer, now: now)
         // Only a primary needs it. After a hot restart, the shards are locked while this node already forwards.
-        if routes.hasBeenPrimary, let table { progress.note(peer, by: worker, to: table, now: now) }
+        if coordinator.routes.hasBeenPrimary, let table { progress.note(peer, by: worker, to: table, now: now) }
     }
 
     /// See `FramePrefetcher.expect`.
-    mutating func expect(_ bytes: UnsafeRawBufferPointer) -> Int { frames.expect(bytes, requests, routes) }
+    mutating func expect(_ bytes: UnsafeRawBufferPointer) -> Int {
+        frames.expect(bytes, coordinator.requests, coordinator.routes)
+    }
 
     /// A request that another node forwarded, as the body of its frame.
     mutating func serve(
@@ -679,7 +536,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         let entry = frames.take(body)
         var frame = if let entry { entry.pointee.frame } else { try RequestFrame(body) }
         guard server.admit(&frame, access, link: caller.link, &turn) else {
-            counters.denied += 1
+            coordinator.counters.denied += 1
             return
         }
         serve(frame, hash: entry?.pointee.hash ?? KeyHash.hash(frame.key), for: caller, &delegate, &turn)
@@ -692,38 +549,80 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ delegate: inout Delegate,
         _ turn: inout Turn
     ) {
-        counters.served += 1
+        coordinator.counters.served += 1
         if frame.verb == .flush || frame.verb == .list {
-            sweeps.serve(frame, link: caller.link, hasRoom: requests.hasRoom, routes, &delegate, &turn)
+            sweeps.serve(frame, link: caller.link, coordinator.routes, &delegate, &turn)
         } else if frame.verb == .endRefill {
-            refills.serve(frame, &turn)
+            endRefill(frame, &turn)
         } else {
-            server.serve(frame, hash: hash, for: caller, routes, &lookups, &counters, &turn)
+            execute(frame, hash: hash, for: caller, isDiskLate: false, &turn)
         }
+    }
+
+    @inline(__always)
+    private mutating func execute(
+        _ frame: RequestFrame,
+        hash: UInt64,
+        for caller: RemoteCaller,
+        isDiskLate: Bool,
+        _ turn: inout Turn
+    ) {
+        if server.serve(frame, hash: hash, for: caller, coordinator.routes, &coordinator.counters, &turn) { return }
+        awaitRecord(frame, hash: hash, for: caller, isDiskLate: isDiskLate, &turn)
+    }
+
+    /// Lets another process's request wait for its item, which is on disk, or responds why it does not.
+    @inline(never)
+    private mutating func awaitRecord(
+        _ frame: RequestFrame,
+        hash: UInt64,
+        for caller: RemoteCaller,
+        isDiskLate: Bool,
+        _ turn: inout Turn
+    ) {
+        let (buffers, rules) = (configuration.buffers, configuration.rules)
+        let valueBytes = frame.returnsValue ? shards?.valueBytes(hash, frame.key, turn.now) ?? 0 : 0
+        // The coordinator has reserved memory for the allowance.
+        let unreserved = valueBytes > frame.allowanceBytes ? valueBytes : 0
+        var head = ReplyHead.later
+        if isDiskLate || coordinator.records.isStalled(for: hash, turn.now.instant) {
+            if frame.isRead { coordinator.requests.statistics.lookupTimeouts += 1 }
+            if frame.isRead, coordinator.routes.role(in: Slice.index(of: hash)) == .primary {
+                coordinator.requests.statistics.falseMisses.diskTimeout += 1
+                head = ReplyHead(.miss)
+            }
+        } else if unreserved > buffers.smallBytes, frame.allowanceBytes > 0 {
+            head = ReplyHead(.deferred, number: UInt64(valueBytes))
+        } else if coordinator.requests.waits.remote.bytes >= buffers.pendingLookupBytes {
+            coordinator.requests.statistics.lookupOverflows += 1
+            if frame.isRead, !rules.limitsDelayReads { head = ReplyHead(.miss) }
+        } else {
+            // Kept here, a write could run after its own retry and after later writes.
+            let kept = frame.isRead || !rules.returnsDiskWrites ? frame.encoded : nil
+            var wait = WaitTable.Wait(waiter: .remote(caller, id: frame.id, frame: kept), reason: .record(hash: hash))
+            wait.until = coordinator.readRecord(hash, turn.now)
+            wait.bytes = WaitTable.waiterBytes + (kept?.count ?? 0) + unreserved
+            coordinator.requests.waits.add(wait)
+            return
+        }
+        server.respond(to: frame, head, caller, &coordinator.counters, &turn)
     }
 
     // MARK: - Time
 
     /// When `advance` has something to do.
     var nextDeadline: Instant {
-        if requests.isWindowDue { return Instant(nanoseconds: 0) }
-        let others = min(min(sweeps.nextDeadline, lookups.nextDeadline), min(failover.nextDeadline, near.nextDeadline))
-        return min(min(requests.retryAt, requests.timeoutCheckAt), others)
+        if coordinator.records.hasLocal { return Instant(nanoseconds: 0) }
+        return min(coordinator.requests.waits.nextDeadline, min(coordinator.nextDeadline, sweeps.nextDeadline))
     }
 
     mutating func advance(_ delegate: inout Delegate, _ turn: inout Turn) {
-        let now = turn.now.instant
-        while requests.isWindowDue, let (id, request) = requests.takeQueued() {
-            let peer = destination(request.pointee.slice, isPlainRead: request.pointee.isPlainRead, now)
-            dispatch(id, request, to: peer, &delegate, &turn)
+        while let disk = shards?.disk, let (hash, bytes) = coordinator.records.takeLocal(from: disk) {
+            (bytes ?? []).withUnsafeBytes { finishDiskRead(hash, $0, &delegate, &turn) }
         }
-        if requests.retryAt <= now { retry(&delegate, &turn) }
-        if sweeps.nextDeadline <= now { sweeps.advance(hasRoom: requests.hasRoom, routes, &delegate, &turn) }
-        if lookups.nextDeadline <= now { advanceLookups(&delegate, &turn) }
-        if near.nextDeadline <= now { sendFollowers(near.takeOverdue(now: now), after: nil, &delegate, &turn) }
-        if requests.timeoutCheckAt <= now {
-            forwarder.checkPending(&requests, &failover, routes, &counters, &delegate, now)
-        }
-        if failover.nextDeadline <= now { failover.advance(&requests, &lookups, routes, &counters, &delegate, &turn) }
+        coordinator.advance(&delegate, &turn)
+        coordinator.requests.waits.wakeDue(now: turn.now.instant)
+        runWoken(&delegate, &turn)
+        if sweeps.nextDeadline <= turn.now.instant { sweeps.advance(coordinator.routes, &delegate, &turn) }
     }
 }

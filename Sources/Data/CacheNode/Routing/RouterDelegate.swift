@@ -51,13 +51,15 @@ protocol RouterDelegate: ~Copyable {
     func abandonment(of request: UnsafeMutablePointer<PendingRequest<Tag>>, _ now: Instant) -> Abandonment?
     /// Whether the caller has room for a value that has arrived. If not, the value is dropped and `deferValue` follows.
     func admits(valueBytes: Int, for tag: Tag) -> Bool
+    /// Reserves that room for a read whose size was unknown, before its value is fetched. Returns whether it did.
+    mutating func reserve(valueBytes: Int, for tag: Tag) -> Bool
     /// A read waits until the delegate's owner passes `id` to `Router.fetch` or `Router.cancel`.
     mutating func deferValue(of request: UnsafeMutablePointer<PendingRequest<Tag>>, id: UInt64, valueBytes: Int)
     /// Whether a read may wait for another client's refill. The delegate's owner can end the wait by `Router.interrupt`.
     mutating func beginWait(of request: UnsafeMutablePointer<PendingRequest<Tag>>, id: UInt64, _ now: Instant) -> Bool
     /// - Parameter failure: nil if every slice was flushed.
-    mutating func finishFlush(_ tag: FlushTag, _ failure: SweepFailure?, hasRoom: Bool)
-    mutating func finishListing(_ tag: ListingTag, _ part: Result<ListingPart, SweepFailure>, hasRoom: Bool)
+    mutating func finishFlush(_ tag: FlushTag, _ failure: SweepFailure?)
+    mutating func finishListing(_ tag: ListingTag, _ part: Result<ListingPart, SweepFailure>)
 
     /// `finish` is about to be called with this tag.
     static func prefetch(_ tag: Tag)

@@ -3,8 +3,6 @@ import PeerProtocol
 
 /// A worker's requests about all slices: flushes and key listings. It passes each event to the coordinator that it is for,
 /// and their results to the delegate.
-///
-/// `hasRoom` is for the delegate, and says whether the router takes further requests.
 struct SweepCoordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     private var flushes: FlushCoordinator<Delegate.FlushTag>
     private var listings: ListingCoordinator<Delegate.ListingTag>
@@ -31,14 +29,11 @@ struct SweepCoordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ tag: Delegate.FlushTag,
         tenant: UInt32?,
         exptime: Int64,
-        hasRoom: Bool,
         _ routes: borrowing RouteTable,
         _ delegate: inout Delegate,
         _ turn: inout Turn
     ) {
-        flushes.begin(tag, tenant: tenant, exptime: exptime, routes, &turn) {
-            delegate.finishFlush($0, $1, hasRoom: hasRoom)
-        }
+        flushes.begin(tag, tenant: tenant, exptime: exptime, routes, &turn) { delegate.finishFlush($0, $1) }
     }
 
     /// See `ListingCoordinator.begin`.
@@ -46,12 +41,11 @@ struct SweepCoordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     mutating func list(
         _ tag: Delegate.ListingTag,
         _ query: ListingQuery,
-        hasRoom: Bool,
         _ routes: borrowing RouteTable,
         _ delegate: inout Delegate,
         _ turn: inout Turn
     ) {
-        listings.begin(tag, query, routes, &turn) { delegate.finishListing($0, $1, hasRoom: hasRoom) }
+        listings.begin(tag, query, routes, &turn) { delegate.finishListing($0, $1) }
     }
 
     /// Serves another process's `flush` or `list`.
@@ -59,36 +53,31 @@ struct SweepCoordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     mutating func serve(
         _ frame: RequestFrame,
         link: UInt32,
-        hasRoom: Bool,
         _ routes: borrowing RouteTable,
         _ delegate: inout Delegate,
         _ turn: inout Turn
     ) {
         guard frame.verb == .flush else { return listings.serve(frame, link: link, &turn) }
-        flushes.serve(frame, link: link, routes, &turn) { delegate.finishFlush($0, $1, hasRoom: hasRoom) }
+        flushes.serve(frame, link: link, routes, &turn) { delegate.finishFlush($0, $1) }
     }
 
     /// A slice's flush has waited for the replicas.
     @inline(never)
-    mutating func complete(_ completion: Turn.Completion, hasRoom: Bool, _ delegate: inout Delegate, _ turn: inout Turn)
-    {
-        flushes.complete(completion.origin.id, completion.reply.head.status, &turn) {
-            delegate.finishFlush($0, $1, hasRoom: hasRoom)
-        }
+    mutating func complete(_ completion: Turn.Completion, _ delegate: inout Delegate, _ turn: inout Turn) {
+        flushes.complete(completion.origin.id, completion.reply.head.status, &turn) { delegate.finishFlush($0, $1) }
     }
 
     @inline(never)
     mutating func receive(
         _ response: ResponseFrame,
         from peer: PeerNumber,
-        hasRoom: Bool,
         _ delegate: inout Delegate,
         _ turn: inout Turn
     ) {
         if ListingCoordinator<Delegate.ListingTag>.isListing(response.id) {
-            listings.receive(response, now: turn.now.instant) { delegate.finishListing($0, $1, hasRoom: hasRoom) }
+            listings.receive(response, now: turn.now.instant) { delegate.finishListing($0, $1) }
         } else {
-            flushes.receive(response, from: peer, &turn) { delegate.finishFlush($0, $1, hasRoom: hasRoom) }
+            flushes.receive(response, from: peer, &turn) { delegate.finishFlush($0, $1) }
         }
     }
 
@@ -99,13 +88,12 @@ struct SweepCoordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     }
 
     @inline(never)
-    mutating func advance(hasRoom: Bool, _ routes: borrowing RouteTable, _ delegate: inout Delegate, _ turn: inout Turn)
-    {
+    mutating func advance(_ routes: borrowing RouteTable, _ delegate: inout Delegate, _ turn: inout Turn) {
         if flushes.nextDeadline <= turn.now.instant {
-            flushes.advance(routes, &turn) { delegate.finishFlush($0, $1, hasRoom: hasRoom) }
+            flushes.advance(routes, &turn) { delegate.finishFlush($0, $1) }
         }
         if listings.nextDeadline <= turn.now.instant {
-            listings.advance(routes, &turn) { delegate.finishListing($0, $1, hasRoom: hasRoom) }
+            listings.advance(routes, &turn) { delegate.finishListing($0, $1) }
         }
     }
 }

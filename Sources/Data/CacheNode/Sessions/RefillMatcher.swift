@@ -17,6 +17,13 @@ struct RefillMatcher: ~Copyable {
         let place: UInt64
     }
 
+    /// A miss whose refill other readers wait for.
+    struct AwaitedRefill {
+        let hash: UInt64
+        let bound: UInt64
+        let tenant: UInt32
+    }
+
     /// A session's part.
     struct Record {
         /// See `ClientSession.address`.

@@ -60,7 +60,7 @@ struct ReplyFormat {
                 write(error, to: &buffer)
                 return
             }
-            // In a multi-get an error line would be taken for another key's answer; a miss is always safe.
+            // In a multi-get an error line would be taken for another key's answer. See `FalseMisses`.
             reply = ReplyView(ReplyHead(.miss))
         }
         let key = StoredKey.shown(stored)

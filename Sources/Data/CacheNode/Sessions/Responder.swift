@@ -279,7 +279,7 @@ struct Responder: ~Copyable, RouterDelegate {
 
     @inline(never)
     private func record(_ reply: ReplyView, of request: UnsafeMutablePointer<PendingRequest<OwedReply>>) {
-        let (frame, owed) = (request.pointee.decodedFrame, request.pointee.tag)
+        let (frame, owed): (_, OwedReply) = (request.pointee.decodedFrame, request.pointee.tag)
         let event = WatchEvent(reply, owed.format, exptime: frame.exptime, of: owed.session.takeUnretainedValue())
         recorder.record(event, key: frame.key)
     }
@@ -307,6 +307,14 @@ struct Responder: ~Copyable, RouterDelegate {
 
     func admits(valueBytes: Int, for owed: OwedReply) -> Bool {
         owed.session._withUnsafeGuaranteedRef { $0.isGone || budget.admits(valueBytes, at: owed.place, of: $0) }
+    }
+
+    mutating func reserve(valueBytes: Int, for owed: OwedReply) -> Bool {
+        guard admits(valueBytes: valueBytes, for: owed) else { return false }
+        let session = owed.session.takeUnretainedValue()
+        session.storage.pointee.load.reserve(valueBytes)
+        budget.settle(session)
+        return true
     }
 
     mutating func deferValue(of request: UnsafeMutablePointer<PendingRequest<OwedReply>>, id: UInt64, valueBytes: Int) {
@@ -356,7 +364,7 @@ struct Responder: ~Copyable, RouterDelegate {
         return OwedFlushReply(session: session, place: session.reserve(for: format), format: format)
     }
 
-    mutating func finishFlush(_ owed: OwedFlushReply, _ failure: SweepFailure?, hasRoom: Bool) {
+    mutating func finishFlush(_ owed: OwedFlushReply, _ failure: SweepFailure?) {
         owed.session.storage.pointee.order.endedFlush()
         if owed.place != nil, !owed.session.isGone { scheduler.equip(owed.session) }
         owed.session.fill(owed.place) { buffer in
@@ -369,10 +377,10 @@ struct Responder: ~Copyable, RouterDelegate {
         }
         budget.settle(owed.session)
         scheduler.resume(owed.session)
-        if hasRoom { scheduler.resumeStarved() }
+        scheduler.resumeStarved()
     }
 
-    mutating func finishListing(_ owed: OwedListingPart, _ part: Result<ListingPart, SweepFailure>, hasRoom: Bool) {
+    mutating func finishListing(_ owed: OwedListingPart, _ part: Result<ListingPart, SweepFailure>) {
         let session = owed.session
         if !session.isGone { scheduler.equip(session) }
         var listing = session.storage.pointee.state.listing.take()
@@ -380,7 +388,7 @@ struct Responder: ~Copyable, RouterDelegate {
         session.storage.pointee.state.listing = listing
         budget.settle(session)
         scheduler.resume(session)
-        if hasRoom { scheduler.resumeStarved() }
+        scheduler.resumeStarved()
     }
 
     @inline(__always)

@@ -239,7 +239,10 @@ struct SessionDispatcher: ~Copyable {
             storage.pointee.waitsForRequest = true
             return false
         }
-        if storage.pointee.state.isRestricted, refuse(entry, session) { return true }
+        if storage.pointee.state.isRestricted, refuse(entry, session) {
+            if entry.pointee.details.format.command.isRead { router.countDeniedRead() }
+            return true
+        }
         responder.metrics.latencies.pointee.take(isRead: entry.pointee.isPlainRead)
         if responder.metrics.sampler.pointee.isDue() { sample(entry, router, turn.now) }
         if responder.refills.isOn {
@@ -259,7 +262,7 @@ struct SessionDispatcher: ~Copyable {
                 AbandonedWrite.concerns(entry.pointee.frame.verb),
                 responder.abandonment.hasClientLeft(session, now: turn.now.instant)
             {
-                router.submit(overdue: entry, of: .passUnretained(session), &responder, &turn)
+                router.submit(delayed: entry, of: .passUnretained(session), &responder, &turn)
                 return true
             }
         }
@@ -307,7 +310,8 @@ struct SessionDispatcher: ~Copyable {
             switch action {
             case .interrupt(let id, let hasClientLeft):
                 router.interrupt(id, hasClientLeft: hasClientLeft, &responder, &turn)
-            case .endRefill(let refill): router.end(refill, &turn)
+            case .endRefill(let refill):
+                router.endRefill(hash: refill.hash, bound: refill.bound, tenant: refill.tenant, &turn)
             }
         }
     }
@@ -326,7 +330,7 @@ struct SessionDispatcher: ~Copyable {
             responder.answer(ReplyView(ReplyHead(.miss)), entry, of: .passUnretained(session))
             return true
         }
-        // A counter is told.
+        // The reply to `incr` and `decr` shows the value.
         let isCounter = format.command == .increment || format.command == .decrement
         if rights.isSuperset(of: isCounter ? [.read, .write] : .write) { return false }
         guard format.isPlaced else { return true }
@@ -395,7 +399,7 @@ struct SessionDispatcher: ~Copyable {
         return switch command {
         case .flushAll: storage.pointee.order.count > 0 || storage.pointee.order.readCount > 0
         case .noop, .quit: storage.pointee.replies.silentCount > 0
-        // Who asked is another from then on.
+        // Earlier requests must end under the user who sent them.
         case .authenticate: session.hasRequestsUnderWay
         case .watch: session.hasRequestsUnderWay
         default: false

@@ -47,6 +47,12 @@ struct SessionLoad {
         learn(valueBytes)
     }
 
+    /// The size of an unsized read's value has become known.
+    mutating func reserve(_ valueBytes: Int) {
+        pendingBytes += valueBytes
+        unsizedReadCount -= 1
+    }
+
     /// - Parameter transferBytes: what was reserved for the read before; 0 if it is deferred for the first time.
     mutating func add(_ read: DeferredRead, transferBytes: Int) {
         pendingBytes -= transferBytes

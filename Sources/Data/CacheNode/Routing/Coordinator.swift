@@ -1,0 +1,580 @@
+import CacheStore
+import ClusterCore
+import PeerProtocol
+
+// A request that has left the call stack goes round this loop until it has a reply:
+//
+//   attempt ─┬─▶ own shard ────────────────┬─▶ next step ─┬─▶ reply
+//      ▲     └─▶ another node ─▶ response ─┘              │
+//      └──────────────── resume ◀──────── WaitTable ◀─────┘
+//
+// A limit only delays a request. `expire` alone turns one into a miss or an error: at its deadline, or in a known outage.
+
+/// What follows from an attempt.
+enum NextStep {
+    case reply(ReplyView)
+    case attempt(at: PeerNumber)
+    case awaitPrimary
+    case awaitPrimaryRoom(PeerNumber)
+    case awaitClientRoom(valueBytes: Int)
+    case awaitRecord(hash: UInt64)
+    /// With the primary's `refilling`.
+    case awaitRefill(ReplyHead)
+}
+
+/// Makes the attempts of a worker's open requests. Its helpers each decide one thing, and know nothing of each other.
+struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
+    typealias Pending = OpenRequests<Delegate>.Pending
+
+    /// Requests that a node has refused at a limit are repeated at this rate, besides one for each that it answers.
+    private static var repeatsPerMillisecond: Int { 16 }
+    private static var repeatMillisecondsMax: UInt64 { 250 }
+
+    private let inPlace = InPlace()
+    private let worker: UInt16
+    private let configuration: DataPlaneConfiguration
+    private let shards: LocalShards?
+    private(set) var routes: RouteTable
+    var requests: OpenRequests<Delegate>
+    var records: RecordReads
+    var deletes: DeleteKeeper
+    var counters = RoutingCounters()
+    private var forwarder: Forwarder<Delegate.Tag>
+    private var near: NearCache<Delegate>
+    private var failover = FailoverReads()
+    private var silent = SilentPeers()
+    private var outages: OutageWatch
+
+    init(
+        worker: UInt16,
+        shards: LocalShards?,
+        routes: consuming RouteTable,
+        keptDeletes: KeptDeletes,
+        _ configuration: DataPlaneConfiguration,
+        firstUse: UInt32
+    ) {
+        self.worker = worker
+        self.shards = shards
+        self.configuration = configuration
+        requests = OpenRequests(configuration, firstUse: firstUse)
+        records = RecordReads(configuration)
+        deletes = DeleteKeeper(keptDeletes, topology: routes.topology, rules: configuration.rules)
+        forwarder = Forwarder(worker: worker, rules: configuration.rules, topology: routes.topology)
+        near = NearCache(configuration)
+        outages = OutageWatch(rules: configuration.rules)
+        self.routes = routes
+    }
+
+    /// See `Router.buffers`.
+    var buffers: BufferStatistics {
+        var buffers = requests.statistics
+        (buffers.pendingLookupBytes, buffers.nearBytes) = (requests.waits.bytes, near.usedBytes)
+        return buffers
+    }
+
+    mutating func drawWriter() -> UInt32 { forwarder.drawWriter() }
+
+    /// The node to ask first. Retries go to the primary.
+    @inline(__always)
+    func destination(_ slice: Int, isPlainRead: Bool, _ now: Instant) -> PeerNumber {
+        isPlainRead && forwarder.trustsReplicas(now) ? routes.nearestNode(for: slice) : routes.primary(of: slice)
+    }
+
+    // MARK: - Topology and connections
+
+    mutating func adopt(_ topology: Topology, _ now: Instant) {
+        let old = routes.topology
+        if old.ownNodeGeneration != topology.ownNodeGeneration { forwarder.restartRequestIDs(topology) }
+        routes.adopt(topology)
+        deletes.adopt(topology)
+        outages.adopt(routes, isQuorumBack: old.lacksQuorum && !topology.lacksQuorum, now)
+        routes.failed = outages.failed
+        requests.waits.wake(.primary)
+        for id in requests.identifiers {
+            guard let request = requests[id] else { continue }
+            let slice = request.pointee.slice
+            if forwarder.hasMoved(request, routes, now) {
+                repeatLost(id, request, now)
+            } else if let reason = requests.reason(of: request), case .refill = reason,
+                old.epochs[slice] != topology.epochs[slice]
+            {
+                // The new primary does not know that they wait.
+                requests.waits.wake(reason)
+            }
+        }
+    }
+
+    mutating func connected(to peer: PeerNumber, _ now: Instant) {
+        routes.connect(peer)
+        forwarder.connect(peer)
+        outages.connected(to: peer, routes, now)
+        requests.waits.wake(.primary)
+    }
+
+    mutating func disconnected(from peer: PeerNumber, _ now: Instant) {
+        routes.disconnect(peer)
+        silent.forget(peer)
+        outages.suspect(peer, routes, now)
+        for id in requests.identifiers {
+            guard let request = requests[id], case .forwarded(let asked) = request.pointee.state else { continue }
+            // It may have been the replica that was to answer.
+            if asked == peer || request.pointee.isAnswerable { repeatLost(id, request, now) }
+        }
+    }
+
+    /// Bytes have come from a member.
+    @inline(__always)
+    mutating func hear(_ peer: PeerNumber, now: Instant) { silent.hear(peer, now: now) }
+
+    // MARK: - Attempts
+
+    /// Executes a request here, sends it to another node, or lets it wait.
+    ///
+    /// - Parameter isDiskLate: it has waited for its record until the disk's timeout.
+    mutating func attempt(
+        _ id: UInt64,
+        _ request: Pending,
+        at peer: PeerNumber,
+        isDiskLate: Bool = false,
+        _ delegate: inout Delegate,
+        _ turn: inout Turn
+    ) {
+        let now = turn.now.instant
+        if !request.pointee.isDetached, deletes.holdsBack(request.pointee.key) {
+            if routes.isInOutage(request.pointee.slice) { return expire(id, request, &delegate, turn.now) }
+            request.pointee.failoverSerial = 0
+            return requests.wait(id, request, for: .keptDelete, until: retryTime(for: .keptDelete, now))
+        }
+        if request.pointee.isAbandonable, peer == routes.own || routes.isConnected(to: peer),
+            let abandonment = delegate.abandonment(of: request, now)
+        {
+            request.pointee.abandon(abandonment, checksKey: routes.checksAbandonedKeys, configuration.rules)
+            if request.pointee.substitute == .drop {
+                return finish(id, request, ReplyView(ReplyHead(.notStored)), &delegate, turn.now)
+            }
+        }
+        guard peer == routes.own, let shards else { return forward(id, request, to: peer, &delegate, &turn) }
+        if request.pointee.mayBeDone, request.pointee.isRemembered { forwarder.sign(request, turn.context) }
+        let frame = request.pointee.currentFrame(sentAt: nil, turn.context)
+        let (hash, index) = (KeyHash.hash(frame.key), shards.index(of: request.pointee.slice))
+        let shard = shards.lock(index)
+        if shard.pointee.refusal(of: frame, hash: hash, turn.context) == .superseded {
+            shards.unlock(index)
+            request.pointee.supersede()
+            return attempt(id, request, at: peer, &delegate, &turn)
+        }
+        let execution = shard.pointee.execute(frame, hash: hash, origin: Origin(worker: worker, link: 0, id: id), &turn)
+        if case .done(let outcome) = execution {
+            let isFromDisk = turn.diskRecord?.item.hash == hash && turn.permittedUntil == .distantFuture
+            request.pointee.executeHere(isFromDisk: isFromDisk)
+            // The outcome may point into the shard.
+            finish(id, request, ReplyView(outcome), &delegate, turn.now)
+        }
+        shards.unlock(index)
+        if isDiskLate, case .awaitsItem = execution { return giveUpOnDisk(id, request, &delegate, &turn) }
+        follow(execution, id, request, hash: hash, &delegate, &turn)
+    }
+
+    /// Continues a request that this node's shard has not answered with an outcome.
+    @inline(never)
+    mutating func follow(
+        _ execution: Execution,
+        _ id: UInt64,
+        _ request: Pending,
+        hash: UInt64,
+        _ delegate: inout Delegate,
+        _ turn: inout Turn
+    ) {
+        switch execution {
+        case .done: break
+        case .pending: request.pointee.executeHere()
+        case .missed(let head):
+            request.pointee.executeHere()
+            let step: NextStep = head.status == .refilling ? .awaitRefill(head) : .reply(ReplyView(head))
+            follow(step, id, request, &delegate, &turn)
+        case .later: follow(.awaitPrimaryRoom(.none), id, request, &delegate, &turn)
+        case .awaitsItem: follow(.awaitRecord(hash: hash), id, request, &delegate, &turn)
+        case .elsewhere(let hint): forward(id, request, to: hint, &delegate, &turn)
+        }
+    }
+
+    /// Sends a request to the node that is said to serve it, if that can be reached.
+    mutating func forward(
+        _ id: UInt64,
+        _ request: Pending,
+        to peer: PeerNumber,
+        _ delegate: inout Delegate,
+        _ turn: inout Turn
+    ) {
+        let now = turn.now.instant
+        // What is sent to a silent node piles up on its link, while the replicas let the clients go on.
+        guard routes.canAsk(peer),
+            !(silent.contains(peer) && beginFailover(id, request, now) && turn.backlog.bytes(for: peer) > 0)
+        else { return follow(.awaitPrimary, id, request, &delegate, &turn) }
+        if near.isOn, near.covers(request), let leader = near.prepare(id, request, requests, turn.now) {
+            counters.nearWaits &+= 1
+            let until = now.advanced(byMilliseconds: near.waitMilliseconds)
+            return requests.wait(id, request, for: .fetch(leader: leader), until: until)
+        }
+        counters.forwarded += 1
+        // A new number for every attempt: a late answer to an earlier one finds nothing.
+        forwarder.send(request, as: requests.renumber(id), to: peer, routes, &turn)
+    }
+
+    /// Takes a response from another node.
+    @inline(__always)
+    mutating func receive(
+        _ response: ResponseFrame,
+        from peer: PeerNumber,
+        _ delegate: inout Delegate,
+        _ turn: inout Turn
+    ) {
+        if FailoverReads.isAttempt(response.id) { return receiveFailover(response, from: peer, &delegate, turn.now) }
+        if outages.hasSuspects {
+            outages.receive(response, from: peer, routes)
+            routes.failed = outages.failed
+        }
+        if response.head.status == .overtaken { forwarder.noteTime(response.head.number, of: peer, turn.context) }
+        if let request = requests[response.id], case .forwarded(let asked) = request.pointee.state,
+            asked == peer || request.pointee.isAnswerable
+        {
+            if let step = forwarder.step(after: response, from: asked, to: request, routes) {
+                if response.head.status == .forgotten { counters.ambiguous += 1 }
+                follow(step, response.id, request, &delegate, &turn)
+            } else if let reply = near.reply(to: request, response, &counters, turn.now) {
+                finish(response.id, request, reply, &delegate, turn.now)
+            } else {
+                attempt(response.id, request, at: asked, &delegate, &turn)
+            }
+        }
+        if requests.waits.count > 0 { wakeReaders(by: response, &delegate, turn.now) }
+    }
+
+    @inline(never)
+    private mutating func wakeReaders(by response: ResponseFrame, _ delegate: inout Delegate, _ now: Now) {
+        if response.head.status == .refillEnded { return requests.waits.wake(.refill(hash: response.head.number)) }
+        let fetch = WaitReason.fetch(leader: response.id)
+        while !configuration.rules.validatesAfterFetches, response.head.status == .hit,
+            let row = requests.waits.first(of: fetch), case .request(let id) = requests.waits[row].waiter
+        {
+            requests.finish(id, ReplyView(response.head, value: response.value), .answered, &delegate, now.instant)
+        }
+        if near.isOn { requests.waits.wake(fetch) }
+    }
+
+    /// Takes a reply that this node's shard has held back.
+    @inline(__always)
+    mutating func complete(_ id: UInt64, _ reply: Reply, _ delegate: inout Delegate, _ now: Now) {
+        if reply.head.status == .refillEnded { return requests.waits.wake(.refill(hash: reply.head.number)) }
+        guard let request = requests[id] else { return }
+        // The item of a read lives on at another primary.
+        if reply.head.status == .unknown, !request.pointee.isCarriedOutOnce {
+            return repeatLost(id, request, now.instant)
+        }
+        reply.withValue { finish(id, request, ReplyView(reply.head, value: $0), &delegate, now) }
+    }
+
+    // MARK: - Waits
+
+    @inline(never)
+    mutating func follow(
+        _ step: NextStep,
+        _ id: UInt64,
+        _ request: Pending,
+        _ delegate: inout Delegate,
+        _ turn: inout Turn
+    ) {
+        let now = turn.now.instant
+        switch step {
+        case .reply(let reply): finish(id, request, reply, &delegate, turn.now)
+        case .attempt(let peer): attempt(id, request, at: peer, &delegate, &turn)
+        case .awaitPrimary:
+            park(id, request, now)
+            guard routes.isInOutage(request.pointee.slice) else { return }
+            // If only the primary is out of reach, its replicas still answer reads.
+            if routes.canAskReplica(of: request.pointee.slice), beginFailover(id, request, now),
+                failover.failureCount(of: id, serial: request.pointee.failoverSerial) < routes.topology.ownerCount
+            {
+                return
+            }
+            expire(id, request, &delegate, turn.now)
+        case .awaitPrimaryRoom(let peer):
+            let queued = UInt64(requests.waits.count(of: .primaryRoom(peer)) / Self.repeatsPerMillisecond)
+            let pause = min(configuration.retryMilliseconds + queued, Self.repeatMillisecondsMax)
+            requests.wait(id, request, for: .primaryRoom(peer), until: now.advanced(byMilliseconds: pause))
+            counters.parked += 1
+        case .awaitClientRoom(let bytes): requests.deferValue(id, request, valueBytes: bytes, &delegate, now)
+        case .awaitRecord(let hash):
+            if records.isStalled(for: hash, now) { return giveUpOnDisk(id, request, &delegate, &turn) }
+            if request.pointee.returnsValue, let bytes = shards?.valueBytes(hash, request.pointee.key, turn.now),
+                !requests.reserve(id, request, valueBytes: bytes, &delegate, now)
+            {
+                return
+            }
+            let until = readRecord(hash, turn.now)
+            requests.wait(id, request, for: .record(hash: hash), until: until, bytes: WaitTable.waiterBytes)
+        case .awaitRefill(let head): awaitRefill(id, request, head, &delegate, turn.now)
+        }
+    }
+
+    /// Continues a request that has been woken.
+    mutating func resume(
+        _ id: UInt64,
+        after wait: WaitTable.Wait,
+        isDiskLate: Bool,
+        _ delegate: inout Delegate,
+        _ turn: inout Turn
+    ) {
+        guard let request = requests[id] else { preconditionFailure("request \(id) has ended, but still waits") }
+        let (slice, now) = (request.pointee.slice, turn.now.instant)
+        var peer = routes.primary(of: slice)
+        switch wait.reason {
+        case .primary, .primaryRoom, .keptDelete:
+            if request.pointee.deadline <= now {
+                expire(id, request, &delegate, turn.now)
+                if requests[id] == nil { return }
+            }
+            if wait.reason == .primary,
+                now.milliseconds(since: request.pointee.since) >= FailoverReads.parkedMilliseconds
+            {
+                beginFailover(id, request, now)
+            }
+            let resendAt = request.pointee.resendAt
+            if now < resendAt { return requests.wait(id, request, for: wait.reason, until: resendAt) }
+        case .record: peer = routes.own
+        case .refill: request.pointee.endRefillWait(isTimeout: wait.until <= now, now)
+        case .window, .fetch, .clientRoom, .replicaStep:
+            peer = destination(slice, isPlainRead: request.pointee.isPlainRead, now)
+        }
+        attempt(id, request, at: peer, isDiskLate: isDiskLate, &delegate, &turn)
+    }
+
+    private mutating func park(_ id: UInt64, _ request: Pending, _ now: Instant) {
+        requests.wait(id, request, for: .primary, until: retryTime(for: .primary, now))
+        counters.parked += 1
+    }
+
+    /// The last attempt may or may not have taken effect. The next primary knows, and executes the request once.
+    private mutating func repeatLost(_ id: UInt64, _ request: Pending, _ now: Instant) {
+        request.pointee.loseAnswer()
+        park(id, request, now)
+    }
+
+    /// Requests that wait for the same reason are repeated together.
+    private func retryTime(for reason: WaitReason, _ now: Instant) -> Instant {
+        let next = now.advanced(byMilliseconds: configuration.retryMilliseconds)
+        guard let first = requests.waits.first(of: reason) else { return next }
+        return min(next, requests.waits[first].until)
+    }
+
+    /// Has a record read, and returns when the disk can first be late with it. The key's shard must not be locked.
+    mutating func readRecord(_ hash: UInt64, _ now: Now) -> Instant {
+        records.add(hash: hash, requests.waits) { [shards] in
+            shards?.withShard(of: Slice.index(of: hash)) { $0.diskItem(hash: hash, now: now) }
+        }
+        requests.statistics.lookupWaits += 1
+        return records.checkTime(of: hash, now.instant)
+    }
+
+    /// The primary has answered `refilling` at once, and sends `refillEnded` later. So the coordinator can end the wait by
+    /// itself, and a waiting read is not mistaken for a silent primary.
+    private mutating func awaitRefill(
+        _ id: UInt64,
+        _ request: Pending,
+        _ refilling: ReplyHead,
+        _ delegate: inout Delegate,
+        _ now: Now
+    ) {
+        var miss = refilling
+        miss.status = .miss
+        // The last attempt needs time before the read itself times out.
+        let timeout = request.pointee.deadline.milliseconds(since: request.pointee.since)
+        let wait = min(routes.topology.cacheAside.waitMilliseconds, timeout / 4 * 3)
+        let until = request.pointee.since.advanced(byMilliseconds: wait)
+        guard now.instant < until, delegate.beginWait(of: request, id: id, now.instant) else {
+            return finish(id, request, ReplyView(miss), &delegate, now)
+        }
+        request.pointee.beginRefillWait(bound: miss.bound)
+        let reason = WaitReason.refill(hash: KeyHash.hash(request.pointee.key))
+        requests.wait(id, request, for: reason, until: until, bytes: WaitTable.waiterBytes)
+        requests.statistics.lookupWaits += 1
+    }
+
+    // MARK: - Ends
+
+    @inline(__always)
+    private mutating func finish(
+        _ id: UInt64,
+        _ request: Pending,
+        _ reply: ReplyView,
+        as ending: RequestEnding = .answered,
+        _ delegate: inout Delegate,
+        _ now: Now
+    ) {
+        if reply.status == .unknown || request.pointee.isKept { deletes.noteEnd(of: request, reply.status, now) }
+        if reply.status == .denied, !request.pointee.isCarriedOutOnce { requests.statistics.falseMisses.denied += 1 }
+        requests.finish(id, reply, ending, &delegate, now.instant)
+    }
+
+    /// Ends a request that has no result: a read misses, and a write fails. A removal that the write timeout has cut short
+    /// stays in the table without its caller.
+    private mutating func expire(_ id: UInt64, _ request: Pending, _ delegate: inout Delegate, _ now: Now) {
+        let (reply, isOutage) = (ReplyView(ReplyHead(.unknown)), routes.isInOutage(request.pointee.slice))
+        if request.pointee.isDetached { return finish(id, request, reply, as: .timedOut, &delegate, now) }
+        counters.timedOut += 1
+        let isUnclear = request.pointee.mayBeDone && request.pointee.isCarriedOutOnce
+        if isUnclear { counters.ambiguous += 1 }
+        if !request.pointee.isCarriedOutOnce { requests.statistics.falseMisses.countExpiry(isOutage: isOutage) }
+        guard request.pointee.isRemoval, !isOutage, configuration.writeMilliseconds < configuration.requestMilliseconds
+        else {
+            let ending: RequestEnding = request.pointee.isUnsent && !isUnclear ? .unserved : .timedOut
+            return finish(id, request, reply, as: ending, &delegate, now)
+        }
+        deletes.keep(request, now)
+        delegate.finish(request, reply, .timedOut, hasRoom: requests.freeCount > 0, now.instant)
+        request.pointee.detach(until: request.pointee.since.advanced(byMilliseconds: configuration.requestMilliseconds))
+    }
+
+    /// The disk has missed its deadline. A read at the primary misses, and all else is attempted again.
+    private mutating func giveUpOnDisk(_ id: UInt64, _ request: Pending, _ delegate: inout Delegate, _ turn: inout Turn)
+    {
+        guard request.pointee.isRead else { return follow(.awaitPrimaryRoom(.none), id, request, &delegate, &turn) }
+        requests.statistics.lookupTimeouts += 1
+        guard routes.role(in: request.pointee.slice) == .primary else { return park(id, request, turn.now.instant) }
+        requests.statistics.falseMisses.diskTimeout += 1
+        request.pointee.executeHere()
+        finish(id, request, ReplyView(ReplyHead(.miss)), &delegate, turn.now)
+    }
+
+    // MARK: - Reads at the replicas
+
+    /// Has the replicas asked too, if it is a plain read. Returns whether they are.
+    @discardableResult
+    private mutating func beginFailover(_ id: UInt64, _ request: Pending, _ now: Instant) -> Bool {
+        guard request.pointee.isPlainRead, routes.hasFailoverReads, configuration.rules.readsFailOver else {
+            return false
+        }
+        guard request.pointee.failoverSerial == 0 else { return true }
+        let attempt = failover.begin(for: id, slice: request.pointee.slice)
+        request.pointee.failoverSerial = FailoverReads.origin(of: attempt).serial
+        schedule(attempt, after: 0, now)
+        return true
+    }
+
+    private mutating func schedule(_ attempt: UInt64, after milliseconds: UInt64, _ now: Instant) {
+        let (reason, until) = (WaitReason.replicaStep(attempt: attempt), now.advanced(byMilliseconds: milliseconds))
+        if let row = requests.waits.first(of: reason) { requests.waits.remove(row) }
+        let row = requests.waits.add(WaitTable.Wait(waiter: .failover(attempt: attempt), reason: reason, until: until))
+        if milliseconds == 0 { requests.waits.wake(row) }
+    }
+
+    /// Makes the next step of an attempt that has been woken.
+    mutating func resumeFailover(
+        _ attempt: UInt64,
+        after reason: WaitReason,
+        _ delegate: inout Delegate,
+        _ turn: inout Turn
+    ) {
+        guard let (id, request) = read(of: attempt) else { return }
+        if case .record = reason, !failover.repeatStep(attempt, at: routes.own) { return }
+        let (frame, slice, now) = (request.pointee.decodedFrame, request.pointee.slice, turn.now.instant)
+        // If this node serves the slice, the client's earlier write may be pending here.
+        guard let (peer, check) = failover.nextStep(attempt, routes, silent),
+            peer == routes.own || shards?.withShard(of: slice, { $0.serves(slice) }) != true
+        else { return schedule(attempt, after: failover.restart(attempt), now) }
+        schedule(attempt, after: FailoverReads.responseMilliseconds, now)
+        guard peer == routes.own, let shards else {
+            return FailoverReads.send(frame, as: attempt, check, to: peer, &turn)
+        }
+        let (index, hash) = (shards.index(of: slice), KeyHash.hash(frame.key))
+        let answer = shards.lock(index).pointee.readInFailover(frame, hash: hash, check, &turn)
+        // The outcome points into the shard.
+        if case .done(let outcome) = answer { finish(id, request, ReplyView(outcome), &delegate, turn.now) }
+        shards.unlock(index)
+        switch answer {
+        case .done: counters.failoverReads += 1
+        case .ask(let next, let check): schedule(attempt, after: failover.proceed(attempt, to: next, check), now)
+        case .unavailable: schedule(attempt, after: failover.restart(attempt), now)
+        case .awaitsItem:
+            let until = readRecord(hash, turn.now)
+            requests.waits.add(.init(waiter: .failover(attempt: attempt), reason: .record(hash: hash), until: until))
+        }
+    }
+
+    @inline(never)
+    private mutating func receiveFailover(
+        _ response: ResponseFrame,
+        from peer: PeerNumber,
+        _ delegate: inout Delegate,
+        _ now: Now
+    ) {
+        guard let (id, request) = read(of: response.id) else { return }
+        switch response.head.status {
+        case .hit, .miss, .unchanged:
+            guard let reply = near.reply(to: request, response, &counters, now) else {
+                return schedule(response.id, after: failover.restart(response.id), now.instant)
+            }
+            counters.failoverReads += 1
+            finish(id, request, reply, &delegate, now)
+        case .deferred where response.isValueSize && request.pointee.returnsValue:
+            requests.deferValue(id, request, valueBytes: Int(response.head.number), &delegate, now.instant)
+        default:
+            guard let pause = failover.receive(response, from: peer, routes.topology) else { return }
+            schedule(response.id, after: pause, now.instant)
+        }
+    }
+
+    /// The read that an attempt belongs to. If that has ended, so does the attempt.
+    private mutating func read(of attempt: UInt64) -> (UInt64, Pending)? {
+        let (row, serial) = FailoverReads.origin(of: attempt)
+        if let id = requests.identifier(ofRow: row), let read = requests[id], read.pointee.failoverSerial == serial {
+            return (id, read)
+        }
+        failover.end(attempt)
+        return nil
+    }
+
+    // MARK: - Time
+
+    /// When `advance` has something to do.
+    @inline(__always)
+    var nextDeadline: Instant { min(requests.timeoutCheckAt, min(outages.nextDeadline, deletes.nextDeadline)) }
+
+    mutating func advance(_ delegate: inout Delegate, _ turn: inout Turn) {
+        let now = turn.now.instant
+        if outages.nextDeadline <= now {
+            outages.advance(routes, &turn)
+            routes.failed = outages.failed
+        }
+        if deletes.nextDeadline <= now {
+            for delete in deletes.takeDue(routes, turn.context) {
+                let (id, request) = requests.add(delete, now)
+                attempt(id, request, at: routes.primary(of: request.pointee.slice), &delegate, &turn)
+            }
+        }
+        guard requests.timeoutCheckAt <= now else { return }
+        for id in requests.identifiers {
+            if let request = requests[id] { check(id, request, &delegate, turn.now) }
+        }
+        requests.noteChecked(now: now)
+    }
+
+    /// Notices that a request has waited too long, or that its response will not come.
+    private mutating func check(_ id: UInt64, _ request: Pending, _ delegate: inout Delegate, _ time: Now) {
+        let (slice, now) = (request.pointee.slice, time.instant)
+        requests.extendDeadline(of: request)
+        if request.pointee.deadline <= now { return expire(id, request, &delegate, time) }
+        switch request.pointee.state {
+        case .forwarded(let peer):
+            if request.pointee.isPlainRead, silent.check(peer, sentAt: request.pointee.sentAt, now: now) {
+                beginFailover(id, request, now)
+            }
+            if request.pointee.isOverdue(now) { outages.suspect(peer, routes, now) }
+            if !routes.canAsk(peer) || forwarder.isLost(request, at: peer, routes, now) { repeatLost(id, request, now) }
+        case .executing: if routes.hasFailed(routes.own) { expire(id, request, &delegate, time) }
+        case .waiting:
+            if requests.reason(of: request) == .primary { outages.suspect(routes.primary(of: slice), routes, now) }
+        case .ready, .readFromDisk: break
+        }
+    }
+}

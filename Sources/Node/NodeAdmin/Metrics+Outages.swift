@@ -1,0 +1,33 @@
+import CacheNode
+
+extension Metrics.Page {
+    mutating func add(_ misses: FalseMisses) {
+        let name = "henge_false_misses_total"
+        family(name, "counter", "Reads that missed although their item may exist, by reason.")
+        let reasons = [
+            ("timeout", misses.timeout), ("outage", misses.outage), ("disk_timeout", misses.diskTimeout),
+            ("disk_error", misses.diskError), ("denied", misses.denied),
+        ]
+        for (reason, count) in reasons { sample(name, [("reason", reason)], count) }
+    }
+
+    mutating func add(_ deletes: KeptDeletes.Statistics) {
+        gauge(
+            "henge_pending_deletes",
+            "Failed deletes that wait until their keys are served again.",
+            UInt64(deletes.count)
+        )
+        gauge("henge_kept_delete_bytes", "Memory that the kept deletes take, in bytes.", UInt64(deletes.bytes))
+        gauge(
+            "henge_kept_delete_limit_bytes",
+            "The memory for kept deletes: a quarter of store.buffer-memory.",
+            UInt64(deletes.bytesMax)
+        )
+        counter("henge_kept_deletes_total", "Failed deletes that were kept, to be carried out later.", deletes.kept)
+        counter(
+            "henge_dropped_deletes_total",
+            "Failed deletes that were not kept, because their memory was full or the cluster version is below 4.",
+            deletes.dropped
+        )
+    }
+}

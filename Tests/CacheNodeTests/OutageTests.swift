@@ -1,0 +1,174 @@
+import ClusterCore
+import PeerProtocol
+import Testing
+
+@testable import CacheNode
+
+/// Requests that fail at once, and deletes that are kept.
+@Suite struct OutageTests {
+    enum Fault: CaseIterable { case brokenLink, silence, noLease }
+
+    /// Two workers of a gateway, and a node that has `k`.
+    private final class Rig {
+        let node = TestWorker(clusterVersion: .newest)
+        let list: KeptDeletes
+        let workers: [TestWorker]
+        var front: TestWorker { workers[0] }
+        private var fault: Fault?
+
+        init(version: ClusterVersion = .newest, bytesMax: Int = 1 << 20, rules: ReplicationRules = .all) throws {
+            var configuration = DataPlaneConfiguration()
+            configuration.rules = rules
+            let list = KeptDeletes(bytesMax: bytesMax, lock: nil)
+            self.list = list
+            workers = (0..<2).map { _ in
+                .gateway(configuration: configuration, clusterVersion: version, keptDeletes: list)
+            }
+            store("old")
+            try pass(1000)
+        }
+
+        var value: String { TestClient(node).ask("mg k v\r\n") }
+
+        func store(_ value: String) { #expect(TestClient(node).ask("set k 0 0 3\r\n\(value)\r\n") == "STORED\r\n") }
+
+        func pass(_ milliseconds: UInt64) throws {
+            for _ in 0..<(milliseconds / 20) {
+                node.pass(20)
+                for worker in workers {
+                    worker.pass(20)
+                    if fault != .silence { for _ in 0..<2 { try worker.exchange(with: node) } }
+                }
+            }
+        }
+
+        /// Lets the fault last until it is an outage.
+        func begin(_ fault: Fault = .brokenLink) throws {
+            self.fault = fault
+            if fault == .noLease { node.turn.context.leaseUntil = node.now.instant }
+            for worker in workers {
+                if fault == .brokenLink { worker.disconnect(2) } else { worker.publish(lacksQuorum: true) }
+            }
+            try pass(front.plane.topology.failoverMillisecondsMax - 200)
+            let isEarly = front.plane.isInOutage(slice: 0)
+            #expect(!isEarly)
+            try pass(400)
+        }
+
+        /// No topology says that it has ended.
+        func heal() throws {
+            if fault.take() == .brokenLink { for worker in workers { worker.connect(2) } }
+            node.turn.context.leaseUntil = .distantFuture
+            try pass(200)
+        }
+
+        func fail(_ request: String) { #expect(TestClient(front).ask(request + "\r\n").hasPrefix("SERVER_ERROR")) }
+    }
+
+    private static let (old, new, missing) = ("VA 3\r\nold\r\n", "VA 3\r\nnew\r\n", "EN\r\n")
+
+    @Test(arguments: Fault.allCases)
+    func `an outage and its end are discovered without any request`(fault: Fault) throws {
+        let rig = try Rig()
+        try rig.begin(fault)
+        let client = TestClient(rig.front)
+        #expect(client.ask("get k j\r\n") == "END\r\n")
+        for request in ["set k 0 0 1\r\nx", "incr k 1", "flush_all"] { rig.fail(request) }
+        #expect(rig.front.plane.bufferStatistics(rig.front.turn).falseMisses.outage == 2)
+        try rig.heal()
+        client.send("mg k v\r\n")
+        try rig.pass(20)
+        #expect(client.take() == Self.old)
+    }
+
+    @Test func `without the rule, requests wait in an outage`() throws {
+        let rig = try Rig(rules: .without(\.failsFastInOutages))
+        try rig.begin()
+        #expect(TestClient(rig.front).ask("get k\r\n") == "")
+    }
+
+    @Test func `a pause of the process itself is no outage, and nor is the failover after one`() throws {
+        let rig = try Rig()
+        rig.front.disconnect(2)
+        rig.front.publish(lacksQuorum: true)
+        rig.front.pass(60_000)
+        #expect(TestClient(rig.front).ask("get k\r\n") == "")
+        try rig.pass(7000)
+        #expect(TestClient(rig.front).ask("get k\r\n") == "END\r\n")
+        rig.front.publish(lacksQuorum: false)
+        #expect(TestClient(rig.front).ask("get k\r\n") == "")
+    }
+
+    @Test func `a multi-get returns the keys that are served`() {
+        let worker = TestWorker()
+        worker.publish(Slice.index(of: KeyHash.hash(Array("far".utf8))), .none)
+        for _ in 0..<70 { worker.pass(100) }
+        let reply = TestClient(worker).ask("set near 0 0 1\r\nn\r\nget far near far\r\n")
+        #expect(reply == "STORED\r\nVALUE near 0 1\r\nn\r\nEND\r\n")
+    }
+
+    @Test(arguments: [
+        ("delete k", missing), ("md k C1", old), ("md k I", "VA 3 X W\r\nold\r\n"), ("set k 0 0 1\r\nx", old),
+    ])
+    func `a failed delete is carried out with its conditions`(request: String, value: String) throws {
+        let rig = try Rig()
+        try rig.begin()
+        rig.fail(request)
+        try rig.pass(20_000)
+        try rig.heal()
+        #expect(rig.value == value)
+        #expect(rig.list.statistics.bytes == 0 && rig.front.plane.requestCount == 0)
+    }
+
+    @Test(arguments: [false, true])
+    func `no worker serves the key before its kept delete`(isOff: Bool) throws {
+        let rig = try Rig(rules: isOff ? .without(\.keptDeletesGoFirst) : .all)
+        rig.front.disconnect(2)
+        try rig.pass(7000)
+        rig.fail("delete k")
+        let client = TestClient(rig.workers[1])
+        client.send("mg k v\r\n")
+        try rig.pass(100)
+        #expect(client.take() == (isOff ? Self.old : Self.missing))
+    }
+
+    @Test(arguments: [-60_000, 0, 60_000] as [Int64])
+    func `a newer item survives, whatever the coordinator's clock says`(offset: Int64) throws {
+        let rig = try Rig()
+        rig.front.turn.context.now.unixMilliseconds &+= UInt64(bitPattern: offset)
+        try rig.begin()
+        rig.fail("delete k")
+        rig.store("new")
+        try rig.pass(10_000)
+        try rig.heal()
+        var doubtful: UInt64 = 0
+        rig.node.shards.withEach { doubtful += $0.counters.doubtfulDeletes }
+        #expect(rig.value == Self.new && doubtful == 1 && rig.list.statistics.count == 0)
+    }
+
+    @Test func `a failed set leaves a delete under cache-aside`() throws {
+        let rig = try Rig()
+        var settings = CacheAsideSettings()
+        settings.prefixes = ["k"]
+        rig.front.adopt(settings)
+        try rig.begin()
+        for request in ["set k 0 0 1\r\nx", "set session 0 0 1\r\nx", "add k2 0 0 1\r\nx"] { rig.fail(request) }
+        #expect(rig.list.statistics.count == 1)
+        try rig.heal()
+        #expect(rig.value == Self.missing)
+    }
+
+    @Test(arguments: [(ClusterVersion.third, 0, 4), (.fourth, 1, 1)])
+    func `repeated deletes merge, and what cannot be kept is counted`(
+        version: ClusterVersion,
+        kept: Int,
+        dropped: Int
+    )
+        throws
+    {
+        let rig = try Rig(version: version, bytesMax: 400)
+        try rig.begin()
+        for key in "kkjk" { rig.fail("delete \(key)") }
+        #expect(rig.list.statistics.count == kept && rig.list.statistics.dropped == dropped)
+    }
+}
