@@ -595,7 +595,7 @@ package enum SettingsTable {
             "disk.read-timeout",
             "--disk-read-timeout",
             .milliseconds,
-            help: "answer a read with a miss after it has waited this long for the disk tier, 20ms to 5s",
+            help: "answer a read with a miss when the disk takes this long for its item, 20ms to 5s",
             show: { quoted(Units.text(milliseconds: $0.disk.readTimeoutMilliseconds)) },
             apply: { value, settings throws(SettingsError) in
                 settings.disk.readTimeoutMilliseconds = try value.asMilliseconds(in: 20...5000)

@@ -23,7 +23,7 @@ package struct BufferLimits: Hashable, Sendable {
     package let totalBacklogBytes: Int
     /// Values in one shard's replies that wait for replicas.
     package let pendingValueBytes: Int
-    /// Reads that wait for their item, beyond which further ones miss.
+    /// Other processes' requests that wait for the disk. Further ones wait at their coordinators.
     package let pendingLookupBytes: Int
     /// Records that are being read from the disk; further reads queue.
     package let diskReadBytes: Int

@@ -169,7 +169,7 @@ public struct RequestFrame {
             buffer.appendInteger(parameters.newUnique)
             buffer.appendInteger(parameters.initial)
         }
-        // Nodes ignore the fields that they do not know: peer protocol 15 has only the first, and 14 none.
+        // Gateways of peer protocol 15 send only the first of these fields.
         let hasAges = sentAt != 0 || abandonedAgeMilliseconds != 0
         if abandonableAt != 0 || writer != 0 || hasAges { buffer.appendInteger(abandonableAt) }
         if writer != 0 || hasAges { buffer.appendInteger(writer) }

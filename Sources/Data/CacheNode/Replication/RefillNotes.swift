@@ -3,7 +3,7 @@ import PeerProtocol
 
 /// Chooses for a primary which reader of a missing key refills it, and wakes the others when that has ended.
 ///
-/// The readers wait at their coordinators (`RefillWaits`), so a note lists only whom to wake. The table is fixed, and a key
+/// The readers wait at their coordinators (`WaitTable`), so a note lists only whom to wake. The table is fixed, and a key
 /// has one place in it. A lost note costs queries, never a stale value. Times are milliseconds of the monotonic clock.
 struct RefillNotes: ~Copyable {
     /// What a reader is to do about its miss.

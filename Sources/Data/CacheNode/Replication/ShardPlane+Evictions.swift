@@ -9,7 +9,7 @@ import SliceTable
 // and each handoff would lose the items that only the old primary had. They therefore report their evictions to each
 // other, and evict together. The primary overrules a replica for an item that clients read, and sends it again.
 //
-// Reports are best effort. They remove only the exact version that they name, and a miss is always safe. If one is lost,
+// Reports are best effort. They remove only the exact version that they name, so no value gets stale. If one is lost,
 // the next access hint for the item shows the replica that it lacks it, and it reports that.
 //
 // A node that is not in sync yet does not make its primary evict. It only reports what it lacks, once its resync is complete.
