@@ -38,6 +38,8 @@ ESSENTIALS = {
     "HengeTaskStalled": (r"cannot\s+reach\s+n3", r"^n1 .*draining", r"^n3 .* down"),
     "HengeSlow": (r"^n1 .* ([5-9]\d|\d{3}) ?ms", r'"read",place="forwarded"} [1-9]', r'peer="n2"} [\d.]*[1-9]'),
     "HengeGatewayErrors": (r"1 gateway", r"denied_total [1-9]", r"links_limit [1-9]"),
+    "HengeFalseMisses": (r"reads\s+miss\s+on\s+n1", r'"outage"} [1-9]', r"down +n[23]"),
+    "HengeDeletesDropped": (r"dropped\s+on\s+n1", r"dropped_deletes_total [1-9]", r"buffer-memory.*4MiB"),
     "HengeOpenMissesOverflow": (r"overflows\s+on\s+n1", r"dropped_total [1-9]", r" 0\.0 ?%.* page$"),
     "HengeHitRatioFell": (r" 0\.0 ?%.* cart$", r"no item", r"evicted_total 0"),
     "HengeEvictsYoungItems": (r"\dM +report$", r'le="300"} [1-9]', r"memory.*16MiB"),
@@ -143,6 +145,19 @@ class NetworkFaultTest(FaultTest, NetworkTest):
         self.follow("HengeSilent")
         settings.write_text(right)
         self.start("n1", "n2", "n3")
+        self.assert_alerts_end()
+
+    @support.long
+    def test_runbooks_of_clients_in_an_outage(self) -> None:
+        node = self.watch(3, arguments=("--buffer-memory", "4M")).node("n1")
+        self.kill("n2")
+        self.kill("n3")
+        with traffic(node, lambda client, turn: client.get("cart:1")):
+            self.follow("HengeFalseMisses")
+        deletes = b"".join(b"delete cart:%d noreply\r\n" % index for index in range(20_000))
+        with socket.create_connection(node.client) as client, repeating(lambda _: client.sendall(deletes), 1):
+            self.follow("HengeDeletesDropped")
+        self.start("n2", "n3")
         self.assert_alerts_end()
 
     @support.long

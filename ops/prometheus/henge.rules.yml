@@ -148,6 +148,28 @@ groups:
           summary: "requests through gateways of {{ $labels.cluster }} are failing"
           runbook_url: file:///usr/share/henge/runbooks/HengeGatewayErrors.md
 
+      - alert: HengeFalseMisses
+        expr: |
+          rate(henge_false_misses_total[5m])
+          * on (job, instance) group_left (cluster, node, gateway) (henge_node_info or henge_gateway_info) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            reads miss on {{ $labels.node }}{{ $labels.gateway }} in {{ $labels.cluster }} although their items may
+            exist: {{ $labels.reason }}
+          runbook_url: file:///usr/share/henge/runbooks/HengeFalseMisses.md
+
+      - alert: HengeDeletesDropped
+        expr: |
+          increase(henge_dropped_deletes_total[15m])
+          * on (job, instance) group_left (cluster, node, gateway) (henge_node_info or henge_gateway_info) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.node }}{{ $labels.gateway }} in {{ $labels.cluster }} has dropped failed deletes"
+          runbook_url: file:///usr/share/henge/runbooks/HengeDeletesDropped.md
+
       - alert: HengeOpenMissesOverflow
         expr: |
           rate(henge_cache_aside_open_misses_dropped_total[5m])

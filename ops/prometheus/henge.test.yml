@@ -429,6 +429,39 @@ tests:
       - {alertname: HengeGatewayErrors, eval_time: 75m, exp_alerts: *gateway-errors}
       - {alertname: HengeGatewayErrors, eval_time: 85m}
 
+  - name: HengeFalseMisses fires while they rise, but not for one burst
+    interval: 1m
+    input_series:
+      - *n1
+      - series: 'henge_false_misses_total{job="henge", instance="a", reason="timeout"}'
+        values: 0x4 500x24 600+100x29 3500x40
+    alert_rule_test:
+      - {alertname: HengeFalseMisses, eval_time: 16m}
+      - alertname: HengeFalseMisses
+        eval_time: 45m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: henge, cluster: shop, instance: a, node: n1, reason: timeout}
+            exp_annotations:
+              summary: "reads miss on n1 in shop although their items may exist: timeout"
+              runbook_url: file:///usr/share/henge/runbooks/HengeFalseMisses.md
+      - {alertname: HengeFalseMisses, eval_time: 70m}
+
+  - name: HengeDeletesDropped fires for a single delete
+    interval: 1m
+    input_series:
+      - *g1
+      - {series: 'henge_dropped_deletes_total{job="henge", instance="g"}', values: 0x9 1x40}
+    alert_rule_test:
+      - {alertname: HengeDeletesDropped, eval_time: 9m}
+      - alertname: HengeDeletesDropped
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: henge, cluster: shop, instance: g, gateway: web1}
+            exp_annotations:
+              summary: "web1 in shop has dropped failed deletes"
+              runbook_url: file:///usr/share/henge/runbooks/HengeDeletesDropped.md
+      - {alertname: HengeDeletesDropped, eval_time: 30m}
+
   - name: HengeOpenMissesOverflow fires for a node and for a gateway, but not for one burst
     interval: 1m
     input_series:
