@@ -61,15 +61,22 @@ import Testing
         #expect(schedule.keeping([1, 2]) == nil)
     }
 
-    @Test func `random schedules draw every fault of machines`() {
-        let steps = (1...500).flatMap { Scenario.random(seed: $0).steps }
-        let verbs = Set(steps.map { String($0.text.prefix { $0 != " " }) })
-        let wanted: Set = [
-            "wipe", "restore", "clone", "cloneApart", "replaceMachine", "slowDisk", "setClock", "slewClock", "freeze",
-            "install", "finalize", "holdUpgrade", "setReplicas", "setPartition", "stopGateways", "hotRestartGateways",
-            "delayFeeds", "breakDisk", "restoreDisk", "copyDisk", "restart", "saveOnStop",
-        ]
-        #expect(wanted.subtracting(verbs) == [])
+    @Test func `random schedules draw every step and every option`() {
+        let parts = (1...500).map { Schedule(.random(seed: $0, links: true), seed: $0).text.split(separator: "; ") }
+        let verbs = Set(parts.flatMap { $0.dropFirst() }.map { String($0.prefix { $0 != " " }) })
+        let options = Set(parts.flatMap { $0[0].split(separator: " ") }.map { String($0.prefix { $0 != "=" }) })
+        #expect(Scenario.Step.Verb.allCases.filter { !verbs.contains($0.rawValue) } == [])
+        // That one switches a rule off, for controls.
+        #expect(Schedule.Option.allCases.filter { !options.contains($0.rawValue) } == [.takesOvertaken])
+    }
+
+    @Test func `random schedules have hot restarts during other faults`() {
+        var faults: Set<Substring> = []
+        for seed: UInt64 in 1...500 {
+            let verbs = Scenario.random(seed: seed, links: true).steps.map { $0.text.prefix { $0 != " " } }
+            for index in verbs.indices.dropFirst(2) where verbs[index] == "restart" { faults.insert(verbs[index - 2]) }
+        }
+        #expect(faults.isSuperset(of: ["crash", "powerLoss", "pause", "partition", "cut", "drain", "lossOfAll"]))
     }
 
     @Test func `about half of the random schedules have cache-aside, and keep its options as text`() throws {

@@ -29,6 +29,9 @@ extension ControlPlane {
     /// Equal on nodes that follow one log; 0 without a log.
     package var logIdentity: UInt64 { log.table.branches.branchID }
 
+    /// The index of the last applied entry that has started a slice empty.
+    package func emptyIndex(of slice: Int) -> UInt64 { log.table[slice].emptyIndex }
+
     package func quorumTrouble(now: Instant) -> QuorumTrouble? {
         if let text = log.unreadable { return .unreadable(text) }
         guard leaseUntil <= now, membership.isJoined else { return nil }

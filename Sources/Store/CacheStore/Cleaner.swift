@@ -395,17 +395,21 @@ struct Cleaner: ~Copyable {
 
     /// Removes a live item for lack of room. What leaves the small pool is remembered for a while.
     ///
-    /// - Parameter isRecorded: whether other nodes are to hear of it.
+    /// - Parameters:
+    ///   - isRecorded: whether other nodes are to hear of it.
+    ///   - followsPeer: another node has evicted it first.
     mutating func evict(
         _ slot: SlotPointer,
         _ hash: UInt64,
         isRecorded: Bool = true,
+        followsPeer: Bool = false,
         _ items: inout ItemTable,
         now: Now
     ) {
         if !Slot.isMain(slot.pointee) { ghosts.insert(hash) }
         let record = items.record(slot.pointee)
         items.counters.countEviction(of: record, now: now)
+        if !followsPeer { evictionLog.notifyObserver(of: hash) }
         if isRecorded, !evictionLog.record(Eviction(hash: hash, version: record.version)) {
             items.counters.evictionsUnreported &+= 1
         }

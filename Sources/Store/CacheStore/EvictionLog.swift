@@ -20,6 +20,10 @@ struct EvictionLog: ~Copyable {
     private let entries = UnsafeMutablePointer<Eviction>.allocate(capacity: Self.countMax)
     private(set) var count = 0
     var isEnabled = false
+    /// See `Shard.observeEvictions`.
+    var observer: ((_ hash: UInt64) -> Void)? { didSet { isObserved = observer != nil } }
+    /// Testing this counts no references.
+    private var isObserved = false
 
     deinit { entries.deallocate() }
 
@@ -30,6 +34,11 @@ struct EvictionLog: ~Copyable {
         entries[count] = eviction
         count &+= 1
         return true
+    }
+
+    @inline(__always)
+    func notifyObserver(of hash: UInt64) {
+        if isObserved { observer?(hash) }
     }
 
     mutating func take() -> [Eviction] {

@@ -55,6 +55,17 @@ extension Shard {
         cleaner.evictionLog.count == 0 ? [] : cleaner.evictionLog.take()
     }
 
+    /// For checkers: calls `observer` for each eviction that does not follow another node's. It must not use the shard.
+    package mutating func observeEvictions(_ observer: @escaping (_ hash: UInt64) -> Void) {
+        cleaner.evictionLog.observer = observer
+    }
+
+    /// Counts an item that is gone because its new record has found no room.
+    mutating func countEviction(ofUnplaced hash: UInt64) {
+        items.counters.evictions &+= 1
+        cleaner.evictionLog.notifyObserver(of: hash)
+    }
+
     /// Evicts an item because another node has.
     ///
     /// - Parameters:
@@ -64,7 +75,7 @@ extension Shard {
         releaseLimbo()
         guard let slot = locate(eviction) else { return .absent }
         if keepsRead, Slot.frequency(slot.pointee) > 0 { return keep(eviction, at: slot, now: now) }
-        cleaner.evict(slot, eviction.hash, isRecorded: isRecorded, &items, now: now)
+        cleaner.evict(slot, eviction.hash, isRecorded: isRecorded, followsPeer: true, &items, now: now)
         return .evicted
     }
 

@@ -35,7 +35,7 @@ extension Shard {
                 return true
             }
             // There was room where it was written, and there is none here.
-            items.counters.evictions &+= 1
+            countEviction(ofUnplaced: item.hash)
         }
         if let slot = items.locate(item.hash, item.key) { items.unlink(slot, item.hash) }
         return isDead

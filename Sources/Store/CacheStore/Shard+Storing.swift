@@ -151,7 +151,7 @@ extension Shard {
         let hasRoom = makeFree(segmentCount, now: now)
         makeRoomInIndex(content.hash, now: now)
         guard hasRoom, items.segments.freeCount >= segmentCount || makeFree(segmentCount, now: now) else {
-            if hasReplaced { items.counters.evictions &+= 1 }
+            if hasReplaced { countEviction(ofUnplaced: content.hash) }
             return false
         }
         return withUnsafeTemporaryAllocation(byteCount: tableBytes, alignment: 8) { table in

@@ -13,7 +13,7 @@ final class ApplicationConnection {
     private static let wakeNanoseconds: UInt64 = 20_000
 
     private unowned let world: World
-    private let machine: SimulatedNode
+    let machine: SimulatedNode
     private let client: Client
     private let timeoutNanoseconds: UInt64
     private var isOpen = false
@@ -76,7 +76,10 @@ final class ApplicationConnection {
         while let request = requests.first, let (answer, count) = Answer.parse(output, request.form) {
             output.removeFirst(count)
             requests.removeFirst()
-            if case .error = answer { world.monitor.errors += 1 }
+            if case .error(let text) = answer {
+                world.monitor.errors += 1
+                world.judgeFailure(.errorInFault, sentAt: request.sentAt, "\(machine.name) replied \(text)")
+            }
             world.after(Self.wakeNanoseconds) { request.then(answer) }
         }
     }
@@ -103,6 +106,13 @@ final class ApplicationConnection {
                 world.fail("an application got no answer from \(machine.name) in 12 s")
             }
             world.log("client \(client.index) times out at \(machine.name)")
+            if oldest.form != .line, world.isCalm(since: oldest.sentAt),
+                world.applications?.mayWait(nanoseconds: timeoutNanoseconds) == true
+            {
+                world.history.use(.refillWait)
+            } else {
+                world.judgeFailure(.clientTimeout, sentAt: oldest.sentAt, "an application timed out at \(machine.name)")
+            }
             close()
         }
     }

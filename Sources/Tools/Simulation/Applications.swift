@@ -186,6 +186,11 @@ final class Applications {
 
     func isLate(missedAt: UInt64) -> Bool { world.time - missedAt > windowNanoseconds }
 
+    /// Whether a read that waits for a refill may take so long.
+    func mayWait(nanoseconds: UInt64) -> Bool {
+        nanoseconds <= (load.waitMilliseconds + Self.readMillisecondsMax) * 1_000_000
+    }
+
     /// Checks a read that has just been answered. `value` is nil for a miss.
     func judge(_ key: Int, _ value: String?, sentAt: UInt64) {
         let clockError = world.monitor.hasHadClockFault ? world.expiryTolerance : 0
@@ -213,6 +218,6 @@ final class Applications {
     /// A refill whose miss was dropped from a full table, or whose item was evicted, is repeated.
     private func promisesFewQueries(since time: UInt64) -> Bool {
         load.waitMilliseconds >= 100 && load.openMissesMax == OpenMisses.countMaxDefault && onSince ?? .max <= time
-            && isPrompt(since: time) && !world.hasEvicted
+            && isPrompt(since: time) && !world.monitor.hasEvicted
     }
 }

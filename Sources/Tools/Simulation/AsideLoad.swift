@@ -64,6 +64,9 @@ package struct AsideLoad: Hashable, Sendable {
         // `History` cannot tell whether a flush cancels a delayed one that was sent at about the same time.
         let mayFlush = !scenario.steps.contains { if case .flushLater = $0 { true } else { false } }
         load.flushes = Int.random(in: 0..<4, using: &random) == 0 && mayFlush
+        if Bool.random(using: &random) {
+            (load.style, load.threads) = (Style.allCases.randomElement(using: &random) ?? .mixed, 2)
+        }
         return load
     }
 }

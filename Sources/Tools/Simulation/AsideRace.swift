@@ -20,6 +20,8 @@ package enum AsideRace: String, CaseIterable, Sendable {
     case hotRestart
     /// The refill is sent in time, but its node or gateway is paused until the window has passed.
     case longStall
+    /// An update fails in an outage: a delete between a miss and its refill, or a `set` after the refill.
+    case failedDelete, failedSet
     /// Fifty readers miss one key.
     case crowd
     /// A read need not wait: another request follows it, its own connection has the open miss, the refilling client
@@ -94,10 +96,11 @@ struct AsideRaceScript {
         case .hotRestart:
             refillLate {
                 update(on: other)
-                restartCoordinator()
+                world.restartCoordinator(machine)
             }
             world.settle(within: 60_000)
         case .longStall: stall()
+        case .failedDelete, .failedSet: failUpdate(bySet: race == .failedSet)
         case .crowd:
             var isDone = false
             applications.startCrowd(of: 50) { isDone = true }
@@ -184,12 +187,37 @@ struct AsideRaceScript {
         world.settle(within: 60_000)
     }
 
-    /// Returns when the old process has ended, so that the refill is the first thing that the new one reads.
-    private func restartCoordinator() {
-        let (old, deadline) = (machine.process, world.time + 20_000_000_000)
-        if world.gatewayMachines.isEmpty { world.restart(machine.index) } else { world.hotRestartGateways() }
-        wait { machine.process !== old || world.time > deadline }
-        if machine.process === old { world.fail("\(machine.name) has not restarted") }
+    /// The reader is on the side with the quorum, and the updater's coordinator is cut off.
+    private func failUpdate(bySet: Bool) {
+        world.partition([0], [1, 2])
+        world.run(milliseconds: OutageRaceScript.outageMilliseconds)
+        read(on: other)
+        let value = query()
+        if bySet {
+            store(value, on: other)
+            world.run(milliseconds: 1000)
+        }
+        let ticket = applications.rows.commit(key)
+        var (answer, isDone): (Answer?, Bool) = (nil, false)
+        first.send(bySet ? request("set", query()) : "delete \(name)\r\n", expecting: .line) {
+            (answer, isDone) = ($0, true)
+        }
+        wait { isDone }
+        guard case .error = answer else { return world.fail("an update has not failed in an outage") }
+        if !bySet {
+            // The kept delete spares this newer refill, which the first reader's must not replace.
+            let later = ApplicationConnection(world, to: world.nodes[1], address: applications.newSeed())
+            read(on: later)
+            store(query(), on: later)
+            later.close()
+        }
+        world.heal()
+        world.run(milliseconds: 2000)
+        // The kept delete has been carried out by now.
+        applications.rows.acknowledge(ticket, at: world.time)
+        if bySet { world.run(milliseconds: 1) } else { store(value, on: other) }
+        read(on: other)
+        world.settle(within: 60_000)
     }
 
     /// `second` waits for the refill of `first`, and `body` must end that wait.

@@ -16,8 +16,7 @@ extension World {
         func command(_ kind: Command.Kind) -> Command { Command(kind: kind, invoked: time) }
         func write(_ key: Int, seconds: Int = 0) -> (number: Int, text: String) {
             let gone = seconds == 0 ? .max : time + UInt64(seconds) * 1_000_000_000
-            let number = history.beginWrite(key, isDelete: false, at: time, expiresAt: gone)
-            return (number, "\(key)#\(number)")
+            return history.beginStore(key, at: time, expiresAt: gone)
         }
         let key = Int.random(in: 0..<options.load.registerKeys, using: &client.random)
         let reversed = Self.firstReversedKey + Int.random(in: 0..<Self.reversedKeys, using: &client.random)
@@ -63,13 +62,14 @@ extension World {
         }
     }
 
-    /// The dots behind a value's text, now and then up to a megabyte of them.
-    func padding(_ client: Client) -> String {
+    /// The size of a value's padding, now and then up to a megabyte.
+    func paddingBytes(_ client: Client) -> Int {
         let oneIn = options.load.largeOneIn
         let isLarge = oneIn > 0 && Int.random(in: 0..<oneIn, using: &client.random) == 0
-        let count = Int.random(in: 0...(isLarge ? 1_000_000 : options.load.valueBytesMax), using: &client.random)
-        // By bytes: a string that repeats a character appends them one by one.
-        return String(decoding: [UInt8](repeating: UInt8(ascii: "."), count: count), as: UTF8.self)
+        return Int.random(
+            in: 0...(isLarge ? Payload.paddingBytesMax : options.load.valueBytesMax),
+            using: &client.random
+        )
     }
 
     /// What a counter that falls answers, as if it rose: from its base upwards.

@@ -59,11 +59,8 @@ final class Client {
     }
 
     /// The connection is gone: what was asked may have happened.
-    func lose(_ history: History, at time: UInt64) {
-        for command in inFlight {
-            history.lost(command, at: time)
-            if process?.isAlive == true { history.allowRemoval(by: command) }
-        }
+    func lose(in world: World) {
+        for command in inFlight { world.noteUnknownOutcome(of: command, self, isAbandoned: process?.isAlive == true) }
         lostRaces += inFlight.compactMap { if case .race(let race) = $0.kind { race } else { nil } }
         inFlight = []
         closeSession()
@@ -73,73 +70,6 @@ final class Client {
         output = []
         life += 1
         application?.noteClosed()
-    }
-}
-
-/// One request as the judge sees it.
-struct Command {
-    enum Kind {
-        case get([Int])
-        case gets(Int)
-        case set(Int, write: Int)
-        case compareAndSet(Int, write: Int, expected: Int, seen: UInt64)
-        case add(Int, write: Int)
-        case replace(Int, write: Int)
-        case touch(Int)
-        case delete(Int, write: Int)
-        case makeCounter(Int, base: UInt64)
-        case increment(Int, ticket: Int)
-        case makeList(Int, life: Int)
-        case append(Int, token: Int)
-        case readList(Int)
-        case flushAll(write: Int)
-        /// A meta get that gives the item another expiry.
-        case metaGet(Int)
-        case race(Int)
-    }
-
-    var kind: Kind
-    var invoked: UInt64
-    /// The key whose item it lets live for good.
-    var prolonged: Int?
-    /// The key of a `set noreply` in front of it.
-    var quietKey: Int?
-
-    /// The key that is deleted in its place if its client abandons it.
-    var removableKey: String? {
-        switch kind {
-        case .set(let key, _), .replace(let key, _): "r\(key)"
-        case .increment(let key, _): "c\(key)"
-        case .append(let key, _): "l\(key)"
-        default: quietKey.map { "r\($0)" }
-        }
-    }
-
-    /// The key and the number of the value that it stores in a register.
-    var storedValue: (key: Int, number: Int)? {
-        switch kind {
-        case .set(let key, let write), .compareAndSet(let key, let write, _, _), .add(let key, let write),
-            .replace(let key, let write):
-            (key, write)
-        default: nil
-        }
-    }
-
-    var answerForm: Answer.Form {
-        switch kind {
-        case .get, .gets, .readList: .values
-        case .metaGet, .race: .meta
-        default: .line
-        }
-    }
-
-    var isWrite: Bool {
-        switch kind {
-        case .get, .gets, .readList, .metaGet, .race: false
-        case .set, .compareAndSet, .add, .replace, .touch, .delete, .makeCounter, .increment, .makeList, .append,
-            .flushAll:
-            true
-        }
     }
 }
 
@@ -168,11 +98,10 @@ extension World {
                 if let process = client.process, !process.isPaused, time - process.resumedAt > patience,
                     !mayWaitForMemory(client, process)
                 {
-                    monitor.unanswered += 1
                     fail("client \(client.index) got no answer from \(client.process?.node.name ?? "") in 12 s")
                 }
                 let process = client.process
-                client.lose(history, at: time)
+                client.lose(in: self)
                 process?.clients.removeAll { $0 === client }
             }
         }
@@ -273,21 +202,19 @@ extension World {
             }
             return (command(.get(keys)), "get " + keys.map { registers[$0] }.joined(separator: " ") + "\r\n")
         case 42..<68:
-            let padding = padding(client)
-            let isLarge = padding.utf8.count > options.load.valueBytesMax
-            let write = history.beginWrite(key, isDelete: false, at: time, isLarge: isLarge)
-            let text = "\(key)#\(write)" + padding
+            let padding = paddingBytes(client)
+            let isLarge = padding > options.load.valueBytesMax
+            let (write, text) = history.beginStore(key, at: time, paddingBytes: padding, isLarge: isLarge)
             return (command(.set(key, write: write)), "set \(registers[key]) 0 0 \(text.utf8.count)\r\n\(text)\r\n")
         case 68..<74:
-            let write = history.beginWrite(key, isDelete: true, at: time)
+            let write = history.beginDelete(key, at: time)
             return (command(.delete(key, write: write)), "delete \(registers[key])\r\n")
         case 74..<79: return (command(.gets(key)), "gets \(registers[key])\r\n")
         case 79..<84:
             guard let unique = client.uniques.popLast() else {
                 return (command(.gets(key)), "gets \(registers[key])\r\n")
             }
-            let write = history.beginWrite(unique.key, isDelete: false, at: time)
-            let text = "\(unique.key)#\(write)"
+            let (write, text) = history.beginStore(unique.key, at: time)
             return (
                 command(.compareAndSet(unique.key, write: write, expected: unique.write, seen: unique.seen)),
                 "cas \(registers[unique.key]) 0 0 \(text.utf8.count) \(unique.unique)\r\n\(text)\r\n"
@@ -381,7 +308,8 @@ extension World {
         guard let session = client.session, let process = client.process else { return }
         if !session.output.isEmpty {
             if areAnswersOutdated(process) {
-                client.lose(history, at: time)
+                judgeFailure(.errorInFault, sentAt: client.sentAt, "\(process.node.name) closed a connection")
+                client.lose(in: self)
                 process.clients.removeAll { $0 === client }
                 return
             }
@@ -410,225 +338,4 @@ extension World {
         }
     }
 
-    private func judge(_ command: Command, _ answer: Answer, _ client: Client) {
-        monitor.answers += 1
-        let calmSince = history.judgesMerges ? 0 : monitor.calmSince
-        history.forgivenUntil = isSafe ? 0 : monitor.impaired.isEmpty ? calmSince : .max
-        // Whom a fault has hurt promises nobody a time.
-        let hurt = monitor.impaired.subtracting(monitor.doubted)
-        if command.isWrite, !hurt.contains(client.process?.node.index ?? -1), !hasDiskTrouble(since: command.invoked) {
-            monitor.longestWriteMilliseconds = max(
-                monitor.longestWriteMilliseconds,
-                (time - command.invoked) / 1_000_000
-            )
-        }
-        if case .get = command.kind, !hurt.contains(client.process?.node.index ?? -1) {
-            monitor.longestReadMilliseconds = max(monitor.longestReadMilliseconds, (time - command.invoked) / 1_000_000)
-        }
-        if let key = command.prolonged { history.prolong(key, at: time) }
-        if case .error(let text) = answer {
-            monitor.errors += 1
-            monitor.errorReplies += 1
-            log("client \(client.index) at \(client.process?.node.name ?? "") \(command.kind): \(text)")
-            history.lost(command, at: time)
-            if options.load.writeTimeoutMilliseconds != nil { history.abandon(command, at: time) }
-            if text.hasPrefix("SERVER_ERROR out of memory") { history.refused(command) }
-            if case .race(let race) = command.kind { judge(race: race, answer, command) }
-            return
-        }
-        monitor.isAnswerExcused =
-            client.process?.gateway.map { $0.follower.topology.isCutOff || $0.cutOffUntil >= command.invoked } ?? false
-        switch command.kind {
-        case .get(let keys):
-            guard case .values(let values) = answer else { return }
-            for key in Set(keys).sorted() { read(key, values, command, client) }
-        case .gets(let key):
-            guard case .values(let values) = answer else { return }
-            read(key, values, command, client)
-            if let value = values.first, let write = History.writeNumber(value.text) {
-                client.uniques.append((key, value.unique, write, time))
-                if client.uniques.count > 4 { client.uniques.removeFirst() }
-            }
-        case .set(let key, let write):
-            history.acknowledge(write, key, answer.line == "STORED", command, at: time, line: answer.line)
-        case .add(let key, let write):
-            let isStored = answer.line == "STORED"
-            if isStored { missed(isExcused: isMissExcused(key, command), command, "r\(key)") }
-            history.acknowledge(write, key, isStored, command, at: time, line: answer.line)
-        case .replace(let key, let write):
-            let isStored = answer.line == "STORED"
-            if !isStored { missed(isExcused: isMissExcused(key, command), command, "r\(key)") }
-            history.acknowledge(write, key, isStored, command, at: time, line: answer.line)
-        case .touch(let key):
-            if answer.line != "TOUCHED" { missed(isExcused: isMissExcused(key, command), command, "r\(key)") }
-        case .delete(let key, let write):
-            history.acknowledge(write, key, true, command, at: time, line: answer.line)
-        case .compareAndSet(let key, let write, let expected, let seen):
-            let isStored = answer.line == "STORED"
-            history.acknowledge(write, key, isStored, command, at: time, line: answer.line)
-            if answer.line == "NOT_FOUND" { noteAbsence(of: "r\(key)", command) }
-            if isStored { history.exchanged(key, expected: expected, seen: seen, write: write, command, at: time) }
-        case .makeCounter(let key, let base):
-            history.madeCounter(key, base: base, answer.line == "STORED", at: time)
-        case .increment(let key, let ticket):
-            if answer.line == "NOT_FOUND" {
-                history.endIncrement(key, ticket, value: nil, command, at: time)
-                missed(isExcused: history.isCounterExcused(key, command, monitor.excusedUntil), command, "c\(key)")
-                client.missing.append((true, key))
-            } else if let value = UInt64(answer.line) {
-                history.endIncrement(key, ticket, value: Self.risen(value, of: key), command, at: time)
-            } else {
-                fail("incr c\(key) answered \(answer.line)")
-            }
-        case .makeList(let key, let life):
-            history.madeList(key, life: life, answer.line == "STORED", at: time)
-        case .append(let key, let token):
-            let isStored = answer.line == "STORED"
-            history.endAppend(key, token, isStored: isStored, at: time)
-            if !isStored {
-                missed(isExcused: history.isListExcused(key, command, monitor.excusedUntil), command, "l\(key)")
-                client.missing.append((false, key))
-            }
-        case .readList(let key):
-            guard case .values(let values) = answer, let value = values.first else { return }
-            history.readList(key, Self.appended(value.text, of: key), command, at: time)
-        case .race(let race): judge(race: race, answer, command)
-        case .metaGet(let key):
-            guard case .meta(_, let text) = answer else { return }
-            read(key, text.map { [Answer.Value(key: registers[key], text: $0, unique: 0)] } ?? [], command, client)
-        case .flushAll(let write):
-            history.endFlush(write, isDone: answer.line == "OK", at: time)
-        }
-    }
-
-    private func read(_ key: Int, _ values: [Answer.Value], _ command: Command, _ client: Client) {
-        let value = values.first { $0.key == registers[key] }
-        if let write = value.flatMap({ History.writeNumber($0.text) }),
-            client.inFlight.contains(where: { $0.storedValue?.number == write })
-        {
-            fail("REORDERED: a read of r\(key) returned a write that client \(client.index) sent after it")
-        }
-        let isExcused = history.read(
-            key,
-            value?.text,
-            command,
-            at: time,
-            excusedUntil: monitor.excusedUntil,
-            tolerance: expiryTolerance,
-            node: client.process?.node.name ?? ""
-        )
-        if value == nil { missed(isExcused: isExcused, command, "r\(key)") }
-    }
-
-    private func isMissExcused(_ key: Int, _ command: Command) -> Bool {
-        history.isMissExcused(key, command, at: time, monitor.excusedUntil, tolerance: expiryTolerance)
-    }
-
-    /// A read that found nobody to ask until its deadline is answered as a miss: an error in disguise. Behind another that was
-    /// given up the deadline is half a second. What is lost is missed by quicker reads too.
-    private func missed(isExcused: Bool, _ command: Command, _ key: String) {
-        if !command.isWrite, command.invoked <= monitor.lookupMissedAt { return }
-        if time - command.invoked >= 450_000_000 || monitor.isAnswerExcused {
-            monitor.errors += 1
-            return
-        }
-        noteAbsence(of: key, command)
-        // Where both sides of a split serve, what one has reaches the other only with the merge.
-        guard isSafe || monitor.impaired.isEmpty else { return }
-        guard !isExcused, !monitor.isLossAllowed, !mayBeEvicted(key), !history.mayBeRemoved(key), !watchTiers() else {
-            return
-        }
-        monitor.misses += 1
-        log("MISS of \(key) after \((time - command.invoked) / 1_000_000) ms")
-        guard monitor.misses <= 3 else { return }
-        log("    to \(command.kind)")
-        var name = key
-        if key.hasPrefix("r"), let number = Int(key.dropFirst()) {
-            name = registers[number]
-            for line in history.lastWrites(of: number) { log("    \(line)") }
-        }
-        describe(Slice.index(of: KeyHash.hash(Array(name.utf8))), runningMembers)
-        fail("\(key) was acknowledged, should have survived, and is missing")
-    }
-}
-
-extension World {
-    private func noteAbsence(of key: String, _ command: Command) {
-        // It has stored a value, which is judged as any other.
-        if case .add = command.kind { return }
-        if !monitor.isLossAllowed { history.noteAbsence(of: key, command, at: time) }
-    }
-
-    /// With the disk tier, evictions excuse only earlier writes (`TierWatch`). Of keys with one hash, it keeps only one.
-    func mayBeEvicted(_ key: String) -> Bool { options.load.disk == nil ? hasEvicted : registers.collides(key) }
-
-    /// Whether some node has had to make room: a replica that did may have become the primary since.
-    var hasEvicted: Bool { processes.contains { $0.hadEvicted || $0.hasEvicted } }
-}
-
-/// What a server said to one request.
-enum Answer {
-    struct Value {
-        var key: String
-        var text: String
-        var unique: UInt64
-    }
-
-    /// Which of the cases a request expects.
-    enum Form {
-        case line, values, meta
-    }
-
-    case line(String)
-    case values([Value])
-    /// The words of a meta answer's line, and the value behind it.
-    case meta([Substring], String?)
-    case error(String)
-
-    var line: String {
-        if case .line(let text) = self { text } else { "" }
-    }
-
-    /// Looks for a whole answer of that form at the front of `bytes`.
-    static func parse(_ bytes: [UInt8], _ form: Form) -> (Answer, Int)? {
-        var offset = 0
-        func takeLine() -> String? {
-            guard let end = bytes[offset...].firstIndex(of: 10), end > offset else { return nil }
-            let text = String(decoding: bytes[offset..<(end - 1)], as: UTF8.self)
-            offset = end + 1
-            return text
-        }
-        guard form == .values else {
-            guard let text = takeLine() else { return nil }
-            if text.hasPrefix("SERVER_ERROR") || text.hasPrefix("CLIENT_ERROR") || text == "ERROR" {
-                return (.error(text), offset)
-            }
-            guard form == .meta else { return (.line(text), offset) }
-            let words = text.split(separator: " ")
-            guard words.first == "VA", words.count >= 2, let count = Int(words[1]) else {
-                return (.meta(words, nil), offset)
-            }
-            guard bytes.count >= offset + count + 2 else { return nil }
-            let value = String(decoding: bytes[offset..<(offset + count)], as: UTF8.self)
-            return (.meta(words, value), offset + count + 2)
-        }
-        var values: [Value] = []
-        while let text = takeLine() {
-            if text == "END" { return (.values(values), offset) }
-            let words = text.split(separator: " ")
-            guard words.first == "VALUE", words.count >= 4, let count = Int(words[3]) else {
-                return (.error(text), offset)
-            }
-            guard bytes.count >= offset + count + 2 else { return nil }
-            values.append(
-                Value(
-                    key: String(words[1]),
-                    text: String(decoding: bytes[offset..<(offset + count)], as: UTF8.self),
-                    unique: words.count > 4 ? UInt64(words[4]) ?? 0 : 0
-                )
-            )
-            offset += count + 2
-        }
-        return nil
-    }
 }

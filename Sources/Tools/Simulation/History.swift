@@ -26,6 +26,16 @@ final class History {
         var isVoid = false
         /// So large that there may be no room for it. What the key had is gone then, before its client hears of it.
         var isLarge = false
+        var paddingBytes = 0
+        /// When a delete has failed, or a value was refused for lack of room. See `LateRemovals` for the time after that.
+        var failedAt = UInt64.max
+    }
+
+    /// What the clients' own requests have left in a key.
+    enum Expectation: Equatable {
+        case absent(Excuse)
+        /// An item whose write began at that time, or a newer one.
+        case stored(UInt64)
     }
 
     private struct Counter {
@@ -58,13 +68,13 @@ final class History {
     }
 
     var onFailure: ((String) -> Void)?
-    /// Whether some node may have evicted or lost a key's item. A replica may then have what its primary had missed.
-    var mayNodesDiffer: (String) -> Bool = { _ in false }
-    /// See `Scenario.judgesMerges`.
-    var judgesMerges = false
-    /// Where both sides of a split serve, one side's writes are lost at the merge: what was written up to here proves
-    /// nothing against what is read. 0 where no side without a majority serves.
-    var forgivenUntil: UInt64 = 0
+    /// Why an item whose write began at that time may return after a miss.
+    var returnExcuse: (String, UInt64) -> Excuse? = { _, _ in nil }
+    /// When the last split brain ended: 0 if there was none, and the maximum while it lasts.
+    var splitUntil: UInt64 = 0
+    private(set) var excuses = ExcuseCounts()
+    /// Times at which the cluster was calm, in order.
+    private var calmTimes: [UInt64] = []
     private var counter = 0
     private var lives: UInt64 = 0
     private var writes: [Int: [Write]] = [:]
@@ -76,57 +86,90 @@ final class History {
     private var lists: [Int: [ListLife]] = [:]
     private var appends: [Int: [Append]] = [:]
     private var absences = Absences()
-    /// Keys that an abandoned write may have deleted. Looked up only.
-    private var removableKeys: Set<String> = []
 
     /// How long a request that was given up may still take effect: until a node that paused goes on.
     private static let aftermathNanoseconds: UInt64 = 20_000_000_000
 
     private func fail(_ text: String) { onFailure?(text) }
 
+    /// Fails unless the request began before the end of a split brain.
+    private func failOutsideSplit(_ invoked: UInt64, _ text: @autoclosure () -> String) {
+        if invoked <= splitUntil { return use(.staleInSplit) }
+        fail(text() + (splitUntil == 0 ? "" : "; a split brain had ended at \(Self.milliseconds(splitUntil))"))
+    }
+
+    func use(_ excuse: Excuse) { excuses.count(excuse) }
+
+    var lastCalmTime: UInt64 { calmTimes.last ?? 0 }
+
+    func noteCalm(at time: UInt64) { calmTimes.append(time) }
+
+    /// When a write can no longer take effect. Without a reply, that is the first calm moment after its retries.
+    private func end(of write: Write) -> UInt64 {
+        let known = min(write.acknowledged, write.failedAt)
+        guard known == .max else { return known }
+        return calmTimes.first { $0 > write.invoked + LateRemovals.retryNanoseconds }.map { $0 + write.delay } ?? .max
+    }
+
     func newLife() -> UInt64 {
         lives += 1
         return lives
-    }
-
-    static func writeNumber(_ text: String) -> Int? {
-        guard let mark = text.firstIndex(of: "#") else { return nil }
-        return Int(text[text.index(after: mark)...].prefix { $0 != "." })
     }
 
     // MARK: - Missing keys
 
     /// A read has missed, or a write was refused because its key was missing.
     func noteAbsence(of key: String, _ command: Command, at time: UInt64) {
-        guard !judgesMerges else { return }
+        // What an `add` has stored is judged as any other value.
+        guard command.invoked > splitUntil, !command.isAdd else { return }
         absences.note(Absences.Absence(invoked: command.invoked, ended: time, isRefusal: command.isWrite), of: key)
     }
 
     /// Fails if the key was missing between the moment at which its value was there and a command that has found that value.
-    private func checkReturn(of key: String, storedBy: UInt64, _ command: Command, isRefusal: Bool = true) {
-        let after = max(storedBy, forgivenUntil)
-        guard let absence = absences.find(key, after: after, before: command.invoked, isRefusal: isRefusal),
-            isRefusal || !mayNodesDiffer(key)
-        else { return }
-        fail(
+    ///
+    /// - Parameter missedSince: if set, misses count instead of refusals, and this is when the value's write began.
+    private func checkReturn(of key: String, storedBy: UInt64, _ command: Command, missedSince: UInt64? = nil) {
+        let isRefusal = missedSince == nil
+        guard let absence = absences.find(key, after: storedBy, before: command.invoked, isRefusal: isRefusal) else {
+            return
+        }
+        if let missedSince, let excuse = returnExcuse(key, missedSince) { return use(excuse) }
+        failOutsideSplit(
+            command.invoked,
             "RETURNED: \(key) has its value from before \(Self.milliseconds(storedBy)) ms, although it"
-                + " \(isRefusal ? "refused a write" : "missed") in \(Self.span(absence.invoked, absence.ended))"
+                + " \(isRefusal ? "refused a write" : "missed") in \(Self.span(absence.invoked, absence.ended)); read at \(Self.milliseconds(command.invoked))"
         )
     }
 
     // MARK: - Registers
 
-    func beginWrite(
+    /// Returns the write's number, and the value to store.
+    func beginStore(
         _ key: Int,
-        isDelete: Bool,
         at time: UInt64,
+        paddingBytes: Int = 0,
         expiresAt: UInt64 = .max,
         isLarge: Bool = false
-    ) -> Int {
+    ) -> (number: Int, text: String) {
         counter += 1
-        writes[key, default: []].append(
-            Write(number: counter, isDelete: isDelete, invoked: time, expiresAt: expiresAt, isLarge: isLarge)
+        var write = Write(number: counter, isDelete: false, invoked: time)
+        (write.expiresAt, write.isLarge, write.paddingBytes) = (expiresAt, isLarge, paddingBytes)
+        writes[key, default: []].append(write)
+        return (counter, Payload.value(key: key, write: counter, paddingBytes: paddingBytes))
+    }
+
+    /// The same for a value of that size.
+    func beginStore(_ key: Int, at time: UInt64, valueBytes: Int) -> (number: Int, text: String) {
+        beginStore(
+            key,
+            at: time,
+            paddingBytes: Payload.paddingBytes(key: key, write: counter + 1, valueBytes: valueBytes)
         )
+    }
+
+    func beginDelete(_ key: Int, at time: UInt64) -> Int {
+        counter += 1
+        writes[key, default: []].append(Write(number: counter, isDelete: true, invoked: time))
         return counter
     }
 
@@ -151,7 +194,7 @@ final class History {
     }
 
     func acknowledge(_ number: Int, _ key: Int, _ isDone: Bool, _ command: Command, at time: UInt64, line: String) {
-        guard let index = writes[key]?.firstIndex(where: { $0.number == number }) else { return }
+        guard let index = writes[key]?.lastIndex(where: { $0.number == number }) else { return }
         if isDone {
             writes[key]?[index].acknowledged = time
             let before = writes[key]?[index].effectiveBy ?? time
@@ -166,6 +209,11 @@ final class History {
 
     /// No answer, or an error: it may have happened.
     func lost(_ command: Command, at time: UInt64) {
+        if case .delete(let key, let number) = command.kind,
+            let index = writes[key]?.lastIndex(where: { $0.number == number })
+        {
+            writes[key]?[index].failedAt = time
+        }
         guard let key = command.prolonged else { return }
         prolong(key, at: time + Self.aftermathNanoseconds)
     }
@@ -173,60 +221,48 @@ final class History {
     /// The client has timed out and closed its connection.
     func abandon(_ command: Command, at time: UInt64) {
         guard let (key, number) = command.storedValue,
-            let index = writes[key]?.firstIndex(where: { $0.number == number })
+            let index = writes[key]?.lastIndex(where: { $0.number == number })
         else { return }
         writes[key]?[index].abandonedAt = time
     }
 
-    /// The connection of a command has been closed while its node lives on.
-    func allowRemoval(by command: Command) {
-        if let key = command.removableKey { removableKeys.insert(key) }
-    }
-
-    func mayBeRemoved(_ key: String) -> Bool { removableKeys.contains(key) }
-
-    /// There was no room for a value: what the key had is gone with it.
-    func refused(_ command: Command) {
+    /// There was no room for a value: what the key had is gone with it. Returns false unless the value was a large one.
+    func refuseLarge(_ command: Command, at time: UInt64) -> Bool {
         guard case .set(let key, let number) = command.kind,
-            let index = writes[key]?.firstIndex(where: { $0.number == number })
-        else { return }
-        writes[key]?[index].isDelete = true
+            let index = writes[key]?.lastIndex(where: { $0.number == number && $0.isLarge })
+        else { return false }
+        writes[key]?[index].failedAt = time
+        return true
     }
 
-    /// Judges a read; returns whether a miss is to be expected.
-    func read(
-        _ key: Int,
-        _ text: String?,
-        _ command: Command,
-        at time: UInt64,
-        excusedUntil: UInt64,
-        tolerance: UInt64 = 0,
-        node: String
-    ) -> Bool {
+    /// Judges a hit. `tolerance`: how far wall clocks are apart, in nanoseconds.
+    func read(_ key: Int, _ text: String, _ command: Command, at time: UInt64, tolerance: UInt64 = 0, node: String) {
+        guard let number = Payload.writeNumber(of: text),
+            let index = writes[key]?.lastIndex(where: { $0.number == number && !$0.isDelete }),
+            let write = writes[key]?[index],
+            text == Payload.value(key: key, write: number, paddingBytes: write.paddingBytes)
+        else { return fail("r\(key) has a value that nobody wrote: \(text.utf8.count) bytes, \(text.prefix(60))") }
+        writes[key]?[index].effectiveBy = min(write.effectiveBy, time)
         let all = writes[key] ?? []
-        guard let text else { return isMissExcused(key, command, at: time, excusedUntil, tolerance: tolerance) }
-        guard text.hasPrefix("\(key)#"), let number = Self.writeNumber(text),
-            let index = all.firstIndex(where: { $0.number == number })
-        else {
-            fail("r\(key) has a value that nobody wrote: \(text)")
-            return true
-        }
-        let write = all[index]
-        // Where both sides of a split serve, one may have refused what the other had carried out.
-        if write.isVoid, write.invoked > forgivenUntil { fail("r\(key) shows write \(number), which was refused") }
+        // One side of a split may have refused what the other had carried out.
+        if write.isVoid { failOutsideSplit(write.invoked, "r\(key) shows write \(number), which was refused") }
         if write.expiresAt != .max, write.acknowledged != .max, prolongedAt[key, default: 0] < write.invoked {
             // It was carried out at its answer at the latest, and its life counts from there.
             let gone = write.expiresAt + (write.acknowledged - write.invoked) + tolerance
             if command.invoked > gone {
-                fail("EXPIRED: r\(key) shows write \(number), which ended at \(Self.milliseconds(write.expiresAt)) ms")
+                failOutsideSplit(
+                    command.invoked,
+                    "EXPIRED: r\(key) shows write \(number), which ended at \(Self.milliseconds(write.expiresAt)) ms"
+                )
             }
         }
-        for other in all + flushes where other.number != number && !other.isVoid && other.invoked > forgivenUntil {
+        for other in all[(index + 1)...] + flushes where !other.isVoid {
             guard other.invoked > min(write.effectiveBy, write.abandonedAt), other.effectiveBy < command.invoked else {
                 continue
             }
             let kind = other.isDelete ? "deleted by" : "overwritten by"
-            fail(
+            failOutsideSplit(
+                command.invoked,
                 "STALE: r\(key) read through \(node) in \(Self.span(command.invoked, time)) is write \(number)"
                     + " (\(Self.span(write.invoked, write.acknowledged))), \(kind) \(other.number)"
                     + " (\(Self.span(other.invoked, other.effectiveBy)))"
@@ -238,49 +274,39 @@ final class History {
         if !all.contains(where: { $0.expiresAt != .max && $0.acknowledged >= write.invoked }),
             flushes.allSatisfy({ $0.delay == 0 })
         {
-            checkReturn(of: "r\(key)", storedBy: write.effectiveBy, command, isRefusal: false)
+            checkReturn(of: "r\(key)", storedBy: write.effectiveBy, command, missedSince: write.invoked)
         }
-        writes[key]?[index].effectiveBy = min(write.effectiveBy, time)
-        return true
     }
 
-    /// Whether nothing need be there. `tolerance`: how far wall clocks are apart, in nanoseconds.
-    func isMissExcused(
-        _ key: Int,
-        _ command: Command,
-        at time: UInt64,
-        _ excusedUntil: UInt64,
-        tolerance: UInt64
-    ) -> Bool {
+    /// `tolerance`: as in `read`.
+    func expectation(ofRegister key: Int, _ command: Command, at time: UInt64, tolerance: UInt64 = 0) -> Expectation {
         let all = writes[key] ?? []
-        // The newest store that was acknowledged before the read began, and after which nothing could have removed it.
-        guard let store = all.last(where: { !$0.isDelete && !$0.isVoid && $0.acknowledged < command.invoked }) else {
-            return true
+        guard let store = all.last(where: { !$0.isDelete && $0.acknowledged < command.invoked }) else {
+            return .absent(.neverStored)
         }
-        if store.invoked <= excusedUntil { return true }
-        for other in all where !other.isVoid {
-            if other.isLarge, other.acknowledged == .max { return true }
-            guard other.isDelete || other.expiresAt < time + tolerance else { continue }
-            if other.acknowledged >= store.invoked { return true }
+        for other in all.reversed() where !other.isVoid {
+            let isOversized = other.isLarge && other.acknowledged == .max
+            guard other.isDelete || isOversized || other.expiresAt < time + tolerance, end(of: other) >= store.invoked
+            else { continue }
+            if other.isDelete { return .absent(other.failedAt == .max ? .deleted : .failedDelete) }
+            return .absent(isOversized ? .oversizedWrite : .expired)
         }
-        for flush in flushes where flush.acknowledged >= store.invoked { return true }
-        return false
+        return expectation(storedAt: store.invoked)
     }
 
-    /// Describes the last writes of a key, for the log of a failed run.
-    func lastWrites(of key: Int) -> [String] {
-        (writes[key] ?? []).filter { !$0.isVoid }.suffix(6).map { write in
-            "\(write.isDelete ? "delete" : "write") \(write.number): \(Self.span(write.invoked, write.acknowledged))"
-                + ", expires \(Self.milliseconds(write.expiresAt))"
-        }
+    /// For a key that only a flush removes. `storedAt`: when its last acknowledged write began.
+    func expectation(storedAt: UInt64?) -> Expectation {
+        guard let storedAt else { return .absent(.neverStored) }
+        return flushes.contains { end(of: $0) >= storedAt } ? .absent(.flushed) : .stored(storedAt)
     }
 
     /// A cas that succeeded: nothing may have come between the read of what it expected, which ended at `seen`, and the
     /// cas.
     func exchanged(_ key: Int, expected: Int, seen: UInt64, write: Int, _ command: Command, at time: UInt64) {
         for other in writes[key] ?? [] where other.number != expected && other.number != write && !other.isVoid {
-            guard other.invoked > max(seen, forgivenUntil), other.acknowledged < command.invoked else { continue }
-            fail(
+            guard other.invoked > seen, other.acknowledged < command.invoked else { continue }
+            failOutsideSplit(
+                command.invoked,
                 "CAS of r\(key) replaced write \(expected), seen at \(seen / 1_000_000) ms, although write"
                     + " \(other.number) (\(Self.span(other.invoked, other.acknowledged))) had come in between"
             )
@@ -295,7 +321,7 @@ final class History {
     }
 
     func madeCounter(_ key: Int, base: UInt64, _ isMade: Bool, at time: UInt64) {
-        guard let index = counters[key]?.firstIndex(where: { $0.base == base }) else { return }
+        guard let index = counters[key]?.lastIndex(where: { $0.base == base }) else { return }
         if isMade { counters[key]?[index].made = time } else { counters[key]?[index].isVoid = true }
     }
 
@@ -306,7 +332,7 @@ final class History {
     }
 
     func endIncrement(_ key: Int, _ ticket: Int, value: UInt64?, _ command: Command, at time: UInt64) {
-        guard let index = increments[key]?.firstIndex(where: { $0.ticket == ticket }), let all = increments[key] else {
+        guard let index = increments[key]?.lastIndex(where: { $0.ticket == ticket }), let all = increments[key] else {
             return
         }
         increments[key]?[index].completed = time
@@ -316,11 +342,11 @@ final class History {
             return
         }
         let base = value / 1_000_000 * 1_000_000
-        guard let life = counters[key]?.first(where: { $0.base == base }), !life.isVoid else {
+        guard let life = counters[key]?.first(where: { $0.base == base }) else {
             fail("c\(key) is \(value), which no client began")
             return
         }
-        guard life.invoked > forgivenUntil || forgivenUntil == 0 else { return }
+        if life.isVoid { failOutsideSplit(life.invoked, "c\(key) is \(value), whose start was refused") }
         checkReturn(of: "c\(key)", storedBy: life.made, command)
         var possible: UInt64 = 0
         var certain: UInt64 = 0
@@ -333,25 +359,35 @@ final class History {
             if let known = other.value {
                 guard known / 1_000_000 * 1_000_000 == base else {
                     if known > value, other.completed < command.invoked {
-                        fail("STALE: c\(key) is \(value) after \(known) was answered")
+                        failOutsideSplit(command.invoked, "STALE: c\(key) is \(value) after \(known) was answered")
                     }
                     continue
                 }
-                if known == value { fail("DOUBLE: incr c\(key) answered \(value) twice") }
+                if known == value { failOutsideSplit(command.invoked, "DOUBLE: incr c\(key) answered \(value) twice") }
                 if other.completed < command.invoked {
                     certain += 1
-                    if known > value { fail("STALE: incr c\(key) answered \(value) after \(known)") }
+                    if known > value {
+                        failOutsideSplit(command.invoked, "STALE: incr c\(key) answered \(value) after \(known)")
+                    }
                 }
             }
             if other.completed > life.invoked { possible += 1 }
         }
-        if value - base > possible { fail("TWICE: c\(key) is \(value), but \(possible) increments at most were asked") }
-        if value - base < certain + 1 { fail("LOST: c\(key) is \(value), but \(certain) increments were acknowledged") }
+        if value - base > possible {
+            failOutsideSplit(
+                command.invoked,
+                "TWICE: c\(key) is \(value), but \(possible) increments at most were asked"
+            )
+        }
+        if value - base < certain + 1 {
+            failOutsideSplit(command.invoked, "LOST: c\(key) is \(value), but \(certain) increments were acknowledged")
+        }
     }
 
-    func isCounterExcused(_ key: Int, _ command: Command, _ excusedUntil: UInt64) -> Bool {
-        guard let life = counters[key]?.last(where: { $0.made < command.invoked }) else { return true }
-        return life.invoked <= excusedUntil || flushes.contains { $0.acknowledged >= life.invoked }
+    func expectation(ofCounter key: Int, _ command: Command) -> Expectation {
+        let made = counters[key]?.last { $0.made < command.invoked }?.invoked
+        let changed = increments[key]?.last { !$0.isVoid && $0.completed < command.invoked }?.invoked
+        return expectation(storedAt: [made, changed].compactMap { $0 }.max())
     }
 
     // MARK: - Lists
@@ -361,7 +397,7 @@ final class History {
     }
 
     func madeList(_ key: Int, life: Int, _ isMade: Bool, at time: UInt64) {
-        guard let index = lists[key]?.firstIndex(where: { $0.life == life }) else { return }
+        guard let index = lists[key]?.lastIndex(where: { $0.life == life }) else { return }
         if isMade { lists[key]?[index].made = time } else { lists[key]?[index].isVoid = true }
     }
 
@@ -372,36 +408,43 @@ final class History {
     }
 
     func endAppend(_ key: Int, _ token: Int, isStored: Bool, at time: UInt64) {
-        guard let index = appends[key]?.firstIndex(where: { $0.token == token }) else { return }
+        guard let index = appends[key]?.lastIndex(where: { $0.token == token }) else { return }
         appends[key]?[index].completed = time
         appends[key]?[index].isVoid = !isStored
     }
 
     func readList(_ key: Int, _ text: String, _ command: Command, at time: UInt64) {
         guard let colon = text.firstIndex(of: ":"), let life = Int(text[..<colon].dropFirst()),
-            let record = lists[key]?.first(where: { $0.life == life }), !record.isVoid
+            let record = lists[key]?.first(where: { $0.life == life }), text.hasPrefix("s\(life):")
         else {
             fail("l\(key) begins with what nobody wrote: \(text.prefix(20))")
             return
         }
-        guard record.invoked > forgivenUntil || forgivenUntil == 0 else { return }
+        if record.isVoid { failOutsideSplit(record.invoked, "l\(key) begins with s\(life), which was refused") }
         checkReturn(of: "l\(key)", storedBy: record.made, command)
         for newer in lists[key] ?? [] where newer.made < command.invoked && newer.invoked > record.made {
-            fail("STALE: l\(key) is of life \(life), after life \(newer.life) was made")
+            failOutsideSplit(command.invoked, "STALE: l\(key) is of life \(life), after life \(newer.life) was made")
         }
         var seen: Set<Int> = []
-        for word in text[text.index(after: colon)...].split(separator: ",") {
-            guard let token = Int(word.dropFirst()), let append = appends[key]?.first(where: { $0.token == token })
+        let words = text.utf8[text.index(after: colon)...].split(
+            separator: UInt8(ascii: ","),
+            omittingEmptySubsequences: false
+        )
+        if words.last?.isEmpty == false { fail("l\(key) ends with what nobody appended: \(text.suffix(20))") }
+        for word in words.dropLast().map(Substring.init) {
+            guard word.utf8.first == UInt8(ascii: "t"), let token = Int(Substring(word.utf8.dropFirst())),
+                let append = appends[key]?.first(where: { $0.token == token })
             else {
                 fail("l\(key) has \(word), which nobody appended")
                 continue
             }
-            if append.isVoid { fail("l\(key) has \(word), which was refused") }
-            if !seen.insert(token).inserted { fail("TWICE: l\(key) has \(word) twice") }
+            if append.isVoid { failOutsideSplit(append.invoked, "l\(key) has \(word), which was refused") }
+            if !seen.insert(token).inserted { failOutsideSplit(command.invoked, "TWICE: l\(key) has \(word) twice") }
         }
         for append in appends[key] ?? [] where !append.isVoid {
             if append.invoked > record.made, append.completed < command.invoked, !seen.contains(append.token) {
-                fail(
+                failOutsideSplit(
+                    command.invoked,
                     "LOST: l\(key) lacks t\(append.token), which was acknowledged at \(Self.milliseconds(append.completed))"
                 )
                 return
@@ -409,12 +452,13 @@ final class History {
         }
     }
 
-    func isListExcused(_ key: Int, _ command: Command, _ excusedUntil: UInt64) -> Bool {
-        guard let life = lists[key]?.last(where: { $0.made < command.invoked }) else { return true }
-        return life.invoked <= excusedUntil || flushes.contains { $0.acknowledged >= life.invoked }
+    func expectation(ofList key: Int, _ command: Command) -> Expectation {
+        let made = lists[key]?.last { $0.made < command.invoked }?.invoked
+        let changed = appends[key]?.last { !$0.isVoid && $0.completed < command.invoked }?.invoked
+        return expectation(storedAt: [made, changed].compactMap { $0 }.max())
     }
 
-    private static func span(_ from: UInt64, _ to: UInt64) -> String { milliseconds(from) + "..." + milliseconds(to) }
+    static func span(_ from: UInt64, _ to: UInt64) -> String { milliseconds(from) + "..." + milliseconds(to) }
 
     static func milliseconds(_ time: UInt64) -> String { time == .max ? "never" : "\(time / 1_000_000)" }
 }

@@ -9,7 +9,7 @@ struct MachineFaults {
 
     private var random: Xoshiro256
     /// The numbers of the cluster's machines, and how many machines there are with the removed clones.
-    private var members: [Int]
+    private(set) var members: [Int]
     private var machineCount: Int
     /// Members that run the old program.
     private var outdated: Set<Int>
@@ -74,9 +74,9 @@ struct MachineFaults {
         }
     }
 
-    private static let settle = Scenario.Step.settle(90_000)
+    static let settle = Scenario.Step.settle(90_000)
     /// Starts twice, because a node that was draining or stopping ends while the cluster settles.
-    private static let calm: Steps = [.heal, .startAll, settle, .startAll, settle]
+    static let calm: [Scenario.Step] = [.heal, .startAll, settle, .startAll, settle]
 
     private mutating func member() -> Int { members[Int.random(in: members.indices, using: &random)] }
     private mutating func flip() -> Bool { Bool.random(using: &random) }

@@ -12,11 +12,7 @@ struct Monitor {
     /// Of the errors, those that a node sent. The others are slow misses.
     var errorReplies: UInt64 = 0
     var misses: UInt64 = 0
-    var unanswered: UInt64 = 0
-    /// The answer that is being judged comes from a gateway that has reached no node, so a miss is an error.
-    var isAnswerExcused = false
-    /// When a read last missed because it could not wait for the disk. That excuses the reads in flight then.
-    var lookupMissedAt: UInt64 = 0
+    var hasEvicted = false
     var refusals: [String] = []
     /// Nodes that were hurt since all was well last.
     var impaired: Set<Int> = []
@@ -36,8 +32,10 @@ struct Monitor {
     /// A step has begun a fault or a planned change since then.
     var isDisturbed = false
     var hasHadClockFault = false
-    /// What was written up to here may be missing.
-    var excusedUntil: UInt64 = 0
+    /// When the sides of a split brain were last seen apart.
+    var apartAt: UInt64 = 0
+    /// The cluster has settled with three members or more.
+    var hasHadThree = false
     /// More nodes are hurt than there are replicas beside the primary.
     var isLossAllowed = false
     /// The fewest replicas that the cluster may have been using since it last settled.
@@ -79,8 +77,7 @@ extension World {
         switch policy {
         case .safe: true
         case .available: false
-        // From the third member on; the load begins when all are there.
-        case .auto: options.nodes >= 3
+        case .auto: options.nodes >= 3 || monitor.hasHadThree
         }
     }
 
@@ -90,21 +87,27 @@ extension World {
     /// has a replica less until all is well again.
     private var areReplicasExhausted: Bool {
         let hurt = monitor.impaired.subtracting(monitor.stopped).subtracting(monitor.doubted)
+        let storing = members.map(\.index).filter { weight(of: $0) > 0 }
         if hurt.isEmpty, monitor.stopped.isEmpty || monitor.doubted.isEmpty {
-            return monitor.stopped.count >= members.count && !monitor.stopped.isSubset(of: monitor.keeping)
+            return monitor.stopped.isSuperset(of: storing) && !monitor.stopped.isSubset(of: monitor.keeping)
         }
         let late = monitor.lateUntil.filter { $0.value > time }.keys
         // Of few nodes, not all replicas find a place.
-        return monitor.impaired.union(monitor.stopped).union(late).count > min(monitor.replicas, members.count - 1)
+        return monitor.impaired.union(monitor.stopped).union(late).count > min(monitor.replicas, storing.count - 1)
     }
 
     /// Looks at all nodes at once.
     func checkInvariants() {
         if areReplicasExhausted { monitor.isLossAllowed = true }
-        if monitor.isLossAllowed { monitor.excusedUntil = time }
         monitor.looks += 1
+        if monitor.looks.isMultiple(of: 10) {
+            advanceRemovals()
+            for process in processes where process.isAlive { watchFalseMisses(at: process) }
+            if isCalm(since: time) { history.noteCalm(at: time) }
+        }
         guard monitor.looks.isMultiple(of: 2) else { return }
-        watchTiers()
+        for process in runningMembers { watchTier(of: process) }
+        watchSplit()
         let serving = runningMembers.filter(isServing)
         if let problem = intruder(among: serving) { fail(problem) }
         guard isSafe else { return }
@@ -226,6 +229,7 @@ extension World {
         // Without a wipe or a restore, neither has a cause, and neither excuses anything.
         case .recovered, .forkDetected:
             if !monitor.replacedDirectories.isEmpty { excuseLostLog() }
+        case .separated: noteFork(at: process)
         case .drained:
             process.drainFinished = true
             checkDrain(process)
@@ -247,7 +251,7 @@ extension World {
     private func checkDrain(_ process: Process) {
         var lacking = 0
         let others = runningMembers.filter { $0.isAlive && $0 !== process }
-        let desired = min(monitor.replicas, others.count - 1)
+        let desired = min(monitor.replicas, others.count { weight(of: $0.node.index) > 0 } - 1)
         process.shards.withEach { shard in shard.servedSlices { _, _ in lacking += 1 } }
         process.awaitedSlices = Set(0..<Slice.count)
         for other in others {
@@ -287,6 +291,7 @@ extension World {
         if isLate { return "packets are late" }
         if hasDiskTrouble(since: time) { return "a disk is slow or fails" }
         if let gateway = endingGateway { return "\(gateway.name) is stopping or restarting" }
+        if let node = nodes.first(where: { $0.handoff != nil }) { return "\(node.name) is restarting" }
         var ring: UInt64?
         var held = 0
         for process in alive {
@@ -433,8 +438,12 @@ extension World {
         monitor.stopped = []
         monitor.calmSince = time
         monitor.isDisturbed = nodes.contains { $0.syncMilliseconds > 0 }
-        if monitor.isLossAllowed { monitor.excusedUntil = time }
-        monitor.isLossAllowed = false
+        let member = runningMembers[0]
+        let emptyIndices = (0..<Slice.count).map { member.control.emptyIndex(of: $0) }
+        losses.settle(emptyIndices: emptyIndices, isLossAllowed: monitor.isLossAllowed, at: time)
+        endSplit()
+        monitor.isLossAllowed = isSplit
+        if runningMembers.count >= 3 { monitor.hasHadThree = true }
         monitor.replicas = (members.map(\.replicas) + runningMembers.map { $0.control.replicas }).min() ?? 0
         endRecovery()
     }

@@ -117,8 +117,6 @@ final class SimulatedThread {
 /// A worker's data plane, at a stable address.
 final class WorkerBox {
     var plane: DataPlane
-    /// Its reads that have missed because they could not wait for the disk: for lack of time, and of memory.
-    var lookupMisses: (timeouts: UInt64, overflows: UInt64) = (0, 0)
 
     init(plane: consuming DataPlane) {
         self.plane = plane
@@ -145,6 +143,8 @@ final class Process {
     /// Nil without the disk tier.
     var disk: DiskDriver?
     var tierWatch = TierWatch()
+    var outageMisses = WatchedCounter()
+    var diskTimeouts = WatchedCounter()
     /// The frames and datagrams that it has received.
     var received = NodeWork()
     var threads: [SimulatedThread] = []
@@ -152,11 +152,8 @@ final class Process {
     var workersTurn: Range<UInt64> = 0..<0
     var isAlive = true
     var isPaused = false
-    /// `hasEvicted` before its checkpoint, which replaces the stores and their statistics.
-    var hadEvicted = false
-    var hasEvicted: Bool {
-        (0..<shards.count).contains { shards.withShard($0) { $0.store.statistics.evictions > 0 } }
-    }
+    /// See `KeptMemory.hashes`.
+    var checkpointHashes: Set<UInt64> = []
     var hasHadLease = false
     /// Whether it has discarded its side of a split.
     var hasRejoined = false

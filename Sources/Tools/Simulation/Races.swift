@@ -20,7 +20,8 @@ extension World {
         if Int.random(in: 0..<8, using: &client.random) == 0 {
             // An item that is touched at every read: its replicas hear of that without the value.
             let key = Int.random(in: 0..<options.load.registerKeys, using: &client.random)
-            return (Command(kind: .metaGet(key), invoked: time), "mg \(registers[key]) v T0\r\n")
+            history.prolong(key, at: time)
+            return (Command(kind: .metaGet(key), invoked: time, prolonged: key), "mg \(registers[key]) v T0\r\n")
         }
         let round = Int(time / 1_000_000 / Self.raceMilliseconds) * Self.racesAtOnce
         let race = round + Int.random(in: 0..<Self.racesAtOnce, using: &client.random)
@@ -35,19 +36,24 @@ extension World {
         }
         // No node served the key for as long as a request waits.
         if flags.first == "EN" {
+            judgeFailure(.readTimeout, sentAt: command.invoked, "w\(race) was not created")
             races[race, default: Race()].isUnclear = true
             return
         }
         var state = races[race, default: Race()]
         if flags.contains("W") {
-            if let first = state.wonSince, first > monitor.excusedUntil, !monitor.isLossAllowed {
-                fail("w\(race) has two winners; the first asked at \(first / 1_000_000) ms")
-            }
+            if let first = state.wonSince { judgeSecondWinner(of: "w\(race)", since: min(first, command.invoked)) }
             state.wonSince = state.wonSince ?? command.invoked
         } else if !flags.contains("Z") {
             fail("w\(race) answered neither W nor Z: \(flags)")
         }
         races[race] = state
+    }
+
+    private func judgeSecondWinner(of key: String, since first: UInt64) {
+        if case .absent(let excuse) = history.expectation(storedAt: first) { return history.use(excuse) }
+        if let excuse = lossExcuse(for: key, storedAt: first, askedAt: first) { return history.use(excuse) }
+        fail("\(key) has two winners in \(History.span(first, time))")
     }
 
     /// At the end, every key that was asked for had a winner.

@@ -173,7 +173,7 @@ extension ReplicationControl {
             NodeRules(cluster: .without(\.checkpointCountsAsWritten)),
             breaks: .nothingStale,
             in:
-                "nodes=5 partition=available merged=true; partition n1 n2 | n3 n4 n5; run 9000; moveClients n3; run 300;"
+                "nodes=5 partition=available; partition n1 n2 | n3 n4 n5; run 9000; moveClients n3; run 300;"
                 + " restart n1; run 5000; restart n2; run 5000; heal; settle 60000"
         ),
         ReplicationControl(
@@ -215,7 +215,7 @@ extension ReplicationControl {
     ]
 
     /// A control whose schedule is a named scenario.
-    private init(_ name: String, _ rules: NodeRules, breaks invariant: Invariant, like scenarioName: String) {
+    init(_ name: String, _ rules: NodeRules, breaks invariant: Invariant, like scenarioName: String) {
         guard let scenario = Scenario.all.first(where: { $0.name == scenarioName }) else {
             preconditionFailure("the control \(name) names the unknown scenario '\(scenarioName)'")
         }

@@ -86,5 +86,17 @@ extension ReplicationControl {
             breaks: .survival,
             in: "nodes=2 \(smallMemory) diskAfter=100; diskRace slowReplica"
         ),
+        ReplicationControl(
+            "limitsDelayReads",
+            NodeRules(.without(\.limitsDelayReads)),
+            breaks: .survival,
+            like: "multi-gets of items on disk through a gateway"
+        ),
+        ReplicationControl(
+            "timesOnlyTheDevice",
+            NodeRules(.without(\.timesOnlyTheDevice)),
+            breaks: .promptReads,
+            like: "disk reads that queue for long"
+        ),
     ]
 }

@@ -92,7 +92,7 @@ package struct ReplicationControl: Sendable {
         self.scheduleText = scheduleText
     }
 
-    package static let all = replication + lateWrites + cacheAside + diskTier + nearCache + cluster
+    package static let all = replication + lateWrites + cacheAside + diskTier + nearCache + outages + cluster
 
     private static let replication: [ReplicationControl] = [
         ReplicationControl(

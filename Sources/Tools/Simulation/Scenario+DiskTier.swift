@@ -83,6 +83,25 @@ extension Scenario {
                     .start(1),
                 ]
         ) { $0.program = .second },
+        // Each of 16 workers has these buffers by default. They hold about 450 waiting reads.
+        onDisk(
+            "multi-gets of items on disk through a gateway",
+            [.burst(2400, valueBytes: 1000), .run(500), .readBursts(keysPerGet: 100)]
+        ) {
+            ($0.nodes, $0.replicas, $0.gateways, $0.clients, $0.load.bufferBytes) = (1, 0, 1, 0, 4 << 20)
+            $0.load.disk?.regionBytes = 256 << 10
+            $0.load.disk?.bufferBytes = 512 << 10
+        },
+        // The buffers hold two records at a time, and each read takes at most a fifth of the disk's timeout.
+        onDisk(
+            "disk reads that queue for long",
+            [.burst(48, valueBytes: 100_000), .run(5000), .readBursts(keysPerGet: 2)]
+        ) {
+            ($0.nodes, $0.replicas, $0.workers, $0.clients, $0.load.bufferBytes) = (1, 0, 1, 0, 1 << 20)
+            $0.load.disk?.regionBytes = 512 << 10
+            $0.load.disk?.bufferBytes = 1 << 20
+            $0.load.disk?.bytesPerSecond = 1_500_000
+        },
         onDisk("a stalled disk stops nobody", [.diskRace(.stall), .expectFenced([])]),
         beyondMemory(
             "a crashed node reuses its disk",

@@ -159,12 +159,15 @@ package struct Scenario: Sendable {
         case copyDisk(from: Int, to: Int)
         /// Further clients store so many new items as fast as they can.
         case burst(Int, valueBytes: Int)
+        /// They read those items with multi-gets, and each miss needs an excuse.
+        case readBursts(keysPerGet: Int)
         /// All those items can be read.
         case checkBursts
         /// The node has started from its disk alone, and has fetched less than a tenth of its bytes since.
         case expectRecovered(Int)
         case diskRace(DiskRace)
         case nearRace(NearRace)
+        case outageRace(OutageRace)
     }
 
     package var name: String
@@ -185,8 +188,6 @@ package struct Scenario: Sendable {
     package var zones = 0
     package var gateways = 0
     package var clients = 8
-    /// Whether an old value is a failure once a split is over in which both sides served, though one side's write covers it.
-    package var judgesMerges = false
     /// Clients that ask for keys which nobody has made yet.
     package var racers = 0
     package var load = Load()
@@ -223,7 +224,9 @@ package struct Outcome: Sendable {
     package var virtualMilliseconds: UInt64
     package var answers: UInt64
     package var errors: UInt64
+    /// Those without an excuse.
     package var misses: UInt64
+    package var excuses: ExcuseCounts
     /// What the cache-aside applications did, if there were any. Stale reads include those that no promise excludes.
     package var rows: (reads: Int, staleReads: Int, queries: Int)?
     /// What the disk tier did, if there was one.
@@ -263,7 +266,6 @@ extension Scenario {
         options.isLogging = isLogging
         options.samplesPerKind = samplesPerKind
         let world = World(options)
-        world.history.judgesMerges = judgesMerges
         world.onLine = onLine
         for index in 0..<nodes { world.start(index) }
         world.settle(within: 30_000)
@@ -309,6 +311,7 @@ extension Scenario {
             answers: world.monitor.answers,
             errors: world.monitor.errors,
             misses: world.monitor.misses,
+            excuses: world.history.excuses,
             rows: world.applications.map { ($0.rows.reads, $0.rows.staleReads, $0.rows.queries) },
             disk: load.disk.map { _ in (world.diskReadCount, world.diskWrittenBytes) },
             lines: world.lines,
@@ -434,19 +437,22 @@ extension Scenario {
         case .restoreDisk(let index): world.restoreDisk(index)
         case .copyDisk(let source, let index): world.copyDisk(from: source, to: index)
         case .burst(let count, let valueBytes): world.burst(count: count, valueBytes: valueBytes)
+        case .readBursts(let keys): world.readBursts(keysPerGet: keys)
         case .checkBursts: world.checkBursts()
         case .expectRecovered(let index): world.expectRecovered(index)
         case .diskRace(let race): world.run(race)
+        case .outageRace(let race): OutageRaceScript(world)?.run(race)
         case .nearRace(let race): NearRaceScript(world)?.run(race)
         }
     }
 
     /// How long a single loss may stop writes to a slice, and leave it without a primary, in milliseconds: what the present
     /// design reaches. The goal is 1,000.
-    private static let takeoverMillisecondsMax: UInt64 = 2000
+    static let takeoverMillisecondsMax: UInt64 = 2000
 
     /// The scenarios that are run by name.
-    package static let all = basics + recoveries + restarts + ofGateways + cacheAside + diskTier + ofLargeClusters
+    package static let all =
+        basics + recoveries + restarts + ofGateways + cacheAside + diskTier + outages + ofLargeClusters
 
     /// With clients that contend for few keys, and close their connection after 100 ms without a reply.
     private static func impatient(_ scenario: Scenario) -> Scenario {
@@ -659,128 +665,4 @@ extension Scenario {
             ]
         ),
     ]
-
-    /// A schedule of faults drawn from the seed; with `links`, of losses and delays on connections among them. `isPlain`:
-    /// with the usual clients and nodes; else those are drawn too.
-    package static func random(seed: UInt64, links: Bool = false, isPlain: Bool = false, size: Int? = nil) -> Scenario {
-        var random = Xoshiro256(seed: seed ^ 0x7363_656e_6172_696f)
-        var nodes = size ?? [3, 5, 5, 5, 6, 7].randomElement(using: &random) ?? 5
-        let shape = isPlain ? nil : Shape(seed: seed, nodes: &nodes)
-        let replicas = [0, 1, 1, 1, 2].randomElement(using: &random) ?? 1
-        let workers = Int.random(in: 1...2, using: &random)
-        var steps: [Step] = []
-        var machineFaults = MachineFaults(seed: seed, nodes: nodes, isPlain: isPlain)
-        func node() -> Int { Int.random(in: 0..<nodes, using: &random) }
-        func pair() -> (Int, Int) {
-            let left = node()
-            return (left, (left + Int.random(in: 1..<nodes, using: &random)) % nodes)
-        }
-        func time(_ range: ClosedRange<UInt64>) -> UInt64 { UInt64.random(in: range, using: &random) }
-        let isSequential = Bool.random(using: &random)
-        /// One after the other, each fault ends before the next; else it may last into others.
-        func mended() -> [Step] { isSequential || Bool.random(using: &random) ? [.heal] : [] }
-        /// A single fault, which may stop writes for so long only (P6). Where several meet, their times add up; where two
-        /// are all there are, or nobody has a replica, nobody takes over.
-        let isTimed = isSequential && nodes >= 3 && replicas > 0 && shape?.isSafe != false
-        func timed(_ steps: [Step]) -> [Step] {
-            isTimed && machineFaults.keepsTakeoverBound
-                ? [.beginTimes] + steps + [.endTimes(takeoverMillisecondsMax)] : steps
-        }
-        func addProcessOrNetworkFault() {
-            switch Int.random(in: 0..<(links ? 19 : 13), using: &random) {
-            case 0:
-                let victim = node()
-                steps += timed([.crash(victim), .run(time(10...12_000))]) + [.start(victim)]
-            case 1:
-                let victim = node()
-                steps += timed([.powerLoss(victim), .run(time(10...15_000))]) + [.start(victim)]
-            case 2, 3:
-                let victim = node()
-                steps += [.pause(victim), .run(time(100...12_000)), .resume(victim)]
-            case 4:
-                let victim = node()
-                let other = (victim + 1) % nodes
-                let minority = nodes >= 5 && Bool.random(using: &random) ? [victim, other] : [victim]
-                let rest = (0..<nodes).filter { !minority.contains($0) }
-                steps += [.partition(minority, rest), .run(time(200...15_000)), .heal]
-            case 5:
-                let (left, right) = pair()
-                steps += [.cut(from: left, to: right), .run(time(200...15_000)), .heal]
-            case 6:
-                let (left, right) = pair()
-                steps += timed([.reset(left, right), .run(time(100...2000))])
-            case 7:
-                let victim = node()
-                steps += [.drain(victim), .run(time(50...3000))]
-                if Bool.random(using: &random) { steps += [.undrain(victim)] }
-            case 8:
-                let victim = node()
-                steps += [.stop(victim), .run(time(300...3000)), .start(victim)]
-            case 9: steps += [.loss(time(50...300)), .run(time(1000...10_000)), .heal]
-            case 10: steps += [.slow, .run(time(1000...5000)), .heal]
-            case 11:
-                steps += [.addNode]
-                machineFaults.noteAddedNode()
-            case 13, 14, 15, 16: steps += [.lossOfAll(time(20...300)), .run(time(500...10_000))] + mended()
-            case 17, 18: steps += [.late(time(2...60)), .run(time(500...8000))] + mended()
-            default: steps += [Bool.random(using: &random) ? .flushAll : .flushLater(time(1...3))]
-            }
-        }
-        for _ in 0..<Int.random(in: 2...6, using: &random) {
-            if let fault = machineFaults.next() { steps += fault } else { addProcessOrNetworkFault() }
-            if isSequential {
-                for index in 0..<nodes { steps += [.start(index)] }
-                steps += [.settle(90_000), .run(1000)]
-            } else {
-                steps += [.run(time(10...3000))]
-            }
-        }
-        var scenario = Scenario(
-            "\(links ? "links" : "random") \(seed)",
-            nodes: nodes,
-            replicas: replicas,
-            workers: workers,
-            steps
-        )
-        shape?.apply(to: &scenario)
-        machineFaults.apply(to: &scenario)
-        // By the seed alone, so that what is drawn for the others stays as it is.
-        if !isPlain, KeyHash.mix(seed).isMultiple(of: 6) {
-            scenario.load.hasTenants = true
-            for place in stride(from: scenario.steps.count, through: 0, by: -4) {
-                scenario.steps.insert(.flushOther, at: place)
-            }
-        }
-        if !isPlain, seed % 4 == 1 {
-            scenario.load.hasLightNodes = true
-            (scenario.load.largeOneIn, scenario.load.valueBytesMax) = (0, 12_000)
-        }
-        if !isPlain { scenario.drawClientHabits(seed: seed) }
-        if !isPlain { scenario.load.aside = AsideLoad.drawn(seed: seed, for: scenario) }
-        if !isPlain { TierDraw.apply(to: &scenario, seed: seed, nodes: nodes) }
-        return scenario
-    }
-
-    /// Half of the seeds have gateways, and a quarter have clients that give up and retry elsewhere.
-    private mutating func drawClientHabits(seed: UInt64) {
-        var random = Xoshiro256(seed: seed ^ 0x6761_7465)
-        if Bool.random(using: &random) { load.readers = 2 }
-        if Int.random(in: 0..<4, using: &random) == 0 {
-            load.timeoutMilliseconds = [100, 200, 500, 1000].randomElement(using: &random)
-        }
-        guard Bool.random(using: &random) else { return }
-        gateways = 2
-        let milliseconds = UInt64.random(in: 50...3000, using: &random)
-        let faults: [Step] = [
-            .restartGateways, .pauseGateways(milliseconds), .stopGateways, .hotRestartGateways,
-            .delayFeeds(milliseconds),
-        ]
-        let fault = faults[Int.random(in: faults.indices, using: &random)]
-        // Not while requests are timed.
-        let places = steps.indices.filter { index in
-            let marks = steps[..<index].map(\.text)
-            return marks.count { $0 == "beginTimes" } == marks.count { $0.hasPrefix("endTimes") }
-        }
-        steps.insert(fault, at: places.randomElement(using: &random) ?? 0)
-    }
 }

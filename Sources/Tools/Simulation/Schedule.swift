@@ -10,6 +10,14 @@ import ClusterCore
 /// nodes as in the log, and times are in milliseconds. A seed alone gives another scenario whenever the drawing of faults
 /// changes; a schedule does not.
 package struct Schedule: Sendable {
+    enum Option: String, CaseIterable {
+        case nodes, replicas, witness, workers, seeds, orderedIDs, program, finalizeDelay, zones, gateways, clients
+        case keys, collisions, varied, readers, values, largeOneIn, memory, lightNodes, tombstones, snapshots
+        case buffers, bandwidth, turns, lag, pauses, timeout, writeTimeout, outcomes, tenants, diesWithPower, aside
+        case asideThreads, asideWait, asideWindow, asideFlushes, openMisses, disk, diskRegion, diskBuffer, diskAfter
+        case diskDelay, diskBandwidth, diskMixed, racers, partition, reads, seed, takesOvertaken
+    }
+
     package var scenario: Scenario
     package var seed: UInt64
 
@@ -79,7 +87,6 @@ package struct Schedule: Sendable {
         if load.diesWithPower { options.append("diesWithPower=true") }
         options += load.aside?.options ?? []
         options += load.disk?.options ?? []
-        if scenario.judgesMerges { options.append("merged=true") }
         if scenario.racers != 0 { options.append("racers=\(scenario.racers)") }
         options.append("seed=\(seed)")
         return ([options.joined(separator: " ")] + scenario.steps.map(\.text)).joined(separator: "; ")
@@ -125,72 +132,71 @@ package struct Schedule: Sendable {
             }
             return bytes
         }
-        switch parts[0] {
-        case "nodes": scenario.nodes = try count(1...Scenario.nodesMax)
-        case "replicas": scenario.replicas = try count(0...7)
-        case "witness": scenario.hasWitness = try flag()
-        case "workers": scenario.workers = try count(1...16)
-        case "seeds": scenario.seedCount = try count(1...64)
-        case "orderedIDs": scenario.hasOrderedIDs = try flag()
-        case "program": scenario.program = ClusterVersion(UInt16(try count(1...Int(ClusterVersion.newest.number))))
-        case "takesOvertaken": scenario.takesOvertakenWrites = try flag()
-        case "finalizeDelay": scenario.finalizeDelayMilliseconds = UInt64(try count(0...1_000_000))
-        case "zones": scenario.zones = try count(0...64)
-        case "gateways": scenario.gateways = try count(0...64)
-        case "clients": scenario.clients = try count(0...1000)
-        case "keys": scenario.load.registerKeys = try count(1...1_000_000)
-        case "collisions": scenario.load.collidingPairs = try count(0...1000)
-        case "varied": scenario.load.isVaried = try flag()
-        case "readers": scenario.load.readers = try count(0...1000)
-        case "values": scenario.load.valueBytesMax = try count(0...1_000_000)
-        case "largeOneIn": scenario.load.largeOneIn = try count(0...1_000_000)
-        case "memory": scenario.load.memoryBytes = try count(1_000_000...1_000_000_000)
-        case "lightNodes": scenario.load.hasLightNodes = try flag()
-        case "tombstones": scenario.load.tombstoneBytesMax = try count(0...1_000_000)
-        case "snapshots": scenario.load.snapshotBytesMax = try count(1...1_000_000)
-        case "buffers": scenario.load.bufferBytes = try count(4096...1_000_000_000)
-        case "bandwidth": scenario.load.linkBytesPerSecond = try count(100_000...10_000_000_000)
-        case "turns": scenario.load.turnMillisecondsMax = UInt64(try count(0...1000))
-        case "lag": scenario.load.lagMillisecondsMax = UInt64(try count(0...10_000))
-        case "pauses": scenario.load.pauseMillisecondsMax = UInt64(try count(1...10_000))
-        case "timeout": scenario.load.timeoutMilliseconds = try milliseconds(Load.timeoutMillisecondsRange)
-        case "writeTimeout": scenario.load.writeTimeoutMilliseconds = UInt64(try count(20...5000))
-        case "outcomes": scenario.load.outcomesMax = try count(1...1_000_000)
-        case "tenants": scenario.load.hasTenants = try flag()
-        case "diesWithPower": scenario.load.diesWithPower = try flag()
-        case "aside":
+        switch Option(rawValue: String(parts[0])) {
+        case .nodes: scenario.nodes = try count(1...Scenario.nodesMax)
+        case .replicas: scenario.replicas = try count(0...7)
+        case .witness: scenario.hasWitness = try flag()
+        case .workers: scenario.workers = try count(1...16)
+        case .seeds: scenario.seedCount = try count(1...64)
+        case .orderedIDs: scenario.hasOrderedIDs = try flag()
+        case .program: scenario.program = ClusterVersion(UInt16(try count(1...Int(ClusterVersion.newest.number))))
+        case .takesOvertaken: scenario.takesOvertakenWrites = try flag()
+        case .finalizeDelay: scenario.finalizeDelayMilliseconds = UInt64(try count(0...1_000_000))
+        case .zones: scenario.zones = try count(0...64)
+        case .gateways: scenario.gateways = try count(0...64)
+        case .clients: scenario.clients = try count(0...1000)
+        case .keys: scenario.load.registerKeys = try count(1...1_000_000)
+        case .collisions: scenario.load.collidingPairs = try count(0...1000)
+        case .varied: scenario.load.isVaried = try flag()
+        case .readers: scenario.load.readers = try count(0...1000)
+        case .values: scenario.load.valueBytesMax = try count(0...1_000_000)
+        case .largeOneIn: scenario.load.largeOneIn = try count(0...1_000_000)
+        case .memory: scenario.load.memoryBytes = try count(1_000_000...1_000_000_000)
+        case .lightNodes: scenario.load.hasLightNodes = try flag()
+        case .tombstones: scenario.load.tombstoneBytesMax = try count(0...1_000_000)
+        case .snapshots: scenario.load.snapshotBytesMax = try count(1...1_000_000)
+        case .buffers: scenario.load.bufferBytes = try count(4096...1_000_000_000)
+        case .bandwidth: scenario.load.linkBytesPerSecond = try count(100_000...10_000_000_000)
+        case .turns: scenario.load.turnMillisecondsMax = UInt64(try count(0...1000))
+        case .lag: scenario.load.lagMillisecondsMax = UInt64(try count(0...10_000))
+        case .pauses: scenario.load.pauseMillisecondsMax = UInt64(try count(1...10_000))
+        case .timeout: scenario.load.timeoutMilliseconds = try milliseconds(Load.timeoutMillisecondsRange)
+        case .writeTimeout: scenario.load.writeTimeoutMilliseconds = UInt64(try count(20...5000))
+        case .outcomes: scenario.load.outcomesMax = try count(1...1_000_000)
+        case .tenants: scenario.load.hasTenants = try flag()
+        case .diesWithPower: scenario.load.diesWithPower = try flag()
+        case .aside:
             guard let style = AsideLoad.Style(rawValue: String(parts[1])) else {
                 throw ScheduleError("'\(word)': aside is dedicated, pooled, shared or mixed")
             }
             aside.style = style
-        case "asideThreads": aside.threads = try count(0...100)
-        case "asideWait": aside.waitMilliseconds = try milliseconds(CacheAsideSettings.waitMillisecondsRange)
-        case "asideWindow": aside.windowMilliseconds = try milliseconds(CacheAsideSettings.windowMillisecondsRange)
-        case "asideFlushes": aside.flushes = try flag()
-        case "openMisses": aside.openMissesMax = try count(1...OpenMisses.countMaxDefault)
-        case "disk": disk.regionCount = try count(8...1024)
-        case "diskRegion": disk.regionBytes = try blocks()
-        case "diskBuffer": disk.bufferBytes = try blocks()
-        case "diskAfter": disk.demotesAfterMilliseconds = try milliseconds(1...100_000)
-        case "diskDelay": disk.delayMillisecondsMax = try milliseconds(0...2000)
-        case "diskBandwidth": disk.bytesPerSecond = try count(100_000...10_000_000_000)
-        case "diskMixed": disk.isMixed = try flag()
-        case "racers": scenario.racers = try count(0...1000)
-        case "merged": scenario.judgesMerges = try flag()
-        case "partition":
+        case .asideThreads: aside.threads = try count(0...100)
+        case .asideWait: aside.waitMilliseconds = try milliseconds(CacheAsideSettings.waitMillisecondsRange)
+        case .asideWindow: aside.windowMilliseconds = try milliseconds(CacheAsideSettings.windowMillisecondsRange)
+        case .asideFlushes: aside.flushes = try flag()
+        case .openMisses: aside.openMissesMax = try count(1...OpenMisses.countMaxDefault)
+        case .disk: disk.regionCount = try count(8...1024)
+        case .diskRegion: disk.regionBytes = try blocks()
+        case .diskBuffer: disk.bufferBytes = try blocks()
+        case .diskAfter: disk.demotesAfterMilliseconds = try milliseconds(1...100_000)
+        case .diskDelay: disk.delayMillisecondsMax = try milliseconds(0...2000)
+        case .diskBandwidth: disk.bytesPerSecond = try count(100_000...10_000_000_000)
+        case .diskMixed: disk.isMixed = try flag()
+        case .racers: scenario.racers = try count(0...1000)
+        case .partition:
             guard let policy = [PartitionPolicy.auto, .safe, .available].first(where: { "\($0)" == parts[1] }) else {
                 throw ScheduleError("'\(word)': partition is auto, safe or available")
             }
             scenario.partition = policy
-        case "reads":
+        case .reads:
             guard let place = ReadPlace(rawValue: String(parts[1])) else {
                 throw ScheduleError("'\(word)': reads is primary or nearest")
             }
             scenario.reads = place
-        case "seed":
+        case .seed:
             guard let seed = UInt64(parts[1]) else { throw ScheduleError("'\(word)': a seed is a number") }
             self.seed = seed
-        default: throw ScheduleError("there is no option '\(parts[0])'")
+        case nil: throw ScheduleError("there is no option '\(parts[0])'")
         }
     }
 

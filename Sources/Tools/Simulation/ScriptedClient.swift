@@ -3,11 +3,13 @@ struct ScriptedClient {
     private let world: World
     private let client: Client
 
+    init(_ world: World, at index: Int) { self.init(world, at: world.nodes[index]) }
+
     /// A node that is not running is a failure, and the requests are then not sent.
-    init(_ world: World, at index: Int) {
+    init(_ world: World, at machine: SimulatedNode) {
         (self.world, client) = (world, world.newApplicationClient(address: 0))
-        guard let process = world.nodes[index].process, process.isOpen else {
-            world.fail("a race cannot go on: \(world.nodes[index].name) takes no clients")
+        guard let process = machine.process, process.isOpen else {
+            world.fail("a race cannot go on: \(machine.name) takes no clients")
             return
         }
         world.open(client, at: process)
@@ -23,11 +25,15 @@ struct ScriptedClient {
     func replace(_ key: Int) -> Self { store("replace", key, 0) { .replace(key, write: $0) } }
 
     func delete(_ key: Int) -> Self {
-        let write = world.history.beginWrite(key, isDelete: true, at: world.time)
+        let write = world.history.beginDelete(key, at: world.time)
         return send(.delete(key, write: write), "delete \(world.registers[key])\r\n")
     }
 
-    func get(_ key: Int) -> Self { send(.get([key]), "get \(world.registers[key])\r\n") }
+    func get(_ key: Int) -> Self { get([key]) }
+
+    func get(_ keys: [Int]) -> Self {
+        send(.get(keys), "get \(keys.map { world.registers[$0] }.joined(separator: " "))\r\n")
+    }
 
     /// Runs until all requests are answered, and returns the last reply.
     @discardableResult
@@ -45,10 +51,7 @@ struct ScriptedClient {
     }
 
     private func store(_ verb: String, _ key: Int, _ valueBytes: Int, _ kind: (Int) -> Command.Kind) -> Self {
-        let write = world.history.beginWrite(key, isDelete: false, at: world.time)
-        let start = "\(key)#\(write)"
-        let dots = [UInt8](repeating: UInt8(ascii: "."), count: max(0, valueBytes - start.utf8.count))
-        let text = start + String(decoding: dots, as: UTF8.self)
+        let (write, text) = world.history.beginStore(key, at: world.time, valueBytes: valueBytes)
         return send(kind(write), "\(verb) \(world.registers[key]) 0 0 \(text.utf8.count)\r\n\(text)\r\n")
     }
 

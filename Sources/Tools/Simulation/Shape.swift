@@ -12,6 +12,9 @@ struct Shape {
     private var load: Load
     private let partition: PartitionPolicy
     private let origin: Origin
+    private var hasWitness = false
+    private var reads = ReadPlace.primary
+    private var zones = 0
 
     /// `nodes`: how many there are in the end; may be changed.
     init(seed: UInt64, nodes: inout Int) {
@@ -33,6 +36,9 @@ struct Shape {
         if Int.random(in: 0..<6, using: &random) == 0 { load.linkBytesPerSecond = 125_000_000 }
         if Int.random(in: 0..<4, using: &random) == 0 { load.lagMillisecondsMax = 20 }
         if Int.random(in: 0..<4, using: &random) == 0 { load.outcomesMax = 8 }
+        if case .formed = origin, nodes >= 3 { hasWitness = Int.random(in: 0..<5, using: &random) == 0 }
+        if Int.random(in: 0..<4, using: &random) == 0 { reads = .nearest }
+        zones = [0, 0, 0, 2, 3].randomElement(using: &random) ?? 0
     }
 
     /// Joins at moments that the seed draws; with `splitFrom`, the last joiner is cut off from so many first members.
@@ -49,7 +55,11 @@ struct Shape {
     /// Whether a side without a majority serves nothing, however few nodes there are.
     var isSafe: Bool { partition == .safe }
 
+    /// Whether every slice has its nodes in different zones.
+    var survivesZoneLoss: Bool { zones == 3 && !hasWitness }
+
     func apply(to scenario: inout Scenario) {
+        (scenario.hasWitness, scenario.reads, scenario.zones) = (hasWitness, reads, zones)
         scenario.load = load
         scenario.partition = partition
         if case .grown(let first, let joins) = origin {

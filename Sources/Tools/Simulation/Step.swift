@@ -4,6 +4,21 @@ import Membership
 // A step of a scenario as text, and back.
 
 extension Scenario.Step {
+    /// The first word of a step.
+    enum Verb: String, CaseIterable {
+        case run, settle, start, addNode, loseZone, crash, powerLoss, pause, resume, partition, cut, reset, heal
+        case drain, undrain, forget, form, releaseBrake, stop, awaitEnd, flushAll, flushOther, loss, lossOfAll, slow
+        case late, beginStrict, endStrict, flushLater, beginTimes, endTimes, endReadTimes, stopWrites, visit
+        case checkVisits, compareSurplus, restartGateways, pauseGateways, stopGateways, hotRestartGateways
+        case setGatewaySeeds, delayFeeds, addCluster, restart, awaitSuccessor, saveOnStop, loseSavedStore, startAll
+        case removeClones, allowSecondCluster, wipe, backUp, restore, clone, replaceMachine, freeze, expectNoLease
+        case expectFenced, expectContinued, finalize, holdUpgrade, resumeUpgrade, cloneApart, setSeeds, moveClients
+        case awaitService, keepLeases, bearLoad, watchResync, compareReplicas, compareReadItems, compareFrequencies
+        case slowDisk, setClock, slewClock, install, setReplicas, setPartition, setFenceDelay, awaitVersion
+        case awaitReplicas, cacheAsideOn, cacheAsideOff, race, referenceLoad, breakDisk, backUpDisk, restoreDisk
+        case copyDisk, burst, readBursts, checkBursts, expectRecovered, outageRace, nearRace, diskRace
+    }
+
     /// The step as a schedule names it.
     var text: String {
         func name(_ node: Int) -> String { "n\(node + 1)" }
@@ -98,121 +113,125 @@ extension Scenario.Step {
         case .restoreDisk(let node): "restoreDisk \(name(node))"
         case .copyDisk(let source, let node): "copyDisk \(name(source)) \(name(node))"
         case .burst(let count, let valueBytes): "burst \(count) \(valueBytes)"
+        case .readBursts(let keys): "readBursts \(keys)"
         case .checkBursts: "checkBursts"
         case .expectRecovered(let node): "expectRecovered \(name(node))"
         case .diskRace(let race): "diskRace \(race)"
+        case .outageRace(let race): "outageRace \(race)"
         case .nearRace(let race): "nearRace \(race)"
         }
     }
 
     init(_ words: inout Words) throws(ScheduleError) {
         let verb = try words.next("a step")
-        switch verb {
-        case "run": self = .run(try words.number("a time"))
-        case "settle": self = .settle(try words.number("a time"))
-        case "start": self = .start(try words.node())
-        case "addNode": self = .addNode
-        case "loseZone": self = .loseZone(Int(try words.number("a zone", in: 0...63)))
-        case "crash": self = .crash(try words.node())
-        case "powerLoss": self = .powerLoss(try words.node())
-        case "pause": self = .pause(try words.node())
-        case "resume": self = .resume(try words.node())
-        case "partition": self = .partition(try words.nodes(until: "|"), try words.nodes())
-        case "cut": self = .cut(from: try words.node(), to: try words.node())
-        case "reset": self = .reset(try words.node(), try words.node())
-        case "heal": self = .heal
-        case "drain": self = .drain(try words.node())
-        case "undrain": self = .undrain(try words.node())
-        case "forget": self = .forget(try words.node(), at: try words.node())
-        case "form": self = .form(at: try words.node())
-        case "releaseBrake": self = .resumeRebalancing(at: try words.node())
-        case "stop": self = .stop(try words.node())
-        case "awaitEnd": self = .awaitEnd(try words.node(), try words.number("a time"))
-        case "flushAll": self = .flushAll
-        case "flushOther": self = .flushOther
-        case "loss": self = .loss(try words.number("a number of thousandths"))
-        case "lossOfAll": self = .lossOfAll(try words.number("a number of thousandths"))
-        case "slow": self = .slow
-        case "late": self = .late(try words.number("a time"))
-        case "beginStrict": self = .beginStrict
-        case "endStrict": self = .endStrict
-        case "flushLater": self = .flushLater(try words.number("a number of seconds"))
-        case "beginTimes": self = .beginTimes
-        case "endTimes": self = .endTimes(try words.number("a time"))
-        case "endReadTimes": self = .endReadTimes(try words.number("a time"))
-        case "stopWrites": self = .stopWrites
-        case "visit": self = .visit(try words.number("a time"))
-        case "checkVisits": self = .checkVisits
-        case "compareSurplus": self = .compareSurplus(try words.node())
-        case "restartGateways": self = .restartGateways
-        case "pauseGateways": self = .pauseGateways(try words.number("a time"))
-        case "stopGateways": self = .stopGateways
-        case "hotRestartGateways": self = .hotRestartGateways
-        case "setGatewaySeeds": self = .setGatewaySeeds(try words.nodes())
-        case "delayFeeds": self = .delayFeeds(try words.number("a time"))
-        case "addCluster": self = .addCluster(Int(try words.number("a number of nodes", in: 1...8)))
-        case "restart": self = .restart(try words.node())
-        case "awaitSuccessor": self = .awaitSuccessor(try words.node(), try words.number("a time"))
-        case "saveOnStop": self = .saveOnStop
-        case "loseSavedStore": self = .loseSavedStore(try words.node())
-        case "startAll": self = .startAll
-        case "removeClones": self = .removeClones
-        case "allowSecondCluster": self = .allowSecondCluster
-        case "wipe": self = .wipe(try words.node())
-        case "backUp": self = .backUp(try words.node())
-        case "restore": self = .restore(try words.node())
-        case "clone": self = .clone(try words.node())
-        case "replaceMachine": self = .replaceMachine(try words.node())
-        case "freeze": self = .freeze(try words.node())
-        case "expectNoLease": self = .expectNoLease(try words.node())
-        case "expectFenced": self = .expectFenced(try words.nodes())
-        case "expectContinued": self = .expectContinued(try words.node())
-        case "finalize": self = .finalize(at: try words.node())
-        case "holdUpgrade": self = .holdUpgrade(at: try words.node())
-        case "resumeUpgrade": self = .resumeUpgrade(at: try words.node())
-        case "cloneApart": self = .cloneApart(try words.nodes())
-        case "setSeeds": self = .setSeeds(try words.nodes())
-        case "moveClients": self = .moveClients(try words.nodes())
-        case "awaitService": self = .awaitService(try words.number("a time"))
-        case "keepLeases": self = .keepLeases(try words.number("a time"))
-        case "bearLoad": self = .bearLoad(try words.number("a time"))
-        case "watchResync": self = .watchResync(try words.number("a time"))
-        case "compareReplicas": self = .compareReplicas
-        case "compareReadItems": self = .compareReadItems(try words.node())
-        case "compareFrequencies": self = .compareFrequencies
-        case "slowDisk": self = .slowDisk(try words.number("a time"), try words.nodes())
-        case "setClock":
+        switch Verb(rawValue: String(verb)) {
+        case .run: self = .run(try words.number("a time"))
+        case .settle: self = .settle(try words.number("a time"))
+        case .start: self = .start(try words.node())
+        case .addNode: self = .addNode
+        case .loseZone: self = .loseZone(Int(try words.number("a zone", in: 0...63)))
+        case .crash: self = .crash(try words.node())
+        case .powerLoss: self = .powerLoss(try words.node())
+        case .pause: self = .pause(try words.node())
+        case .resume: self = .resume(try words.node())
+        case .partition: self = .partition(try words.nodes(until: "|"), try words.nodes())
+        case .cut: self = .cut(from: try words.node(), to: try words.node())
+        case .reset: self = .reset(try words.node(), try words.node())
+        case .heal: self = .heal
+        case .drain: self = .drain(try words.node())
+        case .undrain: self = .undrain(try words.node())
+        case .forget: self = .forget(try words.node(), at: try words.node())
+        case .form: self = .form(at: try words.node())
+        case .releaseBrake: self = .resumeRebalancing(at: try words.node())
+        case .stop: self = .stop(try words.node())
+        case .awaitEnd: self = .awaitEnd(try words.node(), try words.number("a time"))
+        case .flushAll: self = .flushAll
+        case .flushOther: self = .flushOther
+        case .loss: self = .loss(try words.number("a number of thousandths"))
+        case .lossOfAll: self = .lossOfAll(try words.number("a number of thousandths"))
+        case .slow: self = .slow
+        case .late: self = .late(try words.number("a time"))
+        case .beginStrict: self = .beginStrict
+        case .endStrict: self = .endStrict
+        case .flushLater: self = .flushLater(try words.number("a number of seconds"))
+        case .beginTimes: self = .beginTimes
+        case .endTimes: self = .endTimes(try words.number("a time"))
+        case .endReadTimes: self = .endReadTimes(try words.number("a time"))
+        case .stopWrites: self = .stopWrites
+        case .visit: self = .visit(try words.number("a time"))
+        case .checkVisits: self = .checkVisits
+        case .compareSurplus: self = .compareSurplus(try words.node())
+        case .restartGateways: self = .restartGateways
+        case .pauseGateways: self = .pauseGateways(try words.number("a time"))
+        case .stopGateways: self = .stopGateways
+        case .hotRestartGateways: self = .hotRestartGateways
+        case .setGatewaySeeds: self = .setGatewaySeeds(try words.nodes())
+        case .delayFeeds: self = .delayFeeds(try words.number("a time"))
+        case .addCluster: self = .addCluster(Int(try words.number("a number of nodes", in: 1...8)))
+        case .restart: self = .restart(try words.node())
+        case .awaitSuccessor: self = .awaitSuccessor(try words.node(), try words.number("a time"))
+        case .saveOnStop: self = .saveOnStop
+        case .loseSavedStore: self = .loseSavedStore(try words.node())
+        case .startAll: self = .startAll
+        case .removeClones: self = .removeClones
+        case .allowSecondCluster: self = .allowSecondCluster
+        case .wipe: self = .wipe(try words.node())
+        case .backUp: self = .backUp(try words.node())
+        case .restore: self = .restore(try words.node())
+        case .clone: self = .clone(try words.node())
+        case .replaceMachine: self = .replaceMachine(try words.node())
+        case .freeze: self = .freeze(try words.node())
+        case .expectNoLease: self = .expectNoLease(try words.node())
+        case .expectFenced: self = .expectFenced(try words.nodes())
+        case .expectContinued: self = .expectContinued(try words.node())
+        case .finalize: self = .finalize(at: try words.node())
+        case .holdUpgrade: self = .holdUpgrade(at: try words.node())
+        case .resumeUpgrade: self = .resumeUpgrade(at: try words.node())
+        case .cloneApart: self = .cloneApart(try words.nodes())
+        case .setSeeds: self = .setSeeds(try words.nodes())
+        case .moveClients: self = .moveClients(try words.nodes())
+        case .awaitService: self = .awaitService(try words.number("a time"))
+        case .keepLeases: self = .keepLeases(try words.number("a time"))
+        case .bearLoad: self = .bearLoad(try words.number("a time"))
+        case .watchResync: self = .watchResync(try words.number("a time"))
+        case .compareReplicas: self = .compareReplicas
+        case .compareReadItems: self = .compareReadItems(try words.node())
+        case .compareFrequencies: self = .compareFrequencies
+        case .slowDisk: self = .slowDisk(try words.number("a time"), try words.nodes())
+        case .setClock:
             let limit = MachineClock.errorMillisecondsMax
             self = .setClock(try words.node(), try words.number("a time", in: -limit...limit))
-        case "slewClock":
+        case .slewClock:
             let limit = MachineClock.slewThousandthsMax
             self = .slewClock(try words.node(), try words.number("a number of thousandths", in: -limit...limit))
-        case "install": self = .install(try words.node(), try words.version(from: .oldestMember))
-        case "setReplicas": self = .setReplicas(try words.replicas(), try words.nodes())
-        case "setPartition": self = .setPartition(try words.policy(), try words.nodes())
-        case "setFenceDelay":
+        case .install: self = .install(try words.node(), try words.version(from: .oldestMember))
+        case .setReplicas: self = .setReplicas(try words.replicas(), try words.nodes())
+        case .setPartition: self = .setPartition(try words.policy(), try words.nodes())
+        case .setFenceDelay:
             let range = ClusterSettings.fenceDelayMillisecondsRange
             let milliseconds = try words.number("a time", in: Int64(range.lowerBound)...Int64(range.upperBound))
             self = .setFenceDelay(UInt64(milliseconds), try words.nodes())
-        case "awaitVersion": self = .awaitVersion(try words.version(), try words.number("a time"))
-        case "awaitReplicas": self = .awaitReplicas(try words.replicas(), try words.number("a time"))
-        case "cacheAsideOn": self = .setCacheAside(true)
-        case "cacheAsideOff": self = .setCacheAside(false)
-        case "race": self = .race(try words.choice("race"))
-        case "referenceLoad": self = .referenceLoad(UInt64(try words.number("a number of reads", in: 1...10_000_000)))
-        case "breakDisk":
+        case .awaitVersion: self = .awaitVersion(try words.version(), try words.number("a time"))
+        case .awaitReplicas: self = .awaitReplicas(try words.replicas(), try words.number("a time"))
+        case .cacheAsideOn: self = .setCacheAside(true)
+        case .cacheAsideOff: self = .setCacheAside(false)
+        case .race: self = .race(try words.choice("race"))
+        case .referenceLoad: self = .referenceLoad(UInt64(try words.number("a number of reads", in: 1...10_000_000)))
+        case .breakDisk:
             self = .breakDisk(try words.choice("disk fault"), try words.number("a time"), try words.nodes())
-        case "backUpDisk": self = .backUpDisk(try words.node())
-        case "restoreDisk": self = .restoreDisk(try words.node())
-        case "copyDisk": self = .copyDisk(from: try words.node(), to: try words.node())
-        case "burst":
+        case .backUpDisk: self = .backUpDisk(try words.node())
+        case .restoreDisk: self = .restoreDisk(try words.node())
+        case .copyDisk: self = .copyDisk(from: try words.node(), to: try words.node())
+        case .burst:
             let count = Int(try words.number("a number of items", in: 1...1_000_000))
             self = .burst(count, valueBytes: Int(try words.number("a number of bytes", in: 16...1_000_000)))
-        case "checkBursts": self = .checkBursts
-        case "expectRecovered": self = .expectRecovered(try words.node())
-        case "nearRace": self = .nearRace(try words.choice("race"))
-        case "diskRace": self = .diskRace(try words.choice("race"))
-        default: throw ScheduleError("there is no step '\(verb)'")
+        case .readBursts: self = .readBursts(keysPerGet: Int(try words.number("a number of keys", in: 1...10_000)))
+        case .checkBursts: self = .checkBursts
+        case .expectRecovered: self = .expectRecovered(try words.node())
+        case .outageRace: self = .outageRace(try words.choice("race"))
+        case .nearRace: self = .nearRace(try words.choice("race"))
+        case .diskRace: self = .diskRace(try words.choice("race"))
+        case nil: throw ScheduleError("there is no step '\(verb)'")
         }
     }
 
@@ -243,7 +262,7 @@ extension Scenario.Step {
             .keepLeases, .awaitVersion, .awaitReplicas, .bearLoad, .watchResync, .compareReplicas,
             .compareFrequencies, .saveOnStop, .endReadTimes, .stopWrites, .restartGateways, .pauseGateways, .visit,
             .checkVisits, .stopGateways, .hotRestartGateways, .delayFeeds, .addCluster, .setCacheAside, .race,
-            .referenceLoad, .burst, .checkBursts, .diskRace, .nearRace:
+            .referenceLoad, .burst, .readBursts, .checkBursts, .diskRace, .nearRace, .outageRace:
             []
         }
     }
@@ -266,7 +285,11 @@ extension Scenario.Step {
     var keepsCalm: Bool {
         switch self {
         case .run, .settle, .start, .startAll, .heal, .beginStrict, .endStrict, .beginTimes, .endTimes, .flushOther,
-            .setCacheAside, .race, .referenceLoad:
+            .setCacheAside, .race, .referenceLoad, .flushAll, .flushLater, .endReadTimes, .stopWrites, .visit,
+            .checkVisits,
+            .saveOnStop, .backUp, .backUpDisk, .setSeeds, .setGatewaySeeds, .moveClients, .awaitService, .keepLeases,
+            .expectFenced, .expectContinued, .expectRecovered, .compareReplicas, .compareReadItems, .compareSurplus,
+            .compareFrequencies, .burst, .readBursts, .checkBursts:
             true
         default: false
         }

@@ -67,6 +67,7 @@ struct TierDraw {
         let liveBytes = load.registerKeys * (load.valueBytesMax / 2 + 64) * share.owners / share.nodes
         disk.regionCount =
             isDrawn(oneIn: 5) ? 8 : 16 + (disk.demotesAfterMilliseconds == nil ? 2 : 4) * liveBytes / disk.regionBytes
+        if isDrawn(oneIn: 4) { disk.bytesPerSecond = 20_000_000 }
         load.disk = disk
     }
 

@@ -7,8 +7,8 @@ import ClusterCore
 
 /// What was last seen of a process in a run with the disk tier. A checkpoint resets the store's own counts.
 struct TierWatch {
-    /// Without those that have repeated another node's.
-    var evictions: UInt64 = 0
+    /// Evictions whose reason has not been checked yet.
+    var evictions: [(hash: UInt64, time: UInt64)] = []
     var sizeRefusals: UInt64 = 0
     var writtenBytes: UInt64 = 0
     /// Whether the tier was waiting for cluster version 3, or its file was crowded.
@@ -23,56 +23,65 @@ extension World {
     var diskReadCount: Int { processes.reduce(0) { $0 + ($1.disk?.readCount ?? 0) } }
     var diskWrittenBytes: UInt64 { processes.reduce(0) { $0 + $1.tierWatch.writtenBytes } }
 
-    /// Returns whether some node has evicted since the last call, and had a reason.
-    @discardableResult
-    func watchTiers() -> Bool {
-        options.load.disk != nil && runningMembers.count { watchTier(of: $0) } > 0
-    }
-
-    /// If the node has evicted for a reason, whatever was written so far may be missing.
-    @discardableResult
-    func watchTier(of process: Process) -> Bool {
-        guard let load = options.load.disk, process.gateway == nil else { return false }
-        let (store, before) = (process.shards.storeStatistics(), process.tierWatch)
-        var (watch, hasReason) = (before, true)
-        var followed: UInt64 = 0
-        process.shards.withEach { followed += $0.counters.evictionsFollowed }
-        watch.evictions = store.evictions - min(store.evictions, followed)
-        if let disk = process.disk?.disk, let statistics = diskStatistics(of: process) {
-            let isCrowded = load.isCrowded(statistics)
-            watch.hadNoRoom = isCrowded || (statistics.state == .waiting && process.control.clusterVersion < .third)
-            (watch.sizeRefusals, watch.writtenBytes) = (statistics.sizeRefusals, statistics.writtenBytes)
-            if process.control.clusterVersion >= .third { watch.hasSeenThirdVersion = true }
-            if store.diskHits > 0 { watch.hasHadHit = true }
-            if statistics.demotedBytes > 0, !watch.hasSeenThirdVersion {
-                fail("VERSION: \(process.node.name) has moved items to its disk before cluster version 3")
+    /// Begins to record the evictions of a new process.
+    ///
+    /// - Parameter kept: a store of which not all items have fitted into this one.
+    func observeEvictions(at process: Process, leftOutOf kept: KeptMemory?) {
+        for hash in kept?.hashes.subtracting(itemHashes(at: process)) ?? [] {
+            losses.noteEviction(of: hash, .evicted, at: time)
+        }
+        process.shards.withEach { shard in
+            shard.store.observeEvictions { [unowned self, unowned process] hash in
+                monitor.hasEvicted = true
+                guard process.disk != nil else { return losses.noteEviction(of: hash, .evicted, at: time) }
+                process.tierWatch.evictions.append((hash, time))
             }
-            hasReason =
-                watch.hadNoRoom || before.hadNoRoom || watch.sizeRefusals > before.sizeRefusals
-                || disk.contents.isDamaged || disk.hasTrouble(since: time)
         }
+    }
+
+    /// Brings `losses` up to date.
+    func watchEvictions() {
+        for process in runningMembers where !process.tierWatch.evictions.isEmpty { watchTier(of: process) }
+    }
+
+    /// The evictions of a node with a disk excuse misses only if it had a reason for them.
+    func watchTier(of process: Process) {
+        guard let load = options.load.disk, let disk = process.disk?.disk, let statistics = diskStatistics(of: process)
+        else { return }
+        let before = process.tierWatch
+        var watch = before
+        watch.evictions = []
+        watch.hadNoRoom =
+            load.isCrowded(statistics) || (statistics.state == .waiting && process.control.clusterVersion < .third)
+        (watch.sizeRefusals, watch.writtenBytes) = (statistics.sizeRefusals, statistics.writtenBytes)
+        if process.control.clusterVersion >= .third { watch.hasSeenThirdVersion = true }
+        if !watch.hasHadHit { watch.hasHadHit = process.shards.storeStatistics().diskHits > 0 }
         process.tierWatch = watch
-        guard watch.evictions > before.evictions else { return false }
-        log(
-            "\(process.node.name) has evicted \(watch.evictions - before.evictions)\(hasReason ? "" : " with room left")"
-        )
-        if hasReason { monitor.excusedUntil = time }
-        return hasReason
-    }
-
-    /// Notes whether a worker has just answered a read with a miss because it could not wait for the disk.
-    func noteLookupMisses(_ process: Process, _ thread: SimulatedThread) {
-        let worker = process.workers[thread.index - 1]
-        let statistics = worker.plane.bufferStatistics(thread.turn)
-        let before = exchange(&worker.lookupMisses, with: (statistics.lookupTimeouts, statistics.lookupOverflows))
-        guard before != worker.lookupMisses else { return }
-        monitor.lookupMissedAt = time
-        if statistics.lookupTimeouts > before.timeouts, !mayTimeOut(process) {
-            fail("SLOW READ: a read has timed out at \(process.node.name), whose disk is fast")
+        if statistics.demotedBytes > 0, !watch.hasSeenThirdVersion {
+            fail("VERSION: \(process.node.name) has moved items to its disk before cluster version 3")
+        }
+        guard !before.evictions.isEmpty else { return }
+        let isFull = watch.hadNoRoom || before.hadNoRoom || watch.sizeRefusals > before.sizeRefusals
+        let isFaulty = disk.contents.isDamaged || disk.hasTrouble(since: time)
+        log("\(process.node.name) has evicted \(before.evictions.count)\(isFull || isFaulty ? "" : " with room left")")
+        for (hash, time) in before.evictions where isFull || isFaulty {
+            losses.noteEviction(of: hash, isFull ? .evicted : .faultyDisk, at: time)
         }
     }
 
-    private func mayTimeOut(_ process: Process) -> Bool {
+    /// Whether a read has timed out since then on the disk of a node that has items of the slice.
+    func hasDiskTimedOut(_ slice: Int, since start: UInt64) -> Bool {
+        options.load.disk != nil
+            && runningMembers.contains { process in
+                guard
+                    process.shards.withShard(process.shards.index(of: slice), { $0.serves(slice) || $0.isEqual(slice) })
+                else { return false }
+                watchFalseMisses(at: process)
+                return process.diskTimeouts.hasRisen(since: start)
+            }
+    }
+
+    func mayTimeOut(_ process: Process) -> Bool {
         let timeout = DataPlaneConfiguration().lookupMilliseconds
         let began = time - min(time, 2 * timeout * 1_000_000)
         return options.load.disk?.delayMillisecondsMax ?? 0 > timeout / 4 || process.resumedAt > began
@@ -88,7 +97,7 @@ extension World {
         if options.load.disk?.demotesAfterMilliseconds == nil {
             // After joins, or with fewer replicas, the clients' items may fit into the memory.
             burst(count: runningMembers.count * options.load.memoryBytes / 8000, valueBytes: 8000)
-            _ = countLostBurstItems()
+            readBursts(keysPerGet: 1)
         }
         if !run(atMostMilliseconds: 60_000, until: isUsed) { fail("UNUSED: no read has been served from a disk") }
     }

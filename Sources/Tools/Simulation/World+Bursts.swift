@@ -1,45 +1,74 @@
 // Clients that store many new items as fast as the nodes take them, and read them all back.
 
+struct BurstItem {
+    var valueBytes: Int
+    /// When its write was sent.
+    var storedAt: UInt64 = 0
+}
+
 extension World {
     private static let burstConnectionCount = 24
 
     /// Fails if a write is not stored.
     func burst(count: Int, valueBytes: Int) {
-        let (numbers, began) = (burstValueBytes.count..<(burstValueBytes.count + count), time)
-        burstValueBytes += repeatElement(valueBytes, count: count)
+        let (numbers, began) = (burstItems.count..<(burstItems.count + count), time)
+        burstItems += repeatElement(BurstItem(valueBytes: valueBytes), count: count)
         let failed = countFailures(of: numbers, expecting: .line) {
-            "set b\($0) 0 0 \(valueBytes)\r\n\(self.burstValue($0))\r\n"
-        } isGood: { _, answer in
+            self.burstItems[$0].storedAt = self.time
+            return "set b\($0) 0 0 \(valueBytes)\r\n\(self.burstValue($0))\r\n"
+        } isGood: { _, answer, _ in
             answer.line == "STORED"
         }
         log("a burst of \(count) items took \((time - began) / 1_000_000) ms")
         if failed > 0 { fail("\(failed) of \(count) writes of a burst have failed") }
     }
 
-    /// Fails unless every item of the bursts is read with its value.
+    /// Fails unless every item of the bursts is read with its value. Nothing excuses a miss.
     func checkBursts() {
-        let lost = countLostBurstItems()
-        if lost > 0 { fail("LOST: \(lost) of \(burstValueBytes.count) items of a burst") }
+        var lost = 0
+        readBursts(keysPerGet: 1) { _, _, _ in lost += 1 }
+        if lost > 0 { fail("LOST: \(lost) of \(burstItems.count) items of a burst") }
     }
 
-    /// Reads all items of the bursts. A wrong value is a failure.
-    func countLostBurstItems() -> Int {
-        countFailures(of: burstValueBytes.indices, expecting: .values) {
-            "get b\($0)\r\n"
-        } isGood: { number, answer in
-            guard case .values(let values) = answer, let value = values.first else { return false }
-            if value.text != self.burstValue(number) { self.fail("b\(number) has a value that nobody wrote") }
-            return true
+    /// Reads all items of the bursts with multi-gets. Each miss needs an excuse.
+    func readBursts(keysPerGet: Int) {
+        readBursts(keysPerGet: keysPerGet) { [self] number, sentAt, machine in
+            let expectation = history.expectation(storedAt: burstItems[number].storedAt)
+            judgeMiss(
+                of: "b\(number)",
+                expectation,
+                Command(kind: .get([number]), invoked: sentAt),
+                at: machine.process
+            )
         }
     }
 
+    private func readBursts(keysPerGet: Int, onMiss: @escaping (Int, _ sentAt: UInt64, SimulatedNode) -> Void) {
+        let gets = stride(from: 0, to: burstItems.count, by: keysPerGet).map {
+            burstItems.indices[$0...].prefix(keysPerGet)
+        }
+        var sentAt = gets.map { _ in time }
+        let failed = countFailures(of: gets.indices, expecting: .values) { [self] index in
+            sentAt[index] = time
+            return "get \(gets[index].map { "b\($0)" }.joined(separator: " "))\r\n"
+        } isGood: { [self] index, answer, machine in
+            guard case .values(let values) = answer else { return false }
+            var rest = values[...]
+            for number in gets[index] {
+                if rest.first?.key != "b\(number)" {
+                    onMiss(number, sentAt[index], machine)
+                } else if rest.popFirst()?.text != burstValue(number) {
+                    fail("b\(number) has a value that nobody wrote")
+                }
+            }
+            return rest.isEmpty
+        }
+        if failed > 0 { fail("\(failed) of \(gets.count) reads of a burst have failed") }
+    }
+
     private func burstValue(_ number: Int) -> String {
-        let start = Array("\(number):".utf8)
-        let letter = UInt8(ascii: "a") + UInt8(number % 26)
-        return String(
-            decoding: start + repeatElement(letter, count: burstValueBytes[number] - start.count),
-            as: UTF8.self
-        )
+        let padding = Payload.paddingBytes(key: number, write: number, valueBytes: burstItems[number].valueBytes)
+        return Payload.value(key: number, write: number, paddingBytes: padding)
     }
 
     /// Sends one request for each number, through all nodes and gateways, and runs until all have ended.
@@ -47,7 +76,7 @@ extension World {
         of numbers: Range<Int>,
         expecting form: Answer.Form,
         request: @escaping (Int) -> String,
-        isGood: @escaping (Int, Answer) -> Bool
+        isGood: @escaping (Int, Answer, SimulatedNode) -> Bool
     ) -> Int {
         let machines = (members + gatewayMachines).filter { $0.takesClients && $0.process?.isOpen == true }
         guard !machines.isEmpty else { return numbers.count }
@@ -58,7 +87,7 @@ extension World {
                 return connection.close()
             }
             connection.send(request(number), expecting: form) { answer in
-                if let answer, isGood(number, answer) { goodCount += 1 }
+                if let answer, isGood(number, answer, connection.machine) { goodCount += 1 }
                 next(on: connection)
             }
         }

@@ -31,8 +31,7 @@ extension World {
 
     /// Since when the cluster has neither lost its log nor served on both sides of a split.
     var oneClusterSince: UInt64 {
-        if monitor.isLogLost { return .max }
-        return isSafe ? monitor.logLostUntil : monitor.impaired.isEmpty ? monitor.calmSince : .max
+        monitor.isLogLost ? .max : max(monitor.logLostUntil, history.splitUntil)
     }
 
     // MARK: - Steps

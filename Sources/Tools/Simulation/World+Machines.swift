@@ -101,7 +101,7 @@ extension World {
             control: control
         )
         if handoff == nil { process.savedStore = kept }
-        process.hadEvicted = hasEvicted
+        observeEvictions(at: process, leftOutOf: hasEvicted ? kept : nil)
         let hasRunBefore = node.directory.memory.members != nil
         let openMisses = makeOpenMisses(mayHaveLostMissesAt: hasRunBefore ? node.instant(at: time) : nil)
         process.keptDeletes = makeKeptDeletes(handoff?.deletes)
@@ -127,7 +127,6 @@ extension World {
         log("\(node.name) starts in generation \(generation)")
         monitor.isDisturbed = true
         if let disk { startDisk(disk.driver, in: process) }
-        if hasEvicted, options.load.disk != nil { monitor.excusedUntil = time }
         adopt(handoff?.clients ?? [], process)
         for thread in process.threads { finishTurn(process, thread) }
         release()
@@ -215,7 +214,7 @@ extension World {
                 if isOrderly { sayClosed(connection, toOpener: true) }
             }
         }
-        for client in process.clients { client.lose(history, at: time) }
+        for client in process.clients { client.lose(in: self) }
         process.clients = []
     }
 

@@ -9,6 +9,8 @@ import SimulationSupport
 struct KeptMemory {
     var checkpoint: StoreCheckpoint
     var contents: [UInt8]
+    /// Those of its items, if the next store may be too small for them.
+    var hashes: Set<UInt64> = []
 }
 
 /// What a hot restart passes to the next process, apart from the memory.
@@ -40,6 +42,15 @@ extension World {
         if !run(atMostMilliseconds: limit, until: { nodes[index].process != nil && nodes[index].process !== old }) {
             fail("\(nodes[index].name) has not restarted after \(limit) ms")
         }
+    }
+
+    /// A hot restart of a node or of the gateways. Returns when the old process has ended, so that the next request is the
+    /// first thing that the new one reads.
+    func restartCoordinator(_ machine: SimulatedNode) {
+        let (old, deadline) = (machine.process, time + 20_000_000_000)
+        if old?.gateway == nil { restart(machine.index) } else { hotRestartGateways() }
+        while machine.process === old, time <= deadline { run(milliseconds: 1) }
+        if machine.process === old { fail("\(machine.name) has not restarted") }
     }
 
     /// All machines reload `store.save-on-stop = true`.
@@ -114,7 +125,7 @@ extension World {
     }
 
     func lose(_ kept: [KeptClient]) {
-        for (client, life, _) in kept where client.life == life { client.lose(history, at: time) }
+        for (client, life, _) in kept where client.life == life { client.lose(in: self) }
     }
 
     /// A kill between two programs. Returns false if the node is not there.

@@ -67,6 +67,10 @@ extension World {
         if surplus * 100 > total { fail("UNEQUAL REPLICAS: \(surplus) of \(total) items are nowhere else") }
     }
 
+    func itemHashes(at process: Process) -> Set<UInt64> {
+        Set((0..<Slice.count).flatMap { hashes(of: $0, at: process, frequencyMin: 0) })
+    }
+
     private func hashes(of slice: Int, at process: Process, frequencyMin: Int) -> Set<UInt64> {
         var hashes: Set<UInt64> = []
         process.shards.withShard(process.shards.index(of: slice)) { shard in

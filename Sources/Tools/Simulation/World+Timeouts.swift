@@ -27,6 +27,11 @@ extension World {
         else { return }
         log("client \(client.index) times out at \(process.node.name)")
         monitor.errors += 1
+        judgeFailure(
+            .clientTimeout,
+            sentAt: client.sentAt,
+            "\(client.inFlight[0].kind) timed out at \(process.node.name)"
+        )
         for command in client.inFlight { history.abandon(command, at: time) }
         hangUp(client)
     }
@@ -39,7 +44,7 @@ extension World {
         (remnant.input, remnant.isClosed, remnant.address) = (client.input, true, client.address)
         session.token = ClosedConnections.token
         client.session = nil
-        client.lose(history, at: time)
+        client.lose(in: self)
         process.clients.removeAll { $0 === client }
         process.clients.append(remnant)
         schedule(.clientInput(remnant, life: remnant.life), after: 1000)

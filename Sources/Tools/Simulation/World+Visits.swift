@@ -60,7 +60,7 @@ extension World {
         var value: String?
         _ = countFailures(of: 0..<1, expecting: .values) { _ in
             "get \(key)\r\n"
-        } isGood: { _, answer in
+        } isGood: { _, answer, _ in
             if case .values(let values) = answer { value = values.first?.text }
             return true
         }

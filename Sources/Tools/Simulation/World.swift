@@ -98,8 +98,9 @@ package final class World {
     var isWorkloadRunning = false
     var areWritesStopped = false
     var visitCount = 0
-    /// The size of each value that a burst has stored.
-    var burstValueBytes: [Int] = []
+    var burstItems: [BurstItem] = []
+    var losses = Losses()
+    var removals = LateRemovals()
     var monitor = Monitor()
     /// All nodes order the same rings.
     private var rings: [RingOrder: RingOrder.Result] = [:]
@@ -120,7 +121,7 @@ package final class World {
         }
         applications = options.load.aside.map { Applications(self, $0) }
         history.onFailure = { [unowned self] text in fail(text) }
-        history.mayNodesDiffer = { [unowned self] key in hasEvicted || mayBeEvicted(key) || monitor.isLossAllowed }
+        history.returnExcuse = { [unowned self] in returnExcuse(for: $0, storedAt: $1) }
         schedule(.check, after: 20_000_000)
     }
 
@@ -305,7 +306,6 @@ package final class World {
         thread.turn.context = context(process)
         // It takes time, and the default limits are out of reach.
         if options.load.bufferBytes != nil { thread.turn.backlog = backlog(process, thread) }
-        defer { if process.disk != nil { noteLookupMisses(process, thread) } }
         return try body(&process.workers[thread.index - 1].plane, &thread.turn)
     }
 
@@ -384,7 +384,7 @@ package final class World {
         case .command(let command):
             thread.turn.context = context(process, at: time)
             if case .checkpoint = command {
-                if process.hasEvicted { process.hadEvicted = true }
+                if options.load.hasLightNodes { process.checkpointHashes = itemHashes(at: process) }
                 watchTier(of: process)
             }
             process.replication.carryOut(command, &thread.turn)
@@ -622,7 +622,11 @@ package final class World {
         case .pauseClients: setClientsPaused(true, process)
         case .resumeClients: setClientsPaused(false, process)
         case .checkpointed(let checkpoint):
-            process.checkpoint = KeptMemory(checkpoint: checkpoint, contents: process.arena.frozen)
+            process.checkpoint = KeptMemory(
+                checkpoint: checkpoint,
+                contents: process.arena.frozen,
+                hashes: process.checkpointHashes
+            )
         case .restart(let routes): handOff(routes, process)
         case .finished:
             if process.node.savesOnStop { process.node.keptMemory = process.checkpoint }

@@ -128,6 +128,7 @@ struct Cluster: ParsableCommand {
     func run() throws {
         var passed = 0
         var failed = 0
+        var excuses = ExcuseCounts()
         for seed in course.range ?? schedule.map({ $0.seed...$0.seed }) ?? 1...20 {
             var chosen: [Scenario]
             if let schedule {
@@ -152,15 +153,16 @@ struct Cluster: ParsableCommand {
                 continue
             }
             for scenario in chosen {
-                if run(scenario, seed) { passed += 1 } else { failed += 1 }
+                if run(scenario, seed, &excuses) { passed += 1 } else { failed += 1 }
             }
         }
         if printSchedule { return }
+        if passed + failed > 1 || course.log { print((["excuses used:"] + excuses.table).joined(separator: "\n")) }
         print("\(passed) passed, \(failed) failed")
         if failed > 0 { throw ExitCode.failure }
     }
 
-    private func run(_ scenario: Scenario, _ seed: UInt64) -> Bool {
+    private func run(_ scenario: Scenario, _ seed: UInt64, _ excuses: inout ExcuseCounts) -> Bool {
         if course.log { print(Schedule(scenario, seed: seed).text) }
         let rules = without?.control.rules ?? NodeRules()
         let clock = ContinuousClock()
@@ -170,6 +172,7 @@ struct Cluster: ParsableCommand {
             outcome.failures.append("the second run had another trace")
         }
         let took = began.duration(to: clock.now)
+        excuses.add(outcome.excuses)
         let isGood = outcome.failures.isEmpty
         let rows = outcome.rows.map { " \($0.reads) cache-aside reads, \($0.staleReads) stale, \($0.queries) queries," }
         let disk = outcome.disk.map { " \($0.reads) disk reads, \($0.writtenBytes >> 10) KiB written," }

@@ -77,7 +77,7 @@ extension Shard {
         let totalItems = items.counters.totalItems
         guard write(content, over: items.locateStub(item.hash), now: now), let slot = items.locate(item.hash, item.key)
         else {
-            items.counters.evictions &+= 1
+            countEviction(ofUnplaced: item.hash)
             return
         }
         (items.counters.totalItems, items.counters.promotions) = (totalItems, items.counters.promotions &+ 1)

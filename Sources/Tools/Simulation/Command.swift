@@ -1,0 +1,73 @@
+/// One request as the judge sees it.
+struct Command {
+    enum Kind {
+        case get([Int])
+        case gets(Int)
+        case set(Int, write: Int)
+        case compareAndSet(Int, write: Int, expected: Int, seen: UInt64)
+        case add(Int, write: Int)
+        case replace(Int, write: Int)
+        case touch(Int)
+        case delete(Int, write: Int)
+        case makeCounter(Int, base: UInt64)
+        case increment(Int, ticket: Int)
+        case makeList(Int, life: Int)
+        case append(Int, token: Int)
+        case readList(Int)
+        case flushAll(write: Int)
+        /// A meta get that gives the item another expiry.
+        case metaGet(Int)
+        case race(Int)
+    }
+
+    var kind: Kind
+    var invoked: UInt64
+    /// The key whose item it lets live for good.
+    var prolonged: Int?
+    /// The key of a `set noreply` in front of it.
+    var quietKey: Int?
+
+    /// The key that is deleted in its place if its client abandons it.
+    var removableKey: String? {
+        switch kind {
+        case .set(let key, _), .replace(let key, _): "r\(key)"
+        case .increment(let key, _): "c\(key)"
+        case .append(let key, _): "l\(key)"
+        default: quietKey.map { "r\($0)" }
+        }
+    }
+
+    /// The key and the number of the value that it stores in a register.
+    var storedValue: (key: Int, number: Int)? {
+        switch kind {
+        case .set(let key, let write), .compareAndSet(let key, let write, _, _), .add(let key, let write),
+            .replace(let key, let write):
+            (key, write)
+        default: nil
+        }
+    }
+
+    var answerForm: Answer.Form {
+        switch kind {
+        case .get, .gets, .readList: .values
+        case .metaGet, .race: .meta
+        default: .line
+        }
+    }
+
+    var isAdd: Bool {
+        switch kind {
+        case .add, .makeCounter, .makeList: true
+        default: false
+        }
+    }
+
+    var isWrite: Bool {
+        switch kind {
+        case .get, .gets, .readList, .metaGet, .race: false
+        case .set, .compareAndSet, .add, .replace, .touch, .delete, .makeCounter, .increment, .makeList, .append,
+            .flushAll:
+            true
+        }
+    }
+}

@@ -1,0 +1,85 @@
+import ClusterCore
+
+/// Draws restarts, outages, operators' commands and changes of the load for a random schedule.
+struct OperationDraw {
+    typealias Step = Scenario.Step
+
+    private var random: Xoshiro256
+    private let hasZones: Bool
+
+    /// - Parameter hasZones: there are three, and the cluster is meant to survive the loss of one.
+    init(seed: UInt64, hasZones: Bool) {
+        (random, self.hasZones) = (Xoshiro256(seed: seed ^ 0x6f70_6572), hasZones)
+    }
+
+    /// The steps of one operation in a fifth of the calls; nil if the caller should draw another fault.
+    mutating func next(_ members: [Int]) -> [Step]? {
+        guard isDrawn(oneIn: 5) else { return nil }
+        let (calm, settle) = (MachineFaults.calm, MachineFaults.settle)
+        let shuffled = members.shuffled(using: &random)
+        let (victim, other) = (shuffled[0], shuffled[1])
+        if hasZones, members.count >= 3, isDrawn(oneIn: 3) {
+            return calm + [.loseZone(victim % 3), run(100...4000), .startAll, settle]
+        }
+        switch Int.random(in: 0..<10, using: &random) {
+        case 0, 1: return loseQuorum(shuffled.prefix(members.count / 2 + 1))
+        case 2 where members.count >= 3:
+            return calm + [
+                .crash(victim), .run(8000), .forget(victim, at: other), run(10...1000), .start(victim), settle,
+            ]
+        case 3:
+            let loss: [Step] = isDrawn(oneIn: 2) ? [.loseSavedStore(victim)] : []
+            return calm + [.saveOnStop] + shuffled.map(Step.stop) + shuffled.map { .awaitEnd($0, 30_000) } + loss
+                + [.startAll, settle]
+        case 4:
+            let usual = ClusterSettings.defaultFenceDelayMilliseconds
+            return [.setFenceDelay(2000, members), run(10...1000), .pause(victim), run(500...3500), .resume(victim)]
+                + [.setFenceDelay(usual, members), .run(500)]
+        case 5: return [.setSeeds(shuffled.prefix(3).sorted()), .crash(victim), run(10...1500), .start(victim)]
+        case 6: return [.moveClients([victim, other]), .visit(20), .restart(victim), .visit(200), .moveClients([])]
+        case 7:
+            let keysPerGet = Int.random(in: 10...200, using: &random)
+            return calm + [.run(400), .burst(400, valueBytes: 200), .run(800), .readBursts(keysPerGet: keysPerGet)]
+        default: return [.restart(victim), run(1...1000)]
+        }
+    }
+
+    /// In a quarter of the calls, puts a hot restart into the longest wait of a fault, unless that has checks of its own.
+    mutating func addingHotRestart(to fault: ArraySlice<Step>, _ members: [Int]) -> ArraySlice<Step> {
+        var longest: (index: Int, milliseconds: UInt64)?
+        for index in fault.indices {
+            switch fault[index] {
+            case .settle, .beginTimes, .awaitEnd: return fault
+            case .run(let time) where time > longest?.milliseconds ?? 0: longest = (index, time)
+            default: break
+            }
+        }
+        guard isDrawn(oneIn: 4), let (index, milliseconds) = longest, let victim = members.randomElement(using: &random)
+        else { return fault }
+        let before = UInt64.random(in: 0...milliseconds, using: &random)
+        var steps = fault
+        steps.replaceSubrange(index...index, with: [.run(before), .restart(victim), .run(milliseconds - before)])
+        return steps
+    }
+
+    /// In one call in eight, cache-aside is off from some step until the faults have ended.
+    mutating func switchCacheAside(in steps: inout [Step]) {
+        guard isDrawn(oneIn: 8) else { return }
+        let place = Int.random(in: steps.indices, using: &random)
+        steps += MachineFaults.calm + [.run(500), .setCacheAside(true), .run(1000)]
+        steps.insert(.setCacheAside(false), at: place)
+    }
+
+    private mutating func loseQuorum(_ victims: ArraySlice<Int>) -> [Step] {
+        let arePaused = isDrawn(oneIn: 2)
+        let begin: [Step] = victims.map { arePaused ? .pause($0) : .crash($0) }
+        let end: [Step] = victims.map { arePaused ? .resume($0) : .start($0) }
+        return begin + [run(1000...12_000)] + end
+    }
+
+    private mutating func isDrawn(oneIn count: Int) -> Bool { Int.random(in: 0..<count, using: &random) == 0 }
+
+    private mutating func run(_ milliseconds: ClosedRange<UInt64>) -> Step {
+        .run(UInt64.random(in: milliseconds, using: &random))
+    }
+}

@@ -1,0 +1,106 @@
+import CacheNode
+import ClusterControl
+import ClusterCore
+
+/// A script for a long outage. It needs a calm cluster of three nodes with a replica.
+///
+/// The clients use the first gateway if there is one, and otherwise n1. The keys' primary is n2.
+package enum OutageRace: String, CaseIterable, Sendable {
+    /// n2 and n3 are paused for long, and new connections get their misses and errors at once.
+    case lostQuorum
+    /// Deletes fail while n1's machine is cut off. Afterwards their keys are gone at all nodes.
+    case failedDeletes
+    /// The same, and their coordinator is asked for the keys while service returns.
+    case earlyReads
+    /// The same as `failedDeletes`, with a hot restart of the coordinator during the outage.
+    case hotRestart
+    /// The keys are written again on the other side, and those items stay.
+    case newerItems
+}
+
+/// Runs one `OutageRace` on keys that the other clients do not use.
+struct OutageRaceScript {
+    /// Longer than any failover of three nodes, and than the retries of a request.
+    static let outageMilliseconds: UInt64 = 6000
+    private static let promptMilliseconds: UInt64 = 50
+    private static let keyCount = 40
+
+    private let world: World
+    private let machine: SimulatedNode
+    private let keys: [Int]
+
+    init?(_ world: World) {
+        guard world.runningMembers.count == 3, let topology = world.nodes[1].process?.control.topology else {
+            world.fail("'outageRace' needs three running nodes")
+            return nil
+        }
+        let first = world.options.load.registerKeys
+        let atPrimary = (first..<(first + 1000)).filter {
+            topology.primaries[Slice.index(of: world.hash(of: "r\($0)"))] == topology.own
+        }
+        (self.world, keys) = (world, Array(atPrimary.prefix(Self.keyCount)))
+        machine = world.gatewayMachines.first ?? world.nodes[0]
+    }
+
+    func run(_ race: OutageRace) {
+        world.log("race \(race)")
+        storeAll()
+        // Older than the deletes by more than the clocks' uncertainty.
+        world.run(milliseconds: 1000)
+        if race == .lostQuorum { return loseQuorum() }
+        world.partition([0], [1, 2])
+        for client in keys.map({ ScriptedClient(world, at: machine).delete($0) }) {
+            guard case .error = client.wait() else { return world.fail("a delete has not failed in an outage") }
+        }
+        if race == .hotRestart { world.restartCoordinator(machine) }
+        world.run(milliseconds: Self.outageMilliseconds)
+        if race == .newerItems { storeAll() }
+        world.heal()
+        if race == .earlyReads { readWhileServiceReturns() }
+        world.settle(within: 60_000)
+        world.run(milliseconds: 2000)
+        // `History` judges the misses.
+        let reply = ScriptedClient(world, at: 2).get(keys).wait()
+        if race != .newerItems { expectNoValue(in: reply) }
+    }
+
+    private func loseQuorum() {
+        for index in [1, 2] { world.pause(index) }
+        world.run(milliseconds: Self.outageMilliseconds)
+        let began = world.time
+        ScriptedClient(world, at: machine).get(keys).wait()
+        for key in keys.prefix(2) { ScriptedClient(world, at: machine).set(key).wait() }
+        let milliseconds = (world.time - began) / 1_000_000
+        if milliseconds > Self.promptMilliseconds {
+            world.fail("NEEDLESS WAIT: requests in a long outage took \(milliseconds) ms")
+        }
+        for index in [1, 2] { world.resume(index) }
+        world.settle(within: 60_000)
+        world.run(milliseconds: 1000)
+        ScriptedClient(world, at: machine).get(keys).wait()
+    }
+
+    private func readWhileServiceReturns() {
+        let (clients, end) = ((0..<4).map { _ in ScriptedClient(world, at: machine) }, world.time + 1_500_000_000)
+        var next = 0
+        while world.time < end, world.failures.isEmpty {
+            for client in clients where client.isIdle {
+                expectNoValue(in: client.wait())
+                _ = client.get(keys[next % keys.count])
+                next += 1
+            }
+            world.run(milliseconds: 1)
+        }
+        for client in clients { expectNoValue(in: client.wait()) }
+    }
+
+    private func storeAll() {
+        let client = ScriptedClient(world, at: 2)
+        for key in keys where client.set(key).wait()?.line != "STORED" { world.fail("r\(key) was not stored") }
+    }
+
+    private func expectNoValue(in reply: Answer?) {
+        guard case .values(let values) = reply, let value = values.first else { return }
+        world.fail("STALE: \(value.key) has its old value after a delete that failed at \(machine.name)")
+    }
+}

@@ -1,0 +1,162 @@
+import ClusterCore
+
+// Random schedules.
+
+extension Scenario {
+    /// A schedule of faults drawn from the seed; with `links`, of losses and delays on connections among them. `isPlain`:
+    /// with the usual clients and nodes; else those are drawn too.
+    package static func random(seed: UInt64, links: Bool = false, isPlain: Bool = false, size: Int? = nil) -> Scenario {
+        guard !isPlain, var scenario = opening(seed: seed) else {
+            return drawn(seed: seed, links: links, isPlain: isPlain, size: size, faults: 2...6)
+        }
+        let rest = drawn(seed: seed, links: links, isPlain: true, size: scenario.nodes, faults: 1...1, isTimed: false)
+        scenario.name = rest.name
+        scenario.steps += MachineFaults.calm + rest.steps
+        return scenario
+    }
+
+    private static func drawn(
+        seed: UInt64,
+        links: Bool,
+        isPlain: Bool,
+        size: Int?,
+        faults: ClosedRange<Int>,
+        isTimed: Bool = true
+    ) -> Scenario {
+        var random = Xoshiro256(seed: seed ^ 0x7363_656e_6172_696f)
+        var nodes = size ?? [3, 5, 5, 5, 6, 7].randomElement(using: &random) ?? 5
+        let shape = isPlain ? nil : Shape(seed: seed, nodes: &nodes)
+        let replicas = [0, 1, 1, 1, 2].randomElement(using: &random) ?? 1
+        let workers = Int.random(in: 1...2, using: &random)
+        var steps: [Step] = []
+        var machineFaults = MachineFaults(seed: seed, nodes: nodes, isPlain: isPlain)
+        var operations = OperationDraw(seed: seed, hasZones: shape?.survivesZoneLoss ?? false)
+        func node() -> Int { Int.random(in: 0..<nodes, using: &random) }
+        func pair() -> (Int, Int) {
+            let left = node()
+            return (left, (left + Int.random(in: 1..<nodes, using: &random)) % nodes)
+        }
+        func time(_ range: ClosedRange<UInt64>) -> UInt64 { UInt64.random(in: range, using: &random) }
+        /// Most of what follows a fault happens in its first seconds.
+        func lasting(_ range: ClosedRange<UInt64>) -> Step {
+            .run(time(Int.random(in: 0..<3, using: &random) == 0 ? range : range.clamped(to: 0...3500)))
+        }
+        let isSequential = Bool.random(using: &random)
+        /// One after the other, each fault ends before the next; else it may last into others.
+        func mended() -> [Step] { isSequential || Bool.random(using: &random) ? [.heal] : [] }
+        /// A single fault, which may stop writes for so long only (P6). Where several meet, their times add up; where two
+        /// are all there are, or nobody has a replica, nobody takes over.
+        let isTimed = isTimed && isSequential && nodes >= 3 && replicas > 0 && shape?.isSafe != false
+        func timed(_ steps: [Step]) -> [Step] {
+            isTimed && machineFaults.keepsTakeoverBound
+                ? [.beginTimes] + steps + [.endTimes(takeoverMillisecondsMax)] : steps
+        }
+        func addProcessOrNetworkFault() {
+            switch Int.random(in: 0..<(links ? 19 : 13), using: &random) {
+            case 0:
+                let victim = node()
+                steps += timed([.crash(victim), lasting(10...12_000)]) + [.start(victim)]
+            case 1:
+                let victim = node()
+                steps += timed([.powerLoss(victim), lasting(10...15_000)]) + [.start(victim)]
+            case 2, 3:
+                let victim = node()
+                steps += [.pause(victim), lasting(100...12_000), .resume(victim)]
+            case 4:
+                let victim = node()
+                let other = (victim + 1) % nodes
+                let minority = nodes >= 5 && Bool.random(using: &random) ? [victim, other] : [victim]
+                let rest = (0..<nodes).filter { !minority.contains($0) }
+                steps += [.partition(minority, rest), lasting(200...15_000), .heal]
+            case 5:
+                let (left, right) = pair()
+                steps += [.cut(from: left, to: right), lasting(200...15_000), .heal]
+            case 6:
+                let (left, right) = pair()
+                steps += timed([.reset(left, right), .run(time(100...2000))])
+            case 7:
+                let victim = node()
+                steps += [.drain(victim), .run(time(50...3000))]
+                if Bool.random(using: &random) { steps += [.undrain(victim)] }
+            case 8:
+                let victim = node()
+                steps += [.stop(victim), .run(time(300...3000)), .start(victim)]
+            case 9: steps += [.loss(time(50...300)), lasting(1000...10_000), .heal]
+            case 10: steps += [.slow, .run(time(1000...5000)), .heal]
+            case 11:
+                steps += [.addNode]
+                machineFaults.noteAddedNode()
+            case 13, 14, 15, 16: steps += [.lossOfAll(time(20...300)), lasting(500...10_000)] + mended()
+            case 17, 18: steps += [.late(time(2...60)), lasting(500...8000)] + mended()
+            default: steps += [Bool.random(using: &random) ? .flushAll : .flushLater(time(1...3))]
+            }
+        }
+        for _ in 0..<Int.random(in: faults, using: &random) {
+            let (start, members) = (steps.count, machineFaults.members)
+            if let fault = (isPlain ? nil : operations.next(members)) ?? machineFaults.next() {
+                steps += fault
+            } else {
+                addProcessOrNetworkFault()
+            }
+            steps[start...] = operations.addingHotRestart(to: steps[start...], members)
+            if isSequential {
+                for index in 0..<nodes { steps += [.start(index)] }
+                steps += [.settle(90_000), .run(1000)]
+            } else {
+                steps += [.run(time(10...3000))]
+            }
+        }
+        var scenario = Scenario(
+            "\(links ? "links" : "random") \(seed)",
+            nodes: nodes,
+            replicas: replicas,
+            workers: workers,
+            steps
+        )
+        shape?.apply(to: &scenario)
+        machineFaults.apply(to: &scenario)
+        // By the seed alone, so that what is drawn for the others stays as it is.
+        if !isPlain, KeyHash.mix(seed).isMultiple(of: 6) {
+            scenario.load.hasTenants = true
+            for place in stride(from: scenario.steps.count, through: 0, by: -4) {
+                scenario.steps.insert(.flushOther, at: place)
+            }
+        }
+        if !isPlain, seed % 4 == 1 {
+            scenario.load.hasLightNodes = true
+            (scenario.load.largeOneIn, scenario.load.valueBytesMax) = (0, 12_000)
+        }
+        if !isPlain { scenario.drawClientHabits(seed: seed) }
+        if !isPlain { scenario.load.aside = AsideLoad.drawn(seed: seed, for: scenario) }
+        if scenario.load.aside != nil { operations.switchCacheAside(in: &scenario.steps) }
+        if !isPlain { TierDraw.apply(to: &scenario, seed: seed, nodes: nodes) }
+        return scenario
+    }
+
+    /// Half of the seeds have gateways, and a quarter have clients that give up and retry elsewhere.
+    private mutating func drawClientHabits(seed: UInt64) {
+        var random = Xoshiro256(seed: seed ^ 0x6761_7465)
+        if Bool.random(using: &random) { load.readers = 2 }
+        if Int.random(in: 0..<4, using: &random) == 0 {
+            load.timeoutMilliseconds = [100, 200, 500, 1000].randomElement(using: &random)
+        }
+        if Int.random(in: 0..<6, using: &random) == 0 {
+            load.writeTimeoutMilliseconds = [100, 300, 1000].randomElement(using: &random)
+        }
+        if Int.random(in: 0..<6, using: &random) == 0 { (clients, racers) = (5, 4) }
+        guard Bool.random(using: &random) else { return }
+        gateways = 2
+        let milliseconds = UInt64.random(in: 50...3000, using: &random)
+        let faults: [Step] = [
+            .restartGateways, .pauseGateways(milliseconds), .stopGateways, .hotRestartGateways,
+            .delayFeeds(milliseconds),
+        ]
+        let fault = faults[Int.random(in: faults.indices, using: &random)]
+        // Not while requests are timed.
+        let places = steps.indices.filter { index in
+            let marks = steps[..<index].map(\.text)
+            return marks.count { $0 == "beginTimes" } == marks.count { $0.hasPrefix("endTimes") }
+        }
+        steps.insert(fault, at: places.randomElement(using: &random) ?? 0)
+    }
+}

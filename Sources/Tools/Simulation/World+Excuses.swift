@@ -1,0 +1,178 @@
+import CacheNode
+import CacheStore
+import ClusterControl
+import ClusterCore
+import PeerProtocol
+
+// Finds the excuse for a miss or an error, and fails the run if there is none. Keys have the names that `History` uses.
+
+extension World {
+    /// No fault that is shorter counts as an outage.
+    private static let outageNanosecondsMin: UInt64 = 3_000_000_000
+
+    /// The hash under which the nodes store a key.
+    func hash(of key: String) -> UInt64 {
+        let name = key.utf8.first == UInt8(ascii: "r") ? Int(key.dropFirst()).map { registers[$0] } : nil
+        let prefix = options.load.hasTenants ? StoredKey.prefix(of: StoredKey.number(ofTenant: "own")) : []
+        return KeyHash.hash(prefix + (name ?? key).utf8)
+    }
+
+    // MARK: - Misses
+
+    /// A read has missed, or a write has found its key missing.
+    func judgeMiss(of key: String, _ expectation: History.Expectation, _ command: Command, at process: Process?) {
+        let unserved = command.isWrite ? nil : unservedExcuse(for: key, command, at: process)
+        if unserved != nil {
+            monitor.errors += 1
+        } else if !monitor.isLogLost {
+            history.noteAbsence(of: key, command, at: time)
+        }
+        switch expectation {
+        case .absent(let excuse): history.use(excuse)
+        case .stored(let storedAt):
+            if let excuse = lossExcuse(for: key, storedAt: storedAt, askedAt: command.invoked) ?? unserved {
+                return history.use(excuse)
+            }
+            monitor.misses += 1
+            guard monitor.misses <= 3 else { return }
+            describe(Slice.index(of: hash(of: key)), runningMembers)
+            fail(
+                "\(key) was acknowledged, should have survived, and is missing: stored at \(History.milliseconds(storedAt)),"
+                    + " \(command.kind) through \(process?.node.name ?? "nobody") in \(History.span(command.invoked, time));"
+                    + " \(whereabouts(of: key)); \(isCalm(since: command.invoked) ? "calm" : "during a fault")"
+            )
+        }
+    }
+
+    /// Why an item whose write began at `storedAt` may be gone.
+    func lossExcuse(for key: String, storedAt: UInt64, askedAt: UInt64) -> Excuse? {
+        watchEvictions()
+        let hash = hash(of: key)
+        let slice = Slice.index(of: hash)
+        if let excuse = losses.excuse(for: hash, storedAt: storedAt) { return excuse }
+        if monitor.isLossAllowed, isEmptied(slice) { return .emptiedSlice }
+        if let excuse = removals.excuse(for: hash, storedAt: storedAt) { return excuse }
+        if sharesHashOnDisk(key) { return .sharedHash }
+        if askedAt <= history.splitUntil { return .missInSplit }
+        return monitor.isLogLost || storedAt <= monitor.logLostUntil ? .lostLog : nil
+    }
+
+    /// Why a key's nodes may differ about an item, so that it returns after a miss.
+    func returnExcuse(for key: String, storedAt: UInt64) -> Excuse? {
+        watchEvictions()
+        if losses.eviction(of: hash(of: key), since: storedAt) != nil { return .evictedItemReturns }
+        return sharesHashOnDisk(key) ? .sharedHash : monitor.isLogLost ? .lostLog : nil
+    }
+
+    /// Why a read may have been answered with a miss without a look at its item.
+    private func unservedExcuse(for key: String, _ command: Command, at process: Process?) -> Excuse? {
+        let slice = Slice.index(of: hash(of: key))
+        if hasDiskTimedOut(slice, since: command.invoked) { return .slowDisk }
+        if isCalm(since: command.invoked) { return nil }
+        if let gateway = process?.gateway, gateway.follower.topology.isCutOff || gateway.cutOffUntil >= command.invoked
+        {
+            return .cutOffGateway
+        }
+        if let process, isInOutage(slice, at: process, since: command.invoked) { return .outage }
+        // A read that touches its item has the timeout of a write.
+        let timeout = command.prolonged == nil ? nil : options.load.writeTimeoutMilliseconds
+        let deadline = min(timeout ?? .max, DataPlaneConfiguration().requestBehindMilliseconds)
+        // By the fastest clock, which a long turn may have read before the request came.
+        let waited = time - command.invoked + options.load.turnMillisecondsMax * 1_000_000
+        return waited >= deadline * 900_000 ? .readTimeout : nil
+    }
+
+    /// Whether a coordinator fails the slice's requests at once, and the faults have lasted long enough for that.
+    private func isInOutage(_ slice: Int, at process: Process, since start: UInt64) -> Bool {
+        guard time - history.lastCalmTime >= Self.outageNanosecondsMin else { return false }
+        if process.workers.contains(where: { $0.plane.isInOutage(slice: slice) }) { return true }
+        // The outage may have ended while the reply waited behind others.
+        watchFalseMisses(at: process)
+        return process.outageMisses.hasRisen(since: start)
+    }
+
+    func watchFalseMisses(at process: Process) {
+        var (outage, disk): (UInt64, UInt64) = (0, 0)
+        for (worker, thread) in zip(process.workers, process.threads.dropFirst()) {
+            let statistics = worker.plane.bufferStatistics(thread.turn)
+            (outage, disk) = (outage + statistics.falseMisses.outage, disk + statistics.lookupTimeouts)
+        }
+        if disk > process.diskTimeouts.count, !mayTimeOut(process) {
+            fail("SLOW READ: a read has timed out at \(process.node.name), whose disk is fast")
+        }
+        process.outageMisses.note(outage, at: time)
+        process.diskTimeouts.note(disk, at: time)
+    }
+
+    private func isEmptied(_ slice: Int) -> Bool {
+        runningMembers.contains { losses.isNew(emptyIndex: $0.control.emptyIndex(of: slice), of: slice) }
+    }
+
+    private func sharesHashOnDisk(_ key: String) -> Bool {
+        options.load.disk != nil && !options.load.hasTenants && registers.collides(key)
+    }
+
+    /// What the nodes have of a key, for the message of a failure.
+    private func whereabouts(of key: String) -> String {
+        let hash = hash(of: key)
+        let slice = Slice.index(of: hash)
+        let places = runningMembers.compactMap { process in
+            process.shards.withShard(process.shards.index(of: slice)) { shard -> String? in
+                var found: String?
+                shard.store.visit(hash: hash, now: now(process)) {
+                    found = $0.isTombstone ? "a tombstone" : $0.isOnDisk ? "it on disk" : "it"
+                }
+                guard found != nil || shard.serves(slice) else { return nil }
+                return "\(shard.serves(slice) ? "primary " : "")\(process.node.name) has \(found ?? "nothing")"
+            }
+        }
+        return (["slice \(slice)\(isEmptied(slice) ? " was emptied" : "")"] + places).joined(separator: ", ")
+    }
+
+    // MARK: - Errors
+
+    /// A request has failed, or its client has given up. That fails the run in a calm period.
+    func judgeFailure(_ excuse: Excuse, sentAt: UInt64, _ text: @autoclosure () -> String) {
+        guard isCalm(since: sentAt) else { return history.use(excuse) }
+        fail("CALM: \(text()) in \(History.span(sentAt, time)), without a fault")
+    }
+
+    // MARK: - Late removals
+
+    /// A command has got an error or no reply, and may still take effect.
+    func noteUnknownOutcome(of command: Command, _ client: Client, isAbandoned: Bool) {
+        history.lost(command, at: time)
+        let source = LateRemovals.Source(
+            machine: client.process.map { ObjectIdentifier($0.node) },
+            client: client.index
+        )
+        if case .delete(let key, _) = command.kind {
+            removals.add(hash(of: "r\(key)"), .failedDelete, from: source, at: time)
+        } else if isAbandoned, let key = command.removableKey {
+            removals.add(hash(of: key), .abandonedWrite, from: source, at: time)
+        }
+    }
+
+    func advanceRemovals() {
+        removals.advance(to: time) { source in
+            let process = (nodes + gatewayMachines).first { ObjectIdentifier($0) == source.machine }?.process
+            return process.map { $0.isPaused || $0.clients.contains { $0.isClosed && $0.index == source.client } }
+                ?? false
+        }
+    }
+
+    /// Notes the deletes among the frames that a worker sends or receives.
+    func watchRemovals(in frames: UnsafeRawBufferPointer, areSent: Bool) {
+        var rest = frames
+        while let (kind, body, count) = try? Frame.next(in: rest) {
+            rest = UnsafeRawBufferPointer(rebasing: rest[count...])
+            guard kind == .request, let frame = try? RequestFrame(body), frame.verb == .delete || frame.verb == .discard
+            else { continue }
+            if areSent {
+                removals.noteSent(frame: KeyHash.hash(body), at: time)
+            } else {
+                removals.noteArrival(frame: KeyHash.hash(body), for: KeyHash.hash(frame.key), at: time)
+            }
+        }
+    }
+}

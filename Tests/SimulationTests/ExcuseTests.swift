@@ -1,0 +1,80 @@
+import ClusterCore
+import Testing
+
+@testable import Simulation
+
+@Suite struct ExcuseTests {
+    private static let second: UInt64 = 1_000_000_000
+    private let source = LateRemovals.Source(machine: nil, client: 0)
+
+    /// No node runs in it.
+    private func world(isCalm: Bool) -> World {
+        let world = World(WorldOptions(seed: 1))
+        (world.time, world.monitor.isDisturbed) = (10 * Self.second, !isCalm)
+        return world
+    }
+
+    @Test func `an eviction excuses only earlier writes of its key`() {
+        var losses = Losses()
+        losses.noteEviction(of: 7, .evicted, at: 20)
+        #expect(losses.excuse(for: 7, storedAt: 10) == .evicted)
+        #expect(losses.excuse(for: 7, storedAt: 30) == nil)
+        #expect(losses.excuse(for: 8, storedAt: 10) == nil)
+    }
+
+    @Test(arguments: [false, true])
+    func `an emptied slice excuses its own keys, if the faults were enough to lose it`(isLossAllowed: Bool) {
+        var losses = Losses()
+        let indices: [UInt64] = (0..<Slice.count).map { $0 == Slice.index(of: 7) ? 5 : 0 }
+        for time: UInt64 in [20, 40] { losses.settle(emptyIndices: indices, isLossAllowed: isLossAllowed, at: time) }
+        #expect(losses.excuse(for: 7, storedAt: 10) == (isLossAllowed ? .emptiedSlice : nil))
+        #expect(losses.excuse(for: 7, storedAt: 30) == nil)
+        #expect(losses.excuse(for: .max, storedAt: 10) == nil)
+    }
+
+    @Test(arguments: [(1, true), (8, false)] as [(UInt64, Bool)])
+    func `a late delete may remove a newer item only if it was sent during the retries`(sentAt: UInt64, isExcused: Bool)
+    {
+        var removals = LateRemovals()
+        removals.add(7, .failedDelete, from: source, at: 0)
+        removals.noteSent(frame: 1, at: sentAt * Self.second)
+        removals.noteArrival(frame: 1, for: 7, at: 9 * Self.second)
+        #expect((removals.excuse(for: 7, storedAt: 7 * Self.second) != nil) == isExcused)
+        #expect(removals.excuse(for: 7, storedAt: 10 * Self.second) == nil)
+    }
+
+    @Test(arguments: [false, true])
+    func `a paused coordinator prolongs the retries of a delete`(isPaused: Bool) {
+        var removals = LateRemovals()
+        removals.add(7, .failedDelete, from: source, at: 0)
+        removals.advance(to: 4 * Self.second) { _ in isPaused }
+        #expect((removals.excuse(for: 7, storedAt: 7 * Self.second) != nil) == isPaused)
+    }
+
+    @Test(arguments: [false, true])
+    func `an error and a read that times out are failures exactly in a calm period`(isCalm: Bool) {
+        let world = world(isCalm: isCalm)
+        let get = Command(kind: .get([1]), invoked: 5 * Self.second)
+        world.judge(get, .error("SERVER_ERROR busy; try again"), world.clients[0])
+        world.judgeMiss(of: "r1", .stored(1), get, at: nil)
+        #expect(world.failures.count == (isCalm ? 2 : 0))
+        #expect(world.history.excuses[.errorInFault] == (isCalm ? 0 : 1))
+        #expect(world.history.excuses[.readTimeout] == (isCalm ? 0 : 1))
+    }
+
+    @Test func `a fault excuses neither a prompt miss nor a slow refusal of an item that it has not cost`() {
+        let world = world(isCalm: false)
+        world.monitor.isLossAllowed = true
+        world.judgeMiss(of: "r1", .stored(1), Command(kind: .get([1]), invoked: world.time), at: nil)
+        world.judgeMiss(of: "r1", .stored(1), Command(kind: .touch(1), invoked: Self.second), at: nil)
+        #expect(world.failures.count == 2)
+    }
+
+    @Test(arguments: [("crash n1", false), ("partition n1 | n2", true)])
+    func `a pair that may split has the excuses of a split only in a partition`(fault: String, isSplit: Bool) throws {
+        let outcome = try Schedule("nodes=2 partition=auto orderedIDs=true keys=12 pauses=200; \(fault); run 7000")
+            .scenario.run(seed: 1)
+        #expect(outcome.failures == [])
+        #expect((outcome.excuses[.staleInSplit] > 0) == isSplit)
+    }
+}
