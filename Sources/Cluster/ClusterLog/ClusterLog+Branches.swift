@@ -54,8 +54,8 @@ struct Branching: Sendable {
 
 /// How a node comes to a log.
 package struct Arrival: Sendable {
-    /// A member that has the log.
-    package var contact: NodeID
+    /// A member that has the log, if one is known.
+    package var contact: NodeID?
     /// The branch that it is in.
     package var branch: UInt64
     /// Slices that were written in the branch that the node comes from; nil where it was in none.
@@ -63,7 +63,7 @@ package struct Arrival: Sendable {
     /// Slices that the branch lost.
     package var lost = BranchLosses()
 
-    package init(contact: NodeID, branch: UInt64, emptied: [Range<Int>]?) {
+    package init(contact: NodeID?, branch: UInt64, emptied: [Range<Int>]?) {
         self.contact = contact
         self.branch = branch
         self.emptied = emptied
@@ -73,6 +73,11 @@ package struct Arrival: Sendable {
 extension ClusterLog {
     /// Names the branch that this node is in, or comes to; 0 where it has heard of none.
     var branchID: UInt64 { table.branches.branchID != 0 ? table.branches.branchID : arrival?.branch ?? 0 }
+
+    /// The previous process has left a branch, and ended before its written slices were recorded here.
+    package mutating func reportAllSlicesAsWritten() {
+        arrival = Arrival(contact: nil, branch: 0, emptied: [0..<table.sliceCount])
+    }
 
     func send(_ content: ClusterLogContent, to receiver: NodeID, _ effects: inout [ClusterLogEffect]) {
         effects.append(.send(ClusterLogMessage(branch: branchID, content, stamp: stamp(for: receiver)), to: receiver))

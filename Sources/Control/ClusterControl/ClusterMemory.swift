@@ -34,6 +34,8 @@ package struct ClusterMemory: Hashable, Sendable {
     package var members: [RememberedMember]?
     package var clusterID: UInt64?
     package var hold = UpgradeHold()
+    /// The node has discarded its side of a split, and the other side has not yet emptied the slices that it wrote to.
+    package var hasUnreportedWrites = false
 
     package init() {}
 

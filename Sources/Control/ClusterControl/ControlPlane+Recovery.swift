@@ -59,6 +59,7 @@ extension ControlPlane {
     /// With a lease, persists the members; without one, tells the log whether all of them are accounted for.
     mutating func advanceRecovery(_ call: inout ControlCall) {
         guard membership.isJoined, !localLog.isBeingReplaced else { return }
+        if recovery.memory.hasUnreportedWrites, log.arrival == nil { keep(hasUnreportedWrites: false, &call) }
         guard leaseUntil > call.now.instant else {
             // A blank node that is about to bootstrap must not find that another has recovered at the same time.
             let areAccountedFor = recovery.areMembersAccountedFor ?? missingMembers.isEmpty
@@ -134,6 +135,10 @@ extension ControlPlane {
         if log.appliedIndex > 0 { replaceLog(log.recovered(), nil, &call) } else { bootstrap(&call) }
     }
 
+    private mutating func keep(hasUnreportedWrites: Bool, _ call: inout ControlCall) {
+        if recovery.note(hasUnreportedWrites: hasUnreportedWrites) { call.effects.append(.keep(recovery.memory)) }
+    }
+
     mutating func leave(_ logSwitch: LogSwitch, _ call: inout ControlCall) {
         switch logSwitch.cause {
         case .split: call.effects.append(.log(.rejoins))
@@ -143,7 +148,7 @@ extension ControlPlane {
         }
         var writtenAfter: UInt64?
         var arrival = Arrival(contact: logSwitch.contact, branch: logSwitch.branch, emptied: nil)
-        switch logSwitch.writes {
+        switch recovery.memory.hasUnreportedWrites ? .all : logSwitch.writes {
         case nil: break
         case .nothing: arrival.emptied = []
         case .all: arrival.emptied = [0..<Slice.count]
@@ -154,6 +159,8 @@ extension ControlPlane {
             (arrival.emptied, writtenAfter) = ([], index)
             arrival.lost = log.table.losses(after: index, isThere: present.contains)
         }
+        // Without its log, the next process could not tell that it comes from another side.
+        keep(hasUnreportedWrites: writtenAfter != nil || arrival.emptied?.isEmpty == false, &call)
         replaceLog(StoredLog(), arrival, awaitsWritten: writtenAfter != nil, &call)
         if arrival.emptied != nil {
             // First, so that nothing is written after the list is made.

@@ -102,13 +102,14 @@ package struct ControlPlane: ~Copyable {
         lifecycle = NodeLifecycle(configuration)
         recovery = RecoveryState(memory: memory)
         let nodeGeneration = NodeGeneration(node: own.id, generation: own.generation)
-        let local = LocalLog(
+        var local = LocalLog(
             nodeGeneration: nodeGeneration,
             stored: stored,
             configuration: configuration.log,
             now: now,
             randomSeed: randomSeed
         )
+        if memory.hasUnreportedWrites { local.log.reportAllSlicesAsWritten() }
         let (profile, voters) = (local.log.newestProfile, local.log.raft.newestVoters.all)
         localLog = consume local
         let replication = configuration.replication

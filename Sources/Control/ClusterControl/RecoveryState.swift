@@ -59,6 +59,11 @@ struct RecoveryState: Sendable {
         return memory != before
     }
 
+    /// Returns whether that is a change, so that `memory` must be stored.
+    mutating func note(hasUnreportedWrites: Bool) -> Bool {
+        exchange(&memory.hasUnreportedWrites, with: hasUnreportedWrites) != hasUnreportedWrites
+    }
+
     /// Returns whether the hold is newer than the remembered one, so that `memory` must be stored.
     mutating func adopt(_ hold: UpgradeHold) -> Bool {
         guard hold > memory.hold else { return false }

@@ -110,7 +110,9 @@ package final class NodeFiles: NodeStorage {
     }
 
     package func replaceLog(by stored: StoredLog, done: @escaping @Sendable (Bool) -> Void) {
-        logDisk.async { [logFile = data.log, logger] in
+        logDisk.async { [disk, logFile = data.log, logger] in
+            // `ClusterMemory.hasUnreportedWrites` must be on disk before the old log is gone.
+            disk.sync {}
             done(logFile.replace(by: stored) { Self.report($0, to: logger) })
         }
     }

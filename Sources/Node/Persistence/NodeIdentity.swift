@@ -63,7 +63,7 @@ extension NodeIdentity: Codable {
     private enum CodingKeys: String, CodingKey {
         case format, id, generation, sawThree, hadThreeMembers, peers, members, upgradeHold
         case clusterID = "clusterId"
-        case hasLog, hasCopiedKeyRing, restarts
+        case hasLog, hasCopiedKeyRing, hasUnreportedWrites, restarts
     }
 
     private struct Member: Codable {
@@ -100,6 +100,7 @@ extension NodeIdentity: Codable {
         if let hold = try values.decodeIfPresent(Hold.self, forKey: .upgradeHold) {
             memory.hold = UpgradeHold(serial: hold.serial, version: hold.version)
         }
+        memory.hasUnreportedWrites = try values.decodeIfPresent(Bool.self, forKey: .hasUnreportedWrites) ?? false
         hasLog = try values.decodeIfPresent(Bool.self, forKey: .hasLog)
         hasCopiedKeyRing = try values.decodeIfPresent(Bool.self, forKey: .hasCopiedKeyRing) ?? false
         restarts = try values.decodeIfPresent(Int.self, forKey: .restarts) ?? 0
@@ -120,6 +121,7 @@ extension NodeIdentity: Codable {
         }
         try values.encodeIfPresent(hasLog, forKey: .hasLog)
         if hasCopiedKeyRing { try values.encode(true, forKey: .hasCopiedKeyRing) }
+        if memory.hasUnreportedWrites { try values.encode(true, forKey: .hasUnreportedWrites) }
         if restarts > 0 { try values.encode(restarts, forKey: .restarts) }
     }
 }

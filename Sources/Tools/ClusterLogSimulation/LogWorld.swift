@@ -176,7 +176,7 @@ package final class LogWorld {
             "n\(node.index), life \(node.generation), branches \(node.log?.table.branches.all.map(\.sharedIndex) ?? [])"
                 + " up to \(node.log?.appliedIndex ?? 0); voters \(node.log?.appliedVoters.all.map(\.low) ?? [])"
                 + ", leader \(node.log?.raft.leader?.low ?? 0), lasting \(node.log?.table.activeGenerations.count ?? 0)"
-                + ", term \(node.log?.raft.term ?? 0), last \(node.log?.raft.last.index ?? 0), arrival \(node.log?.arrival?.contact.low ?? 0)"
+                + ", term \(node.log?.raft.term ?? 0), last \(node.log?.raft.last.index ?? 0), arrival \(node.log?.arrival?.contact?.low ?? 0)"
         )
     }
 
