@@ -424,9 +424,9 @@ extension World {
         var last: String?
         let isDone = run(atMostMilliseconds: limit) {
             last = unrest()
-            return last == nil
+            return last == nil || hasFailedOften
         }
-        guard isDone else {
+        guard isDone, last == nil else {
             fail("NOT SETTLED after \(limit) ms: \(last ?? "")")
             describeBare()
             return

@@ -119,7 +119,7 @@ package struct ReplicationControl: Sendable {
             NodeRules(.without(\.refusesLateWrites)),
             breaks: .nothingStale,
             in:
-                "nodes=4 replicas=1 program=1 takesOvertaken=true clients=200 keys=24 seed=14; cut n3 n1; run 100; drain n1; run 700; undrain n1; run 1200; heal; run 500"
+                "nodes=4 replicas=1 program=1 takesOvertaken=true clients=200 keys=24 seed=24; cut n3 n1; run 100; drain n1; run 700; undrain n1; run 1200; heal; run 500"
         ),
         // Overtaken writes are taken, as in `lateWritesRefused`.
         ReplicationControl(
@@ -175,7 +175,7 @@ package struct ReplicationControl: Sendable {
             breaks: .nothingStale,
             // The race is rare. At an old cluster version, changes of the newest formats do not move it.
             in:
-                "nodes=3 replicas=1 program=2 clients=100 snapshots=64 seed=61; late 20; addNode; run 330; cut n1 n4; run 40; crash n1; run 1500"
+                "nodes=3 replicas=1 program=2 clients=100 snapshots=64 seed=87; late 20; addNode; run 330; cut n1 n4; run 40; crash n1; run 1500"
         ),
         ReplicationControl(
             "readersAreAwaited",

@@ -92,15 +92,15 @@ extension Scenario {
             $0.load.disk?.regionBytes = 256 << 10
             $0.load.disk?.bufferBytes = 512 << 10
         },
-        // The buffers hold two records at a time, and each read takes at most a fifth of the disk's timeout.
+        // Each read takes less than a quarter of the disk's timeout, and all of them together much longer.
         onDisk(
             "disk reads that queue for long",
-            [.burst(48, valueBytes: 100_000), .run(5000), .readBursts(keysPerGet: 2)]
+            [.burst(4800, valueBytes: 200), .run(500), .readBursts(keysPerGet: 200)]
         ) {
-            ($0.nodes, $0.replicas, $0.workers, $0.clients, $0.load.bufferBytes) = (1, 0, 1, 0, 1 << 20)
-            $0.load.disk?.regionBytes = 512 << 10
-            $0.load.disk?.bufferBytes = 1 << 20
-            $0.load.disk?.bytesPerSecond = 1_500_000
+            ($0.nodes, $0.replicas, $0.workers, $0.clients) = (1, 0, 1, 0)
+            $0.load.disk?.regionBytes = 256 << 10
+            $0.load.disk?.bufferBytes = 512 << 10
+            $0.load.disk?.delayMillisecondsMax = 120
         },
         onDisk("a stalled disk stops nobody", [.diskRace(.stall), .expectFenced([])]),
         beyondMemory(

@@ -60,6 +60,8 @@ struct Shape {
 
     func apply(to scenario: inout Scenario) {
         (scenario.hasWitness, scenario.reads, scenario.zones) = (hasWitness, reads, zones)
+        // Otherwise the clients stay at the node that was ready first, and only one side of a split takes writes.
+        scenario.steps = [.run(50), .moveClients([]), .run(200)] + scenario.steps
         scenario.load = load
         scenario.partition = partition
         if case .grown(let first, let joins) = origin {

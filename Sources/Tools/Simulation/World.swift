@@ -149,8 +149,11 @@ package final class World {
         return nodes.count - 1
     }
 
+    /// Whether further failures are ignored.
+    var hasFailedOften: Bool { failures.count >= 20 }
+
     func fail(_ text: String) {
-        guard failures.count < 20 else { return }
+        guard !hasFailedOften else { return }
         failures.append(text)
         log("FAILURE " + text)
     }
