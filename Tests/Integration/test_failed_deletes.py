@@ -15,7 +15,7 @@ from released import directories
 from test_outages import PATIENCE_SECONDS, Address, OutageTest
 from test_users import PASSWORD, Talk, edit
 
-KEPT, DROPPED = "henge_kept_deletes", "henge_dropped_deletes_total"
+KEPT, DROPPED = "henge_pending_deletes", "henge_dropped_deletes_total"
 # A kept delete spares an item that is not older by more than the clocks' uncertainty.
 AGE_SECONDS = 2.0
 # Longer than a failed request is retried.
@@ -99,7 +99,7 @@ class FailedDeleteTest(FailedDeletes):
                 written = keys(f"row:{name}") + keys(f"session:{name}")
                 self.assert_fail(talk, (f"set {key} 0 0 3\r\nnew" for key in written))
                 for key in keys(f"malformed:{name}"):
-                    self.assertRegex(talk.ask(f"delete {key} 5"), "^CLIENT_ERROR")
+                    self.assertRegex(talk.ask(f"md {key} Cx"), "^CLIENT_ERROR")
 
         # While service returns, the process that has kept a delete never serves the old value.
         def serve_again() -> bool:

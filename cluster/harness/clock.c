@@ -3,6 +3,7 @@
 
 #define _GNU_SOURCE
 #include <fcntl.h>
+#include <semaphore.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -72,4 +73,13 @@ time_t time(time_t *result) {
     clock_gettime(CLOCK_REALTIME, &precise);
     if (result) *result = precise.tv_sec;
     return precise.tv_sec;
+}
+
+// The kernel compares the deadline with the real wall clock, so a clock that is behind would end every wait at once.
+int sem_timedwait(sem_t *restrict semaphore, const struct timespec *restrict deadline) {
+    struct timespec own, real;
+    clock_gettime(CLOCK_REALTIME, &own);
+    syscall(SYS_clock_gettime, CLOCK_REALTIME, &real);
+    int64_t total = nanoseconds(deadline) - nanoseconds(&own) + nanoseconds(&real);
+    return sem_clockwait(semaphore, CLOCK_REALTIME, &(struct timespec){total / 1000000000, total % 1000000000});
 }
