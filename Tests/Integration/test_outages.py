@@ -110,7 +110,8 @@ class LostQuorumTest(OutageTest):
                 self.enterContext(steady.program([*command, name], addresses, logs[-1]))
         self.wait_cycles(logs, PATIENCE_SECONDS, are_faultless=True)
         self.lose_quorum()
-        self.wait_cycles(logs, 2 * DETECTION_SECONDS, are_faultless=False)
+        # A cycle can take seconds: spymemcached reconnects after an error, and emcache waits for the dead nodes.
+        self.wait_cycles(logs, PATIENCE_SECONDS / 2, are_faultless=False)
         self.regain_quorum()
         self.wait_cycles(logs, PATIENCE_SECONDS, are_faultless=True)
         support.reports.append(f"{len(commands)} libraries")

@@ -456,7 +456,7 @@ class StoreFormatTest(MixedTest):
             with self.client() as client:
                 after = client.snapshot(keys)
             self.assertEqual((stored_items.lost(before, after)[:3], stored_items.wrong(before, after)[:3]), ([], []))
-        self.assertGreater(disk.cluster_total(self.nodes, disk.HITS), 0)
+        self.assertGreater(disk.statistics(self.nodes.node("n1").client)["extstore_objects_used"], 0)
 
     @support.long
     def test_a_cluster_rolls_back_with_every_item(self) -> None:
