@@ -45,8 +45,8 @@ class Sample:
 class Limits:
     """How many of each a run of Henge may have in a million checked reads and writes."""
 
-    lost: float = 20
-    false_misses: float = 100
+    lost: float = 0
+    false_misses: float = 20
     errors: float = 20
 
     def exceeded(self, total: Sample) -> list[str]:
