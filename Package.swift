@@ -121,6 +121,12 @@ let package = Package(
             ]
         ),
         pure(
+            "Data/Bridge",
+            ["Accounts", "ClusterCore", "MemcacheProtocol", deque],
+            // To check each access to its objects at run time takes a twentieth of a request's CPU time.
+            [.unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))]
+        ),
+        pure(
             "Control/ClusterControl",
             [
                 "CacheNode", "CacheStore", "ClusterCore", "ClusterLog", "HashRing", "Membership", "PeerProtocol",
@@ -216,12 +222,20 @@ let package = Package(
                 "Settings", "Startup", "SystemdSupport", logging,
             ]
         ),
+        shell(
+            "Node/BridgeRuntime",
+            [
+                "Accounts", "AdminServer", "Bridge", "ClusterCore", "HengeCommands", "Persistence", "Reactor",
+                "Release",
+                "Settings", "Startup", "SystemdSupport", "TLS", logging,
+            ]
+        ),
         program(
             "Node/henge",
             [
                 "AdminServer", "CacheNode", "ClusterControl", "ClusterCore", "HengeCommands", "Membership", "NodeAdmin",
                 "NodeRuntime", "PeerProtocol", "Persistence", "Reactor", "Release", "Restarts", "Settings", "Startup",
-                "SystemdSupport", logging,
+                "SystemdSupport", "BridgeRuntime", logging,
             ],
             linkerSettings: staticRuntime
         ),
@@ -252,6 +266,7 @@ let package = Package(
 
         tests("AccountsTests", ["Accounts", "ClusterCore"]),
         tests("AdminServerTests", ["Accounts", "AdminServer", "ClusterCore", "HengeCommands", logging]),
+        tests("BridgeTests", ["Accounts", "Bridge", "ClusterCore", "MemcacheProtocol", "SimulationSupport"]),
         tests(
             "CacheNodeTests",
             [

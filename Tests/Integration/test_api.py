@@ -98,7 +98,9 @@ class ApiTest(ClusterTest):
         restart = self.ask("restart", {"force": True}, status=202)
         self.assertIn("step", restart)
         self.until("the restart", lambda: "took over" in self.nodes.node("n1").log.read_text())
-        self.assertEqual(self.answered, set(API["paths"]))
+        # test_bridge.py has the routes of a bridge.
+        self.ask("bridge", status=409)
+        self.assertEqual(self.answered, {path for path in API["paths"] if not path.startswith("/v1/bridge")})
 
     def items(self) -> None:
         value = bytes(range(256)) * 3000

@@ -49,7 +49,7 @@ import Testing
 
     @Test(arguments: [
         "Data/CacheNode", "Control/ClusterControl", "Node/NodeAdmin", "Node/NodeRuntime", "Node/Persistence",
-        "Node/Restarts", "Node/Startup", "Node/henge", "Store/CacheStore",
+        "Node/Restarts", "Node/Startup", "Node/henge", "Store/CacheStore", "Data/Bridge", "Node/BridgeRuntime",
     ])
     func `no type shares more than ten mutable properties with other files`(_ target: String) throws {
         let all = declarations(in: try SourceTree.swiftFiles("Sources/\(target)").flatMap(\.lines))

@@ -74,7 +74,7 @@ package struct AdminRouter: Sendable {
         }
     }
 
-    private let administration: any ProcessAdministration
+    private let administration: any MonitoredProcess
     private let gate: AdminGate
     private let version: String
     private let hostNames: Set<String>?
@@ -85,7 +85,7 @@ package struct AdminRouter: Sendable {
     ///   - hostNames: names by which this port may be addressed, beside `localhost` and every IP address. Nil
     ///     allows every name.
     package init(
-        administration: any ProcessAdministration,
+        administration: any MonitoredProcess,
         gate: AdminGate,
         version: String,
         hostNames: [String]?,
@@ -204,8 +204,10 @@ package struct AdminRouter: Sendable {
 
         var isForced: Bool { (try? body().force) ?? false }
 
-        func body() throws(AdministrationError) -> Body {
-            guard let body = try? JSONDecoder().decode(Body.self, from: Data(request.body)) else { throw wrongBody }
+        func body() throws(AdministrationError) -> Body { try decoded() }
+
+        func decoded<Value: Decodable>() throws(AdministrationError) -> Value {
+            guard let body = try? JSONDecoder().decode(Value.self, from: Data(request.body)) else { throw wrongBody }
             return body
         }
 
@@ -288,6 +290,29 @@ package struct AdminRouter: Sendable {
         case .version: return Self.json(Version(name: "henge", version: version))
         case .metrics: return Self.text(await administration.metrics() + gate.metrics, contentType: Self.metricsType)
         case .access: return await access(call.request)
+        case .bridge: return Self.json(try await bridge.status())
+        case .bridgeStep: return Self.json(try await bridge.take(try call.decoded()))
+        case .bridgeKeys: return Self.json(try await bridge.keys(try call.decoded()))
+        default:
+            if let process = administration as? any ProcessAdministration {
+                return try await carryOut(call, in: process)
+            }
+            throw .refused(check: "bridge", detail: "this is a bridge; use 'henge bridge', or ask a node with -n HOST")
+        }
+    }
+
+    private var bridge: any BridgeAdministration {
+        get throws(AdministrationError) {
+            if let bridge = administration as? any BridgeAdministration { return bridge }
+            throw .refused(check: "bridge", detail: "this is not a bridge; pass a bridge's admin address with -n")
+        }
+    }
+
+    private func carryOut(
+        _ call: Call,
+        in administration: any ProcessAdministration
+    ) async throws(AdministrationError) -> AdminResponse {
+        switch call.route {
         case .tasks: return Self.json(await administration.tasks(call.reach))
         case .settings: return Self.json(await administration.settings())
         case .log: return Self.json(await administration.log())
@@ -305,7 +330,8 @@ package struct AdminRouter: Sendable {
     ) async throws(AdministrationError) -> AdminResponse {
         let query = call.query
         switch call.route {
-        case .livez, .readyz, .version, .metrics, .access, .tasks, .settings, .log, .reload, .restart:
+        case .livez, .readyz, .version, .metrics, .access, .tasks, .settings, .log, .reload, .restart, .bridge,
+            .bridgeStep, .bridgeKeys:
             preconditionFailure("\(call.route) is not for nodes only")
         case .status: return Self.json(await node.status())
         case .ring: return Self.json(await node.ring(key: query.has("key") ? try query.key() : nil))

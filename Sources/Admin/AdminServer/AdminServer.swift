@@ -65,7 +65,7 @@ package final class AdminServer: Sendable {
         on listener: AdminListener,
         hostNames: [String],
         version: String,
-        administration: any ProcessAdministration,
+        administration: any MonitoredProcess,
         gate: AdminGate,
         scope: AdminRouter.Scope = .everything,
         logger: Logger,

@@ -1,8 +1,20 @@
-/// What the admin port asks of the node or the gateway behind it.
-package protocol ProcessAdministration: Sendable {
-    /// Nil for a gateway.
+/// What the admin port asks of any process behind it.
+package protocol MonitoredProcess: Sendable {
+    /// Nil for a gateway or a bridge.
     var asNode: (any NodeAdministration)? { get }
 
+    /// Counters and gauges in Prometheus' text format.
+    func metrics() async -> String
+
+    /// Whether all loops turn. False has the process restarted.
+    func liveness() async -> Bool
+
+    /// Whether clients may be sent here.
+    func readiness() async -> Readiness
+}
+
+/// What it asks of a node or a gateway.
+package protocol ProcessAdministration: MonitoredProcess {
     /// Starts a hot restart. For one node, it returns when the preflight has passed.
     func restart(_ request: RestartRequest) async throws(AdministrationError) -> TaskReport
 
@@ -17,15 +29,6 @@ package protocol ProcessAdministration: Sendable {
 
     /// Reads the settings again, and the files that they name. Where something cannot be used, nothing changes.
     func reload() async throws(AdministrationError) -> ReloadReport
-
-    /// Counters and gauges in Prometheus' text format.
-    func metrics() async -> String
-
-    /// Whether all loops turn. False has the process restarted.
-    func liveness() async -> Bool
-
-    /// Whether clients may be sent here.
-    func readiness() async -> Readiness
 }
 
 extension NodeAdministration {

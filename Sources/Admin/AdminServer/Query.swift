@@ -47,6 +47,11 @@ package struct Query: Sendable {
 
     /// A value of a query without `%XX` and `+`; nil where that is no text.
     private static func percentDecoded(_ text: Substring) -> String? {
+        bytes(percentEncoded: text).flatMap { String(validating: $0, as: UTF8.self) }
+    }
+
+    /// Nil where a `%` lacks its two digits.
+    package static func bytes(percentEncoded text: Substring) -> [UInt8]? {
         var bytes: [UInt8] = []
         var rest = text.unicodeScalars
         while let scalar = rest.popFirst() {
@@ -60,7 +65,7 @@ package struct Query: Sendable {
             default: bytes += UTF8.encode(scalar).map { Array($0) } ?? []
             }
         }
-        return String(validating: bytes, as: UTF8.self)
+        return bytes
     }
 
     /// RFC 3986: all but unreserved characters as `%XX`.

@@ -42,6 +42,9 @@ enum Route: String, CaseIterable {
     case keyringUse = "/v1/keyring/use"
     case keyringRemove = "/v1/keyring/remove"
     case keyringExport = "/v1/keyring/export"
+    case bridge = "/v1/bridge"
+    case bridgeStep = "/v1/bridge/step"
+    case bridgeKeys = "/v1/bridge/keys"
 
     /// Its method; the role that is needed, if any; and a sentence for the manual.
     var definition: (method: String, role: Role?, about: String) {
@@ -102,6 +105,10 @@ enum Route: String, CaseIterable {
         case .keyringExport: ("POST", .admin, "Returns the active cluster key, which is a secret.")
         case .keyringUse: ("POST", .admin, #"Makes all nodes encrypt with a key: {"id":"ID","force":false}."#)
         case .keyringRemove: ("POST", .admin, #"Removes a cluster key from all nodes: {"id":"ID","force":false}."#)
+        case .bridge: ("GET", .read, "Returns a bridge's phase, its progress and the next step.")
+        case .bridgeStep: ("POST", .admin, #"Changes a bridge's phase: {"step":"switch"}, "back" or "finish"."#)
+        case .bridgeKeys:
+            ("POST", .admin, #"Lists the keys that a bridge has not moved: {} at first, then {"cursor":N}."#)
         }
     }
 
@@ -116,6 +123,6 @@ enum Route: String, CaseIterable {
 
     /// Whether one member may ask it of another.
     var isForMembers: Bool {
-        definition.method == "GET" && definition.role ?? .read == .read && self != .live && self != .access
+        definition.method == "GET" && definition.role ?? .read == .read && ![.live, .access, .bridge].contains(self)
     }
 }

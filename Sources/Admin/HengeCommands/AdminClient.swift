@@ -176,6 +176,15 @@ struct AdminClient: Sendable {
         try await ask("POST", "/v1/keyring/export", Change())
     }
 
+    func take(_ step: BridgeStepRequest) async throws(CommandError) -> BridgeReport {
+        // The bridge watches for direct clients first.
+        try await ask("POST", "/v1/bridge/step", step, milliseconds: Self.valueMilliseconds)
+    }
+
+    func keys(_ request: BridgeKeysRequest) async throws(CommandError) -> BridgeKeysReport {
+        try await ask("POST", "/v1/bridge/keys", request, milliseconds: Self.valueMilliseconds)
+    }
+
     /// An answer that has nothing more to say.
     struct Done: Codable {}
 
@@ -192,7 +201,7 @@ struct AdminClient: Sendable {
     private func ask<Answer: Decodable>(
         _ method: String,
         _ path: String,
-        _ body: Change? = nil,
+        _ body: (any Encodable & Sendable)? = nil,
         milliseconds: Int = ClientOptions.requestMilliseconds
     ) async throws(CommandError) -> Answer {
         var bytes: [UInt8]?

@@ -115,6 +115,10 @@ package struct CommandContext: Sendable {
     var unixMilliseconds: @Sendable () -> UInt64 = { 0 }
     /// Runs a node until it is stopped. Throws a `CommandError` where the exit code matters.
     package var start: @Sendable (ResolvedSettings) async throws -> Void
+    /// Runs a bridge until it is stopped.
+    package var startBridge: @Sendable (BridgeFlags) async throws -> Void = { _ in
+        throw CommandError(.failed, "cannot start a bridge here")
+    }
     /// Between two looks at something that is waited for, in milliseconds.
     package var pollMilliseconds = 500
     /// Between two lines of progress where standard output is no terminal, in milliseconds.

@@ -102,7 +102,7 @@ package struct Henge: ParsableCommand {
             KeyView.self, GetItem.self,
             SetItem.self, DeleteItem.self, Flush.self, Drain.self, Undrain.self, Forget.self, Form.self, Brake.self,
             Doctor.self, Reload.self, Restart.self, Upgrade.self, KeyRingCommand.self, UserCommand.self,
-            TokenCommand.self, GatewayKeyCommand.self,
+            TokenCommand.self, GatewayKeyCommand.self, BridgeCommand.self,
             Config.self,
             DebugBundle.self, ManualCommand.self, Completion.self, VersionView.self,
         ]

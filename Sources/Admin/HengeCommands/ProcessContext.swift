@@ -56,7 +56,7 @@ extension CommandContext {
         var found: [String] = []
         for parent in parents {
             let names = (try? FileManager.default.contentsOfDirectory(atPath: parent)) ?? []
-            for name in names.sorted() {
+            for name in names.sorted() where access("\(parent)/\(name)/\(BridgeFlags.stateFileName)", F_OK) != 0 {
                 let path = "\(parent)/\(name)/\(NodeSettings.adminSocketName)"
                 guard let descriptor = try? LocalListener.connect(to: path) else { continue }
                 Socket.close(descriptor)

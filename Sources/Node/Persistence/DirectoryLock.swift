@@ -31,7 +31,11 @@ package enum DirectoryLock {
         return exists ? try take(in: directory, waitMilliseconds: waitMilliseconds, logger: logger) : nil
     }
 
-    static func take(in directory: String, waitMilliseconds: UInt64 = 0, logger: Logger) throws(CommandError) -> Int32 {
+    package static func take(
+        in directory: String,
+        waitMilliseconds: UInt64 = 0,
+        logger: Logger
+    ) throws(CommandError) -> Int32 {
         let path = directory + "/lock"
         let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else {

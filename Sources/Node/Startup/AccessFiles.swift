@@ -1,7 +1,7 @@
 package import Accounts
 import Encryption
 import Glibc
-import HengeCommands
+package import HengeCommands
 import Settings
 package import TLS
 
@@ -47,7 +47,7 @@ package struct AccessFiles: Sendable {
     }
 
     /// Throws if every user of the host can open a file that holds keys.
-    static func requirePrivate(_ path: String, _ kind: String) throws(CommandError) {
+    package static func requirePrivate(_ path: String, _ kind: String) throws(CommandError) {
         var status = stat()
         guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_mode & 0o007 != 0 else { return }
         throw CommandError(.usage, "the \(kind) is accessible to all users: run chmod o= \(path)")
@@ -62,7 +62,7 @@ package struct AccessFiles: Sendable {
         throw CommandError(.usage, "\(path) does not contain a gateway key: create one with 'henge gateway-key add'")
     }
 
-    private static func certificates(
+    package static func certificates(
         _ certificate: String?,
         _ key: String?,
         _ complete: (inout TLSIdentity) -> Void
@@ -77,7 +77,7 @@ package struct AccessFiles: Sendable {
         }
     }
 
-    private static func read<Content>(
+    package static func read<Content>(
         _ path: String?,
         _ kind: String,
         _ parse: (String) throws(UsersError) -> Content

@@ -1,3 +1,4 @@
+import BridgeRuntime
 import ClusterCore
 import Glibc
 import HengeCommands
@@ -38,6 +39,7 @@ enum Main {
         context.predictStart = { try StartPlan.predict($0) }
         context.protocolVersions = Int(ClusterVersion.first.peerProtocol)...Int(Frame.version)
         context.oldestMemberVersion = Int(ClusterVersion.oldestMember.number)
+        context.startBridge = { try await BridgeServer.run($0) }
         if let flags { exit(await HengeProgram.serve(flags, in: context)) }
         exit(await HengeProgram.run(arguments, in: context))
     }

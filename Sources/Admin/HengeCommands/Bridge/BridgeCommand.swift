@@ -1,0 +1,200 @@
+import AdminServer
+import ArgumentParser
+
+/// Runs and controls bridges.
+struct BridgeCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "bridge",
+        abstract: "Take over a running memcached pool with its items, or go back to it.",
+        discussion: """
+            A bridge stands in for one old server, under that server's name. At first it passes every request on. \
+            After 'switch', it moves each key to Henge when the key is first used.
+            """,
+        subcommands: [Run.self, Show.self, Switch.self, Back.self, Finish.self, Keys.self]
+    )
+
+    struct Run: ContextCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "serve",
+            abstract: "Run the bridge for one old server.",
+            discussion: "Requires --keep-after-crash or --flush-after-crash. Never run two bridges for one server."
+        )
+
+        @OptionGroup var flags: BridgeFlags
+
+        func run(in context: CommandContext) async throws -> ExitStatus {
+            try await context.startBridge(flags)
+            return .done
+        }
+    }
+
+    struct Show: ContextCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "status",
+            abstract: "Show the bridges' phases, their progress and the next step.",
+            discussion: "Exits with 3 if a bridge reports a problem."
+        )
+
+        @OptionGroup var bridges: BridgeList
+        @Option(name: .shortAndLong, help: "table or json") var output = OutputForm.table
+
+        func run(in context: CommandContext) async throws -> ExitStatus {
+            var reports: [BridgeReport] = []
+            var failure: ExitStatus?
+            for name in bridges.names {
+                do throws(CommandError) {
+                    reports.append(try await bridges.contact(name, in: context).report)
+                } catch {
+                    context.remark(error.description)
+                    failure = error.status
+                }
+            }
+            if !reports.isEmpty { try context.show(reports, as: output) { BridgeText.lines(reports, columns: $0) } }
+            return failure ?? (reports.allSatisfy(\.problems.isEmpty) ? .done : .degraded)
+        }
+    }
+
+    struct Switch: ContextCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "switch",
+            abstract: "Serve from Henge, and move each key there at its first use.",
+            discussion: """
+                Refused while the old server has other clients, which can take ten seconds to rule out, or while \
+                Henge has items from before the migration.
+                """
+        )
+
+        @OptionGroup var bridges: BridgeList
+        @Option(help: ArgumentHelp("monitors that may stay connected to the old server", valueName: "IP,…"))
+        var ignore: [String] = []
+        @Flag(help: "do not check for direct clients; for servers without 'stats conns'") var force = false
+        @Flag(help: "accept that Henge has items, because none of them has a key of this pool") var allowItems = false
+
+        func run(in context: CommandContext) async throws -> ExitStatus {
+            var step = BridgeStepRequest("switch")
+            (step.force, step.allowItems) = (force, allowItems)
+            if !ignore.isEmpty { step.ignore = ignore.flatMap { $0.split(separator: ",").map(String.init) } }
+            return try await take(step, at: bridges.contactAll(in: context), in: context)
+        }
+    }
+
+    struct Back: ContextCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "back",
+            abstract: "Serve from the old server again, and move each key there at its first use.",
+            discussion: """
+                After 'finish', the old server's items are outdated, so this flushes it and asks for confirmation. \
+                First return all applications to the bridges.
+                """
+        )
+
+        @OptionGroup var bridges: BridgeList
+        @Flag(name: .shortAndLong, help: "skip the confirmation prompt") var yes = false
+        @Flag(help: "do not flush, because you have emptied the old server since 'finish'") var alreadyFlushed = false
+
+        func run(in context: CommandContext) async throws -> ExitStatus {
+            let entries = switched(try await bridges.contactAll(in: context))
+            let outdated = entries.filter { $0.report.phase == "henge" }.map(\.report.old).joined(separator: ", ")
+            var step = BridgeStepRequest("back")
+            if !outdated.isEmpty { step.flush = !alreadyFlushed }
+            if step.flush == true {
+                guard yes || context.isTerminal else {
+                    throw CommandError(.usage, "this flushes \(outdated); pass --yes when not on a terminal")
+                }
+                let question = "No application may use Henge directly any more. Flush \(outdated) and go back?"
+                if yes { context.remark("flushing \(outdated)") } else { try Confirmation.ask(question, in: context) }
+            }
+            return try await take(step, at: entries, in: context)
+        }
+    }
+
+    struct Finish: ContextCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "finish",
+            abstract: "Stop moving keys. Items that have not moved are lost.",
+            discussion: "Name all bridges of the pool. Refused unless they move in the same direction."
+        )
+
+        @OptionGroup var bridges: BridgeList
+        @Flag(name: .shortAndLong, help: "skip the confirmation prompt") var yes = false
+
+        func run(in context: CommandContext) async throws -> ExitStatus {
+            let entries = try await bridges.contactAll(in: context)
+            let behind = entries.filter { ["old", "to-old"].contains($0.report.phase) }.map(\.name)
+            guard behind.isEmpty || behind.count == entries.count else {
+                let names = behind.joined(separator: ", ")
+                throw CommandError(
+                    .refused,
+                    "only some bridges serve from Henge; run 'switch' for \(names), or 'back' for the others"
+                )
+            }
+            if !yes, context.isTerminal {
+                context.show(BridgeText.lines(entries.map(\.report), columns: context.size().columns))
+                try Confirmation.ask("Give up the items that have not moved?", in: context)
+            }
+            return try await take(BridgeStepRequest("finish"), at: switched(entries), in: context)
+        }
+    }
+
+    struct Keys: ContextCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "keys",
+            abstract: "Print the keys that have not moved yet, one per line.",
+            discussion: "To move them, read each through the application's own client library."
+        )
+
+        @OptionGroup var bridges: BridgeList
+
+        func run(in context: CommandContext) async throws -> ExitStatus {
+            let entries = try await bridges.contactAll(in: context)
+            // On the way back, all bridges have the same source.
+            let returning = entries.filter { $0.report.phase == "to-old" }.prefix(1)
+            for entry in entries.filter({ $0.report.phase != "to-old" }) + returning {
+                try context.outputBytes(try await lines(from: entry.client))
+            }
+            return .done
+        }
+
+        /// Collects a whole listing before it is printed, because memcached can hold locks while a listing waits.
+        private func lines(from client: AdminClient) async throws -> [UInt8] {
+            let newline = UInt8(ascii: "\n")
+            var lines: [UInt8] = []
+            var cursor: Int?
+            repeat {
+                let part = try await client.keys(BridgeKeysRequest(cursor: cursor))
+                for key in part.keys.compactMap({ Query.bytes(percentEncoded: $0[...]) }) where !key.contains(newline) {
+                    lines += key + [newline]
+                }
+                cursor = part.cursor
+            } while cursor != nil
+            return lines
+        }
+    }
+
+    /// Those that have left the phase `old`. If none has, all, so that the first explains why it refuses.
+    private static func switched(_ entries: [BridgeList.Entry]) -> [BridgeList.Entry] {
+        let switched = entries.filter { $0.report.phase != "old" }
+        return switched.isEmpty ? entries : switched
+    }
+
+    /// Stops at the first refusal. The command can be repeated with the same list.
+    private static func take(
+        _ step: BridgeStepRequest,
+        at entries: [BridgeList.Entry],
+        in context: CommandContext
+    ) async throws -> ExitStatus {
+        var reports: [BridgeReport] = []
+        for entry in entries {
+            do throws(CommandError) {
+                let report = try await entry.client.take(step)
+                let adverb = report.phase == entry.report.phase ? "already" : "now"
+                context.show([Line("\(report.name) is \(adverb) in the phase \(report.phase)")])
+                reports.append(report)
+            } catch {
+                throw CommandError(error.status, "\(entry.name): \(error)")
+            }
+        }
+        context.show(BridgeText.advice(reports, columns: context.size().columns))
+        return .done
+    }
+}

@@ -1,0 +1,161 @@
+import Accounts
+import AdminServer
+import Bridge
+import ClusterCore
+import HengeCommands
+import Reactor
+import Settings
+import Startup
+import TLS
+
+/// What a bridge's flags and the files that they name amount to. Making it changes nothing.
+struct BridgePlan: Sendable {
+    private static let clientPort: UInt16 = 11211
+    private static let adminPort: UInt16 = 11213
+    private static let loginFileBytesMax = 4096
+
+    private(set) var configuration = BridgeConfiguration()
+    private(set) var listeners: [(address: Endpoint, tls: TLSContext?)] = []
+    private(set) var destinations: [Side: Destination] = [:]
+    private(set) var adminPlaces: [(place: AdminPlace, scope: AdminRouter.Scope)] = []
+    let gate: AdminGate
+
+    init(_ flags: BridgeFlags) throws(CommandError) {
+        try Self.require(
+            flags.keepAfterCrash != flags.flushAfterCrash,
+            """
+            pass either --keep-after-crash, if the clients' failover is off, or --flush-after-crash, which flushes \
+            the old server whenever the bridge starts again
+            """
+        )
+        try Self.require(!flags.dataDir.isEmpty, "--data-dir: the path is empty")
+        gate = AdminGate(
+            try AccessFiles.read(flags.tokensFile, "tokens file") { text throws(UsersError) in try Tokens(text) },
+            certificates: try Self.certificates(flags.adminTlsCertificate, flags.adminTlsKey, prefix: "--admin-tls")
+        )
+        configuration.flushesAfterCrash = flags.flushAfterCrash
+        try readClients(flags)
+        try readDialect(flags)
+        try read(.old, flags.old, usesTLS: flags.oldTls, authority: flags.oldCa, loginFile: flags.oldLoginFile)
+        try read(
+            .henge,
+            flags.henge,
+            usesTLS: flags.hengeTls,
+            authority: flags.hengeCa,
+            loginFile: flags.hengeLoginFile
+        )
+        try Self.require(
+            destinations[.old]?.address != destinations[.henge]?.address,
+            "--old and --henge name the same server, so a move would delete its item"
+        )
+        adminPlaces = [(.socket(path: "\(flags.dataDir)/\(NodeSettings.adminSocketName)"), .everything)]
+        if let text = flags.admin {
+            let address = try Self.address(text, "--admin", defaultPort: Self.adminPort)
+            adminPlaces.append((gate.certificates == nil ? .address(address) : .secured(address), .everything))
+        }
+        if let text = flags.metricsListen {
+            adminPlaces.append((.address(try Self.address(text, "--metrics-listen", defaultPort: nil)), .probes))
+        }
+    }
+
+    private mutating func readClients(_ flags: BridgeFlags) throws(CommandError) {
+        let tls = try Self.certificates(flags.tlsCertificate, flags.tlsKey, prefix: "--tls")
+        try Self.require((tls == nil) == (flags.listenTls == nil), "pass --listen-tls and --tls-certificate together")
+        for (flag, list, tls) in [("--listen", flags.listen, nil), ("--listen-tls", flags.listenTls, tls)] {
+            for text in list?.split(separator: ",") ?? [] {
+                listeners += try Self.resolve(Self.address(String(text), flag), flag).map { ($0, tls) }
+            }
+        }
+        try Self.require(!listeners.isEmpty, "the bridge has no address for clients; pass --listen or --listen-tls")
+        configuration.users = try AccessFiles.read(flags.usersFile, "users file") { text throws(UsersError) in
+            try Users(text)
+        }
+        try Self.require(
+            Set(configuration.users?.credentials.map(\.user.tenant) ?? []).count <= 1,
+            "--users-file: all clients of a bridge share their keys; list the users of one tenant only"
+        )
+        configuration.connectionsMax = flags.maxConnections
+        try Self.require((1...500_000).contains(flags.maxConnections), "--max-connections must be from 1 to 500000")
+        configuration.itemBytesMax = Units.bytes(flags.maxItemSize) ?? 0
+        try Self.require(
+            (1 << 10...128 << 20).contains(configuration.itemBytesMax),
+            "--max-item-size: '\(flags.maxItemSize)' is not a size from 1K to 128M"
+        )
+    }
+
+    private mutating func readDialect(_ flags: BridgeFlags) throws(CommandError) {
+        let usual: Dialect = flags.oldLoginFile != nil ? .binary : flags.assumeTtl != nil ? .text : .meta
+        guard let dialect = Dialect(rawValue: flags.oldProtocol ?? usual.rawValue) else {
+            throw CommandError(.usage, "--old-protocol must be meta, text or binary")
+        }
+        configuration.oldDialect = dialect
+        guard let text = flags.assumeTtl else {
+            return try Self.require(
+                dialect == .meta,
+                "the \(dialect) protocol does not report an item's expiry; pass --assume-ttl, for example 1h"
+            )
+        }
+        let seconds = Units.seconds(text) ?? 0
+        try Self.require(
+            (1...Int(Int32.max)).contains(seconds),
+            "--assume-ttl: '\(text)' is not a duration such as 30m or 1h"
+        )
+        configuration.assumedSeconds = seconds
+    }
+
+    private mutating func read(
+        _ side: Side,
+        _ text: String,
+        usesTLS: Bool,
+        authority: String?,
+        loginFile: String?
+    ) throws(CommandError) {
+        let flag = "--\(side)"
+        try Self.require(usesTLS || authority == nil, "\(flag)-ca needs \(flag)-tls")
+        let tls: TLSContext?
+        do { tls = usesTLS ? try TLSContext(authority: authority) : nil } catch {
+            throw CommandError(.usage, "\(error)")
+        }
+        let name = try Self.address(text, flag)
+        destinations[side] = Destination(name, try Self.resolve(name, flag), tls: tls, own: listeners.map(\.address))
+        try Self.require(
+            destinations[side] != nil,
+            "\(flag): \(text) leads to this bridge; pass the server's own address"
+        )
+
+        guard let loginFile else { return }
+        try AccessFiles.requirePrivate(loginFile, "login file")
+        let lines = try CommandContext.readFile(loginFile, bytesMax: Self.loginFileBytesMax).split(
+            whereSeparator: \.isNewline
+        )
+        let fields = lines.first?.split(separator: ":", maxSplits: 1) ?? []
+        try Self.require(lines.count == 1 && fields.count == 2, "\(loginFile) must have one line: USER:PASSWORD")
+        configuration.logins[side] = .init(name: String(fields[0]), password: String(fields[1]))
+    }
+
+    private static func certificates(
+        _ chain: String?,
+        _ key: String?,
+        prefix: String
+    ) throws(CommandError) -> TLSContext? {
+        try require((chain == nil) == (key == nil), "pass \(prefix)-certificate and \(prefix)-key together")
+        return try AccessFiles.certificates(chain, key) { _ in }
+    }
+
+    private static func address(
+        _ text: String,
+        _ flag: String,
+        defaultPort: UInt16? = clientPort
+    ) throws(CommandError) -> HostAndPort {
+        if let address = HostAndPort(text, defaultPort: defaultPort), address.hasValidHost { return address }
+        throw CommandError(.usage, "\(flag): '\(text)' is not a valid address; use HOST:PORT or [IPv6]:PORT")
+    }
+
+    private static func resolve(_ name: HostAndPort, _ flag: String) throws(CommandError) -> [Endpoint] {
+        do { return try Resolver.look(up: name).get() } catch { throw CommandError(.portTaken, "\(flag): \(error)") }
+    }
+
+    private static func require(_ condition: Bool, _ message: String) throws(CommandError) {
+        if !condition { throw CommandError(.usage, message) }
+    }
+}
