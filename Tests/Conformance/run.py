@@ -7,6 +7,7 @@
     … --cache-aside              Henge with `--cache-aside '*'`; `cache-aside.txt` and `refills` have the differences
     … --disk                     Henge with a disk tier, to which every item goes at once; see `demotions`
     … --through node             two nodes with two workers, of which the replica is asked; or `gateway`, before them
+    … --bridge PHASE             through a bridge in that phase
     … --generated 1000           so many conversations that are drawn from the seed, after the cases; see `drawing`
     … --seed S --sequence N      the N-th of them alone, as a failure names it
 
@@ -42,7 +43,7 @@ import generated  # noqa: E402
 import packets  # noqa: E402
 import replies  # noqa: E402
 from demotions import Demotions  # noqa: E402
-from harness import cache_aside, disk, memcached, nodes  # noqa: E402
+from harness import bridges, cache_aside, disk, memcached, nodes  # noqa: E402
 from harness.gateways import Gateway  # noqa: E402
 from wire import Wire  # noqa: E402
 
@@ -371,6 +372,19 @@ def load_cases(with_cache_aside: bool) -> list[corpus.Case]:
 
 
 @contextlib.contextmanager
+def old_server(options: argparse.Namespace) -> Iterator[tuple[str, int]]:
+    """A bridge's old server. Where it executes the requests, it must answer as 1.6.45, so a node stands in for it."""
+    if options.bridge in ("old", "to-old"):
+        with nodes.Cluster(options.henge, 1, seeds=False) as cluster:
+            cluster.start_all()
+            cluster.wait_ready()
+            yield cluster.nodes[0].client
+    else:
+        with memcached.Server(*CALM) as server:
+            yield server.address
+
+
+@contextlib.contextmanager
 def serving(options: argparse.Namespace, directory: pathlib.Path) -> Iterator[tuple[nodes.Cluster, tuple[str, int]]]:
     """The nodes that the options describe, and the address to ask."""
     arguments = ("--cache-aside", "*") if options.cache_aside else ()
@@ -390,6 +404,13 @@ def serving(options: argparse.Namespace, directory: pathlib.Path) -> Iterator[tu
             # Values of every size go through the near cache.
             with Gateway(cluster, arguments=("--near-min-item", "0")) as gateway:
                 yield cluster, gateway.client
+        elif options.bridge:
+            with (
+                old_server(options) as old,
+                bridges.Bridge(options.henge, directory / "bridge", old, cluster.nodes[0].client) as bridge,
+            ):
+                bridge.enter(options.bridge)
+                yield cluster, bridge.client
         else:
             yield cluster, cluster.nodes[0].client
 
@@ -401,6 +422,7 @@ def main() -> int:
     parser.add_argument("--cache-aside", action="store_true", help="Henge with cache-aside for all keys")
     parser.add_argument("--disk", action="store_true", help="Henge with all items on disk")
     parser.add_argument("--through", choices=("node", "gateway"), help="two nodes, and what is asked")
+    parser.add_argument("--bridge", choices=bridges.STEPS, help="through a bridge in this phase")
     parser.add_argument("--seed", type=int, default=None, help="repeats the cuts of an earlier run")
     parser.add_argument("--case", default="", help="only cases whose file and name contain this")
     parser.add_argument("--generated", type=int, metavar="N", help=f"conversations to draw; {GENERATED} without --case")
@@ -413,13 +435,14 @@ def main() -> int:
     if bool(options.henge) == options.self_check:
         parser.error("exactly one of --henge and --self-check")
     given = {"--cache-aside": options.cache_aside, "--disk": options.disk, f"--through {options.through}": options.through}
+    given[f"--bridge {options.bridge}"] = options.bridge
     flags = [flag for flag, is_given in given.items() if is_given]
     if flags and options.self_check:
         parser.error(f"{flags[0]} needs --henge")
     seed = options.seed if options.seed is not None else random.SystemRandom().randrange(1 << 32)
     cases = [case for case in load_cases(options.cache_aside) if options.case in case.place]
-    if options.through:
-        # These expect a list with one node.
+    if options.through or options.bridge:
+        # These expect a list with one node. A bridge refuses discovery.
         cases = [case for case in cases if "discovery" not in case.file]
     numbers = range(options.generated if options.generated is not None else 0 if options.case else GENERATED)
     if options.sequence is not None:

@@ -199,6 +199,36 @@ class UnitsTest(Units):
         nodes.poll("a write", time.monotonic() + 30, lambda: talk.set("key", "new") == "STORED")
 
     @support.long
+    def test_the_bridge_unit_continues_in_its_phase_after_a_kill(self) -> None:
+        host = self.served_at()[0]
+        unit = subprocess.run([UNITS / "bridge-unit"], capture_output=True, check=True).stdout
+        (self.root / "etc/systemd/system/henge-bridge@.service").write_bytes(unit)
+        (self.root / "etc/henge/bridge-mc1.env").write_text(
+            f"BRIDGE_OPTIONS=--listen {host}:11311 --old 127.0.0.1:11411 --henge {host} --keep-after-crash --new\n"
+        )
+        self.inside("systemd-run", "memcached", "-u", "nobody", "-l", "127.0.0.1", "-p", "11411")
+        self.inside("systemctl", "daemon-reload")
+        self.assertEqual(self.inside("systemctl", "start", "henge-bridge@mc1"), "")
+
+        def talk() -> Talk:
+            opened = nodes.poll("the bridge", time.monotonic() + 30, lambda: Talk((host, 11_311)))
+            self.addCleanup(opened.close)
+            return opened
+
+        def await_status(words: str) -> None:
+            command = ("henge", "bridge", "status", "-n", "mc1")
+            nodes.poll(words, time.monotonic() + 30, lambda: words in self.inside(*command), 0.2)
+
+        await_status("no client goes direct")
+        self.assertEqual(talk().set("key", "value"), "STORED")
+        self.assertIn("to-henge", self.inside("henge", "bridge", "switch", "-n", "mc1", "--allow-items"))
+        self.inside("systemctl", "kill", "-s", "KILL", "henge-bridge@mc1")
+        await_status("to-henge")
+        self.assertEqual(talk().get("key"), "value")
+        # Without -n, the command still finds the one node.
+        self.assertEqual(self.inside("henge", "get", "key"), "value")
+
+    @support.long
     @support.quiet
     def test_libraries_at_their_defaults_do_not_notice_restarts_of_the_unit(self) -> None:
         self.addCleanup(Wire([self.machine]).close)

@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from . import (
+    bench_bridge,
     bench_cache_aside,
     bench_flush,
     bench_logins,
@@ -305,6 +306,7 @@ _CASES = {
     "stop-start": bench_restarts.stop_and_start,
     "saved-store": bench_restarts.saved_store,
     "flush-all": bench_flush.flush_all,
+    "bridge": bench_bridge.bridge,
     "failover-reads": bench_reads.failover_reads,
     "zone-reads": bench_reads.zone_reads,
     "gateway-rest": bench_reads.gateway_at_rest,
