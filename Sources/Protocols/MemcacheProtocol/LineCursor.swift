@@ -50,7 +50,7 @@ struct LineCursor {
     ///
     /// A byte that is a space is the lowest one that the subtraction borrows from. What lies behind the line's end but
     /// within the bytes may be looked at, not found.
-    @inlinable
+    @inlinable @inline(__always)
     func nextSpace(from start: Int) -> Int {
         var index = start
         while index < end, index &+ 8 <= line.count {

@@ -1,3 +1,4 @@
+import CacheStore
 import ClusterCore
 
 /// Answers for a primary: may this key have changed since that moment?
@@ -67,6 +68,8 @@ struct RecentWrites: ~Copyable {
     @inline(__always)
     private mutating func append(key: UInt32, writer: UInt32, time: UInt64, _ local: Int) {
         let entry = entries + Int(truncatingIfNeeded: next & (capacity &- 1))
+        // An entry is read before it is overwritten, and has left the caches since the last round.
+        Prefetch.read(entries + Int(truncatingIfNeeded: (next &+ 8) & (capacity &- 1)))
         if next > capacity { overwrittenUntil = max(overwrittenUntil, self.time(of: entry.pointee)) }
         let distance = newest[local] == 0 ? 0 : UInt32(clamping: next &- newest[local])
         entry.pointee = Entry(key: key, writer: writer, time: UInt32(truncatingIfNeeded: time), distance: distance)
