@@ -335,7 +335,9 @@ extension LinkRulesTests {
         var new = side(1)
         let old = side(2).own
         _ = new.call(as: 7)
-        #expect(new.take(old, as: 8) == new.own)
+        var expected = new.own
+        expected.versions = 16...17
+        #expect(new.take(old, as: 8) == expected)
         new.hear(old, on: 7)
         #expect(new.way == 7 && new.rules.link(from: new.other, caller: 3) == 8)
     }

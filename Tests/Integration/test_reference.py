@@ -20,6 +20,7 @@ METRIC_SOURCES = (
     "Sources/Node/NodeAdmin/Metrics+Gateways.swift",
     "Sources/Node/NodeAdmin/Metrics+Buffers.swift",
     "Sources/Node/NodeAdmin/Metrics+Exporter.swift",
+    "Sources/Node/NodeAdmin/Metrics+Outages.swift",
     "Sources/Node/NodeAdmin/Metrics+Resync.swift",
     "Sources/Admin/AdminServer/AdminGate.swift",
 )

@@ -66,10 +66,8 @@ extension World {
     func paddingBytes(_ client: Client) -> Int {
         let oneIn = options.load.largeOneIn
         let isLarge = oneIn > 0 && Int.random(in: 0..<oneIn, using: &client.random) == 0
-        return Int.random(
-            in: 0...(isLarge ? Payload.paddingBytesMax : options.load.valueBytesMax),
-            using: &client.random
-        )
+        let bytesMax = isLarge ? Payload.paddingBytesMax : options.load.valueBytesMax
+        return Int.random(in: 0...bytesMax, using: &client.random)
     }
 
     /// What a counter that falls answers, as if it rose: from its base upwards.
