@@ -222,11 +222,22 @@ extension ShardPlane {
     private func recall(_ frame: RequestFrame, _ slice: Int, hash: UInt64, _ now: Now) -> Reply? {
         guard configuration.rules.executesOnce else { return nil }
         let known = requests.find(frame.requestID, slice: slice)
-        guard frame.isCarriedOutOnce else { return known.flatMap { recallWin(frame, $0, hash: hash, now) } }
-        guard let known else { return wouldRecall(frame, slice, delay: 0, now) ? nil : Reply(ReplyHead(.forgotten)) }
+        guard let known else {
+            let matters = frame.isCarriedOutOnce || mayHaveCreatedItem(frame, hash: hash, now)
+            return matters && !wouldRecall(frame, slice, delay: 0, now) ? Reply(ReplyHead(.forgotten)) : nil
+        }
+        guard frame.isCarriedOutOnce else { return recallWin(frame, known, hash: hash, now) }
         var head = ReplyHead(known.status, number: known.number, unique: known.unique)
         if known.status == .number { head.facts = store.peek(hash: hash, key: frame.key, now: now)?.facts(now: now) }
         return Reply(head)
+    }
+
+    /// Whether the key has the empty item that such a meta get creates. If its winner is unknown, the client gets a miss and
+    /// recomputes the value. Otherwise it might wait for itself.
+    private func mayHaveCreatedItem(_ frame: RequestFrame, hash: UInt64, _ now: Now) -> Bool {
+        guard frame.parameters.options.contains(.creates), let item = store.peek(hash: hash, key: frame.key, now: now)
+        else { return false }
+        return item.metaFlags.contains(.won) && item.value.count == 0
     }
 
     /// Tells the winner once more that it has won; nil where the value has been made meanwhile, or is gone.

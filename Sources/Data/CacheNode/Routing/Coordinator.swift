@@ -73,6 +73,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     }
 
     mutating func drawWriter() -> UInt32 { forwarder.drawWriter() }
+    mutating func drawRequestID() -> UInt64 { forwarder.drawRequestID() }
 
     /// The node to ask first. Retries go to the primary.
     @inline(__always)
@@ -154,7 +155,9 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             }
         }
         guard peer == routes.own, let shards else { return forward(id, request, to: peer, &delegate, &turn) }
-        if request.pointee.mayBeDone, request.pointee.isRemembered { forwarder.sign(request, turn.context) }
+        if request.pointee.isRemembered, request.pointee.mayBeDone || !request.pointee.isCarriedOutOnce {
+            forwarder.sign(request, turn.context)
+        }
         let frame = request.pointee.currentFrame(sentAt: nil, turn.context)
         let (hash, index) = (KeyHash.hash(frame.key), shards.index(of: request.pointee.slice))
         let shard = shards.lock(index)

@@ -39,6 +39,13 @@ struct Forwarder<Tag>: ~Copyable {
         lastWriter = lastRequestID
     }
 
+    /// A new value for `RequestFrame.requestID`, for which 0 stands for none.
+    @inline(__always)
+    mutating func drawRequestID() -> UInt64 {
+        lastRequestID = max(lastRequestID &+ 1, 1)
+        return lastRequestID
+    }
+
     /// A new value for `RequestFrame.writer`.
     mutating func drawWriter() -> UInt32 {
         guard lastWriter != 0 else { return 0 }
@@ -57,7 +64,7 @@ struct Forwarder<Tag>: ~Copyable {
     /// See `PendingRequest.sign`.
     @inline(__always)
     mutating func sign(_ request: Pending, _ context: Context) {
-        request.pointee.sign(after: &lastRequestID, context)
+        request.pointee.sign(with: drawRequestID(), context)
     }
 
     @inline(__always)

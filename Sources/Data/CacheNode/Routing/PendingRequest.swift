@@ -191,19 +191,18 @@ struct PendingRequest<Tag> {
         bytes.storeBytes(of: max(known, epoch).littleEndian, toByteOffset: RequestFrame.epochOffset, as: UInt32.self)
     }
 
-    /// Writes into the frame by what primaries know the request, and whether some may.
-    mutating func sign(after lastRequestID: inout UInt64, _ context: Context) {
+    /// Gives the frame a request id unless it has one, and its age if it may have been executed.
+    @inline(__always)
+    mutating func sign(with requestID: @autoclosure () -> UInt64, _ context: Context) {
         if bytes.loadUnaligned(fromByteOffset: RequestFrame.requestIDOffset, as: UInt64.self) == 0 {
-            // 0 stands for none.
-            lastRequestID = max(lastRequestID &+ 1, 1)
-            bytes.storeBytes(
-                of: lastRequestID.littleEndian,
-                toByteOffset: RequestFrame.requestIDOffset,
-                as: UInt64.self
-            )
+            bytes.storeBytes(of: requestID().littleEndian, toByteOffset: RequestFrame.requestIDOffset, as: UInt64.self)
             signedAt = context.steadyMilliseconds
         }
         guard mayBeDone else { return }
+        if signedAt == 0 {
+            // It got its request id before it left the call stack.
+            signedAt = since.nanoseconds / 1_000_000 + context.pausedMilliseconds
+        }
         let age = UInt32(clamping: context.steadyMilliseconds - min(signedAt, context.steadyMilliseconds) + 1)
         bytes.storeBytes(of: age.littleEndian, toByteOffset: RequestFrame.ageOffset, as: UInt32.self)
     }

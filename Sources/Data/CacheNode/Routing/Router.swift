@@ -257,6 +257,8 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     ) {
         let index = Int(entry.pointee.shard)
         let id = coordinator.requests.nextIdentifier
+        // If this node loses the slice before it has answered, the next primary must report a win again.
+        if entry.pointee.frame.verb == .metaGet { entry.pointee.frame.requestID = coordinator.drawRequestID() }
         let shard = shards.lock(index)
         let execution = shard.pointee.execute(
             entry.pointee.frame,
