@@ -41,7 +41,9 @@ import Testing
             var value = ByteBuffer()
             reply.value.append(to: &value)
             let text = String(decoding: value.array(), as: UTF8.self)
-            results.append("\(request.pointee.tag as Int) " + (ending == .answered ? "\(reply.status) \(text)" : "\(ending)"))
+            results.append(
+                "\(request.pointee.tag as Int) " + (ending == .answered ? "\(reply.status) \(text)" : "\(ending)")
+            )
         }
 
         mutating func finishFlush(_ tag: String, _ failure: SweepFailure?) {
