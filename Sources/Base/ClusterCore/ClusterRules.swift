@@ -8,6 +8,10 @@ package struct ClusterRules: RuleSet {
     package var restartsWithoutSeeds = true
     /// Of two unrelated clusters, the older continues.
     package var olderClusterWins = true
+    /// Two clusters merge only if the seeds of one name a member of the other.
+    package var mergesNeedSeeds = true
+    /// A gateway takes another cluster from its seeds only, not from an address that it remembers.
+    package var gatewaysSwitchBySeeds = true
     /// A log that a restore has forked is told from the original.
     package var detectsForks = true
     /// A clone of a data directory does not displace the running node.
@@ -54,6 +58,8 @@ package struct ClusterRules: RuleSet {
     package var checkpointCountsAsWritten = true
     /// After a stop of all nodes, slices wait for the nodes that have saved them.
     package var awaitsSavedSlices = true
+    /// A slice that was saved in part is resynced, unless it is the last in-sync copy.
+    package var resyncsPartlySavedSlices = true
     /// Gateways that start beside two clusters try their seeds in the same order.
     package var gatewaysPreferLowestSeed = true
     /// A gateway stays with its cluster while any node of it responds.

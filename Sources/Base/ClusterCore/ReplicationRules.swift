@@ -42,6 +42,8 @@ package struct ReplicationRules: RuleSet {
     package var replicatesRefusals = true
     /// A resync removes the items that the primary has evicted in the replica's absence.
     package var resyncRepeatsEvictions = true
+    /// When a stream starts, a replica whose digest differs drops the items that its primary does not have.
+    package var comparesDigests = true
     /// A resyncing replica applies the writes that arrive before the primary waits for it.
     package var streamsDuringResync = true
     /// A resyncing replica drops the items that its primary does not have.
