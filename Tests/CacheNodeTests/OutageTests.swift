@@ -99,6 +99,15 @@ import Testing
         #expect(TestClient(rig.front).ask("get k\r\n") == "")
     }
 
+    @Test func `requests wait again as soon as gossip shows a quorum`() throws {
+        let rig = try Rig()
+        try rig.begin()
+        rig.front.publish(lacksQuorum: true, seesQuorum: false)
+        #expect(TestClient(rig.front).ask("get k\r\n") == "END\r\n")
+        rig.front.publish(lacksQuorum: true, seesQuorum: true)
+        #expect(TestClient(rig.front).ask("get k\r\n") == "")
+    }
+
     @Test func `a multi-get returns the keys that are served`() {
         let worker = TestWorker()
         worker.publish(Slice.index(of: KeyHash.hash(Array("far".utf8))), .none)

@@ -98,6 +98,7 @@ final class TestWorker {
         clusterVersion: ClusterVersion = .first,
         epoch: UInt32 = 1,
         lacksQuorum: Bool = false,
+        seesQuorum: Bool = true,
         cacheAside: CacheAsideSettings = CacheAsideSettings()
     ) -> Topology {
         Topology(
@@ -119,6 +120,7 @@ final class TestWorker {
             clusterVersion: clusterVersion,
             needsPrimaryResponses: needsPrimaryResponses,
             lacksQuorum: lacksQuorum,
+            seesQuorum: seesQuorum,
             cacheAside: cacheAside
         )
     }
@@ -143,9 +145,18 @@ final class TestWorker {
         plane.adopt(Self.topology(version, primaries, without: gone, clusterVersion: clusterVersion), &turn)
     }
 
-    func publish(lacksQuorum: Bool) {
+    func publish(lacksQuorum: Bool, seesQuorum: Bool = true) {
         version += 1
-        plane.adopt(Self.topology(version, primaries, clusterVersion: clusterVersion, lacksQuorum: lacksQuorum), &turn)
+        plane.adopt(
+            Self.topology(
+                version,
+                primaries,
+                clusterVersion: clusterVersion,
+                lacksQuorum: lacksQuorum,
+                seesQuorum: seesQuorum
+            ),
+            &turn
+        )
     }
 
     /// The worker and its shards get the settings. With `primary`, that node serves every slice from now on.

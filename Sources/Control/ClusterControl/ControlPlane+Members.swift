@@ -189,8 +189,18 @@ extension ControlPlane {
             + (isSafe ? 0 : configuration.branchMilliseconds)
     }
 
+    private var areMostVotersAlive: Bool {
+        let voters = log.appliedVoters.current
+        return 2 * voters.count { membership.record(of: $0)?.liveness == .alive } > voters.count
+    }
+
     mutating func publishIfDue(_ call: inout ControlCall) {
-        publisher.note(lacksQuorum: !hasQuorum(now: call.now.instant), failoverMillisecondsMax: failoverMillisecondsMax)
+        let hasQuorum = hasQuorum(now: call.now.instant)
+        publisher.note(
+            lacksQuorum: !hasQuorum,
+            seesQuorum: hasQuorum || areMostVotersAlive,
+            failoverMillisecondsMax: failoverMillisecondsMax
+        )
         guard publisher.nextDeadline <= call.now.instant else { return }
         let (version, replicas, before) = (clusterVersion, replicas, self.topology.cacheAside)
         // After a hot restart, the inherited settings hold until the log has caught up.

@@ -24,8 +24,9 @@ struct TopologyPublisher: Sendable {
     /// The applied index of the `KeptRoutes` in use; nil once the primaries come from this process's log.
     var keptIndex: UInt64?
     private var publishAt = Instant(nanoseconds: 0)
-    /// These two are the next topology's.
+    /// These three are the next topology's.
     private var lacksQuorum = false
+    private var seesQuorum = true
     private var failoverMillisecondsMax: UInt64?
 
     init(own: PeerNumber, version: ClusterVersion, replicas: Int, cacheAside: CacheAsideSettings = .init()) {
@@ -65,9 +66,11 @@ struct TopologyPublisher: Sendable {
         primaries[slice] = primary
     }
 
-    mutating func note(lacksQuorum: Bool, failoverMillisecondsMax: UInt64) {
-        guard lacksQuorum != self.lacksQuorum || failoverMillisecondsMax != self.failoverMillisecondsMax else { return }
-        (self.lacksQuorum, self.failoverMillisecondsMax, isOutdated) = (lacksQuorum, failoverMillisecondsMax, true)
+    mutating func note(lacksQuorum: Bool, seesQuorum: Bool, failoverMillisecondsMax: UInt64?) {
+        let facts = (lacksQuorum, seesQuorum, failoverMillisecondsMax)
+        guard facts != (self.lacksQuorum, self.seesQuorum, self.failoverMillisecondsMax) else { return }
+        (self.lacksQuorum, self.seesQuorum, self.failoverMillisecondsMax) = facts
+        isOutdated = true
     }
 
     /// Something has changed that may wait for the end of the interval.
@@ -113,6 +116,7 @@ struct TopologyPublisher: Sendable {
             needsPrimaryResponses: isDeparting || peers.own.record?.lifecycle == .joining
                 || shown.contains { peers[Int($0.number.value)].isStopping },
             lacksQuorum: lacksQuorum,
+            seesQuorum: seesQuorum,
             failoverMillisecondsMax: failoverMillisecondsMax,
             cacheAside: cacheAside
         )

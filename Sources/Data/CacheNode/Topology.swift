@@ -98,6 +98,8 @@ package final class Topology: Sendable {
     package let isCutOff: Bool
     /// A node has no lease, or a gateway finds no node with one.
     package let lacksQuorum: Bool
+    /// False if a node has no lease, and gossip does not show a quorum of the voters alive either.
+    package let seesQuorum: Bool
     /// No failover takes longer under the cluster's settings. A slice that stays unserved for longer is in an outage.
     package let failoverMillisecondsMax: UInt64
     /// The cluster's settings. They are off before cluster version 3, whose frames carry the bounds of misses.
@@ -119,6 +121,7 @@ package final class Topology: Sendable {
         needsPrimaryResponses: Bool = false,
         isCutOff: Bool = false,
         lacksQuorum: Bool = false,
+        seesQuorum: Bool = true,
         failoverMillisecondsMax: UInt64? = nil,
         cacheAside: CacheAsideSettings = CacheAsideSettings()
     ) {
@@ -138,6 +141,7 @@ package final class Topology: Sendable {
         self.needsPrimaryResponses = needsPrimaryResponses
         self.isCutOff = isCutOff
         self.lacksQuorum = lacksQuorum
+        self.seesQuorum = seesQuorum
         self.failoverMillisecondsMax = failoverMillisecondsMax ?? Self.unknownFailoverMilliseconds
         self.cacheAside = clusterVersion >= .third ? cacheAside : CacheAsideSettings()
     }

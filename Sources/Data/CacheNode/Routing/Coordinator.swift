@@ -88,7 +88,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         if old.ownNodeGeneration != topology.ownNodeGeneration { forwarder.restartRequestIDs(topology) }
         routes.adopt(topology)
         deletes.adopt(topology)
-        outages.adopt(routes, isQuorumBack: old.lacksQuorum && !topology.lacksQuorum, now)
+        outages.adopt(routes, after: old, now)
         routes.failed = outages.failed
         requests.waits.wake(.primary)
         for id in requests.identifiers {

@@ -49,12 +49,13 @@ struct OutageWatch {
         nextDeadline = min(nextDeadline, now.advanced(byMilliseconds: Self.checkMilliseconds))
     }
 
-    /// Follows a new topology. When the quorum is back, failovers begin, which are worth waiting for.
-    mutating func adopt(_ routes: borrowing RouteTable, isQuorumBack: Bool, _ now: Instant) {
-        let primaries = routes.primaries
+    /// Follows a new topology. When gossip shows a quorum again, a lease follows, and then failovers. Both are worth
+    /// waiting for.
+    mutating func adopt(_ routes: borrowing RouteTable, after old: Topology, _ now: Instant) {
+        let (primaries, new) = (routes.primaries, routes.topology)
+        let isQuorumBack = (old.lacksQuorum && !new.lacksQuorum) || (!old.seesQuorum && new.seesQuorum)
         suspects.removeAll { isQuorumBack || !primaries.contains($0.peer) }
-        for peer in primaries where routes.topology.lacksQuorum || !(peer == routes.own || routes.isConnected(to: peer))
-        {
+        for peer in primaries where new.lacksQuorum || !(peer == routes.own || routes.isConnected(to: peer)) {
             suspect(peer, routes, now)
         }
     }
