@@ -7,13 +7,14 @@ import Testing
 @testable import CacheNode
 
 extension TestCluster {
-    /// Two nodes of the newest cluster version; the first serves the slice, and the second is its replica.
+    /// Two nodes that pull resyncs; the first serves the slice, and the second is its replica.
     static func pulling(
         _ configuration: ReplicationConfiguration = .init(),
-        hasDisks: Bool = false
+        hasDisks: Bool = false,
+        version: ClusterVersion = .newest
     ) throws -> TestCluster {
         let cluster = TestCluster(2, configuration: configuration, hasDisks: hasDisks)
-        for index in 0..<2 { cluster.change(index) { shard, _ in shard.adopt(.newest) } }
+        for index in 0..<2 { cluster.change(index) { shard, _ in shard.adopt(version) } }
         cluster.want([0, 1])
         cluster.start([0, 1])
         try cluster.run()

@@ -48,6 +48,23 @@ class WrongValueTest(support.ClusterTest):
         cluster.wait_settled()
         self.assertEqual(self.replies(talk, "mg {}", refused)["HD"], [])
 
+    def test_evicted_items_do_not_return_with_a_stopped_node_whose_peer_has_restarted(self) -> None:
+        cluster = self.cluster(memory="16M", workers=1, arguments=["--save-on-stop", "--fill-delay", "10m"])
+        talk = self.talk(cluster, "n1")
+        old, large = [f"old:{number}" for number in range(3_000)], [f"large:{number}" for number in range(600)]
+        self.replies(talk, "ms {} 2000\r\n" + "x" * 2000, old)
+        cluster.stop("n3")
+        self.replies(talk, "ms {} 200000\r\n" + "x" * 200_000, large)
+        self.replies(talk, "md {}", large)
+        evicted = self.replies(talk, "mg {} u", old)["EN"]
+        self.assertGreater(len(evicted), 500)
+        cluster.stop("n2")
+        for name in ("n2", "n3"):
+            cluster.start(name)
+        cluster.wait_ready()
+        cluster.wait_settled()
+        self.assertEqual(self.replies(self.talk(cluster, "n1"), "mg {}", evicted)["HD"], [])
+
     def keys_of_one_shard(self, cluster: Cluster) -> tuple[str, list[str]]:
         """Keys of n1's first shard of four: one whose replica is n2, and 100 of other slices whose replica is n3."""
         counter, others = "", {}

@@ -149,6 +149,9 @@ enum FrameSamples {
             ),
             .pull(slice: slice(&random), stream: 1, PullRequest(bytesMax: 9, cursors: 5..<77, inventory: inventory)),
             .pull(slice: slice(&random), stream: random.next(), PullRequest(bytesMax: 1, base: watermark(&random))),
+            .pull(slice: slice(&random), stream: 2, PullRequest(bytesMax: 1, comparison: .digest(random.next()))),
+            .pull(slice: 0, stream: 3, PullRequest(bytesMax: 1, inventory: inventory, comparison: .inventory)),
+            .comparison(slice: slice(&random), stream: random.next(), isOver: random.next() & 1 == 0),
             .refusal(slice: slice(&random), stream: random.next()),
             .end(slice: slice(&random), stream: random.next()),
         ]
@@ -394,7 +397,7 @@ func rewritten(_ kind: Frame.Kind, _ body: UnsafeRawBufferPointer) throws(Malfor
     case .evictions:
         let frame = try EvictionsFrame(body)
         EvictionsFrame.append((0..<frame.count).map { frame[$0] }[...], to: &buffer)
-    case .offer, .resyncRequest, .pull, .refusal, .end:
+    case .offer, .resyncRequest, .pull, .comparison, .refusal, .end:
         guard let message = try SliceMessage(kind, body) else { throw MalformedBytes() }
         message.append(to: &buffer)
     case .topologyRequest: try TopologyRequest(body).append(to: &buffer)

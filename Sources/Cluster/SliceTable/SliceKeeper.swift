@@ -121,6 +121,8 @@ package struct SliceKeeper: Sendable {
         /// Nodes that are about to stop: they are given nothing. A replica that one has counts until its generation has
         /// ended.
         package var stopping: SlotList
+        /// Replicas that still compare their items with this node's. A transfer to one of them waits.
+        package var comparing: SlotList
 
         package init(
             owners: SlotList,
@@ -132,7 +134,8 @@ package struct SliceKeeper: Sendable {
             hasWaited: Bool = false,
             appliedIndex: UInt64,
             reachable: SlotList,
-            stopping: SlotList = SlotList()
+            stopping: SlotList = SlotList(),
+            comparing: SlotList = SlotList()
         ) {
             self.owners = owners
             self.hasLease = hasLease
@@ -144,6 +147,7 @@ package struct SliceKeeper: Sendable {
             self.appliedIndex = appliedIndex
             self.reachable = reachable
             self.stopping = stopping
+            self.comparing = comparing
         }
     }
 
@@ -351,7 +355,10 @@ package struct SliceKeeper: Sendable {
         }
         let isWanted = situation.owners.contains(own)
         guard let first = isWanted ? situation.owners.first : situation.owners.first(where: isThere) else { return nil }
-        if first != own { return isThere(first) ? propose(.transfer, first, view, situation) : nil }
+        if first != own {
+            let isReady = isThere(first) && !situation.comparing.contains(first)
+            return isReady ? propose(.transfer, first, view, situation) : nil
+        }
         guard situation.owners.allSatisfy(inSync.contains) else { return nil }
         return inSync.first { !situation.owners.contains($0) }.flatMap { propose(.drop, $0, view, situation) }
     }

@@ -3,7 +3,7 @@ import CacheStore
 import NodeRuntime
 
 extension Metrics.Page {
-    /// Adds the pace of resyncs, the use of changed keys, and shared evictions.
+    /// Adds the pace of resyncs, the use of changed keys, comparisons, and shared evictions.
     mutating func addResyncs(_ facts: NodeStatistics, _ counters: ShardPlane.Counters) {
         gauge(
             "henge_resync_window_bytes",
@@ -25,6 +25,13 @@ extension Metrics.Page {
             "Resyncs that needed an inventory, because the primary did not know all keys that had changed.",
             counters.repairsUnavailable
         )
+        family(
+            "henge_slice_comparisons_total",
+            "counter",
+            "Slices whose items this node compared with the primary's, by result. A difference causes an inventory."
+        )
+        sample("henge_slice_comparisons_total", [("result", "equal")], counters.comparedEqual)
+        sample("henge_slice_comparisons_total", [("result", "different")], counters.comparedUnequal)
         family(
             "henge_shared_evictions_total",
             "counter",

@@ -64,7 +64,7 @@ final class ResyncBatch {
         switch kind {
         case .entry: slice = try EntryFrame(body).slice
         case .acknowledgement: slice = try AcknowledgementFrame(body).slice
-        case .offer, .pull:
+        case .offer, .pull, .comparison:
             guard let message = try SliceMessage(kind, body) else { return false }
             slice = message.slice
             if case .pull(_, _, let request) = message { bytes += Int(request.bytesMax) }

@@ -62,6 +62,8 @@ public enum Frame {
         case evictions = 36
         case topologyRequest = 37
         case topology = 38
+        /// From cluster version 4 on.
+        case comparison = 39
     }
 
     /// Looks for a whole frame at the front of `bytes`. Nil: more bytes are wanted.

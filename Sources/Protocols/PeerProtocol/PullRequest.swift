@@ -16,6 +16,12 @@ package struct SliceSize: Hashable, Sendable {
 ///
 /// Parts are ranges of *cursors*: the bits of a key's hash below those that select the slice.
 package struct PullRequest: Hashable, Sendable {
+    /// What a replica that has all writes says about its items in the range. From cluster version 4 on.
+    package enum Comparison: Hashable, Sendable {
+        case digest(UInt64)
+        case inventory
+    }
+
     /// The cursor behind the last key.
     package static var end: UInt64 { 1 << Slice.placeBits }
 
@@ -26,17 +32,21 @@ package struct PullRequest: Hashable, Sendable {
     package var cursors: Range<UInt64>
     /// Without `base`: what the replica has in that range, in the order of the hashes.
     package var inventory: [InventoryEntry]
+    /// Nil in a resync. It excludes `base`.
+    package var comparison: Comparison?
 
     package init(
         bytesMax: UInt32,
         base: StreamWatermark? = nil,
         cursors: Range<UInt64> = 0..<Self.end,
-        inventory: [InventoryEntry] = []
+        inventory: [InventoryEntry] = [],
+        comparison: Comparison? = nil
     ) {
         self.bytesMax = bytesMax
         self.base = base
         self.cursors = cursors
         self.inventory = inventory
+        self.comparison = comparison
     }
 
     package static func cursor(of hash: UInt64) -> UInt64 { hash & (end - 1) }
@@ -45,8 +55,15 @@ package struct PullRequest: Hashable, Sendable {
         buffer.appendInteger(bytesMax)
         buffer.appendInteger(cursors.lowerBound)
         buffer.appendInteger(cursors.upperBound)
-        buffer.append(base == nil ? 0 : 1)
-        if let base { buffer.append(base) }
+        switch comparison {
+        case nil:
+            buffer.append(base == nil ? 0 : 1)
+            if let base { buffer.append(base) }
+        case .digest(let digest):
+            buffer.append(2)
+            buffer.appendInteger(digest)
+        case .inventory: buffer.append(3)
+        }
     }
 
     init(fields: inout ByteReader, inventory: [InventoryEntry]) throws(MalformedBytes) {
@@ -54,7 +71,13 @@ package struct PullRequest: Hashable, Sendable {
         let (first, end) = (try fields.integer(UInt64.self), try fields.integer(UInt64.self))
         guard first <= end, end <= Self.end else { throw MalformedBytes() }
         cursors = first..<end
-        base = try fields.integer(UInt8.self) == 0 ? nil : try fields.watermark()
+        switch try fields.integer(UInt8.self) {
+        case 0: break
+        case 1: base = try fields.watermark()
+        case 2: comparison = .digest(try fields.integer())
+        case 3: comparison = .inventory
+        default: throw MalformedBytes()
+        }
         self.inventory = inventory
     }
 }
@@ -64,7 +87,7 @@ package struct ResyncPart {
     package enum Method: UInt8, Sendable {
         case inventory = 0
         case changedKeys = 1
-        /// The primary does not know all writes since the replica's watermark. The part is empty.
+        /// The primary does not know all writes since the replica's watermark, or the digests differ. The part is empty.
         case unavailable = 2
     }
 

@@ -21,6 +21,8 @@ package enum SliceMessage: Hashable, Sendable {
     case resyncRequest(slice: Int, stream: UInt64, inventory: [InventoryEntry])
     /// The offer is taken, and the replica asks for the content part by part.
     case pull(slice: Int, stream: UInt64, PullRequest)
+    /// A replica is going to compare its items, or its primary says that the comparison is over.
+    case comparison(slice: Int, stream: UInt64, isOver: Bool)
     /// The sender takes nothing from that stream of the receiver's.
     case refusal(slice: Int, stream: UInt64)
     /// The sender sends nothing more on that stream of its own.
@@ -29,7 +31,7 @@ package enum SliceMessage: Hashable, Sendable {
     package var slice: Int {
         switch self {
         case .offer(let slice, _, _, _, _), .resyncRequest(let slice, _, _), .pull(let slice, _, _): slice
-        case .refusal(let slice, _), .end(let slice, _): slice
+        case .comparison(let slice, _, _), .refusal(let slice, _), .end(let slice, _): slice
         }
     }
 
@@ -38,6 +40,7 @@ package enum SliceMessage: Hashable, Sendable {
         case .offer: .offer
         case .resyncRequest: .resyncRequest
         case .pull: .pull
+        case .comparison: .comparison
         case .refusal: .refusal
         case .end: .end
         }
@@ -59,6 +62,9 @@ package enum SliceMessage: Hashable, Sendable {
         case .pull(_, let stream, let request):
             buffer.appendInteger(stream)
             request.appendFields(to: &buffer)
+        case .comparison(_, let stream, let isOver):
+            buffer.appendInteger(stream)
+            buffer.append(isOver ? 1 : 0)
         case .resyncRequest(_, let stream, _), .refusal(_, let stream), .end(_, let stream):
             buffer.appendInteger(stream)
         }
@@ -70,8 +76,9 @@ package enum SliceMessage: Hashable, Sendable {
 
     /// Reads the body of a frame about a slice; nil for a frame of another family.
     package init?(_ kind: Frame.Kind, _ body: UnsafeRawBufferPointer) throws(MalformedBytes) {
-        guard kind == .offer || kind == .resyncRequest || kind == .pull || kind == .refusal || kind == .end else {
-            return nil
+        switch kind {
+        case .offer, .resyncRequest, .pull, .comparison, .refusal, .end: break
+        default: return nil
         }
         var reader = ByteReader(body)
         var fields = try reader.fields()
@@ -83,6 +90,8 @@ package enum SliceMessage: Hashable, Sendable {
             var size: SliceSize?
             if fields.remaining >= 12 { size = SliceSize(items: try fields.integer(), bytes: try fields.integer()) }
             self = .offer(slice: slice, epoch: epoch, stream: stream, watermark: watermark, size: size)
+        } else if kind == .comparison {
+            self = try .comparison(slice: slice, stream: fields.integer(), isOver: fields.integer(UInt8.self) != 0)
         } else if kind == .refusal {
             self = .refusal(slice: slice, stream: try fields.integer())
         } else if kind == .end {

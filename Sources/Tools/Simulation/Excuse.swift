@@ -27,10 +27,10 @@ package enum Excuse: String, CaseIterable, Sendable {
     case noRoom = "error: a large value found no room"
 
     case staleInSplit = "stale: both sides of a split were serving"
+    case evictedItemReturns = "return: a replica has answered before it heard of the item's eviction"
 
-    // Faults of Henge that are not fixed yet.
+    // A fault of Henge that is not fixed yet.
     case faultyDisk = "known fault: an item that one faulty disk loses is evicted at its other nodes too"
-    case evictedItemReturns = "known fault: an evicted item returns from a node that has missed the eviction"
 }
 
 /// How often each excuse was used.

@@ -154,7 +154,15 @@ package struct ReplicationControl: Sendable {
             NodeRules(.without(\.resyncRepeatsEvictions)),
             breaks: .equalReplicas,
             in:
-                "nodes=3 replicas=1 clients=40 keys=4000 values=4000 memory=1500000; run 2000; pause n1; run 1600; stopWrites; resume n1; settle 60000; compareSurplus n1"
+                "nodes=3 replicas=1 program=3 clients=40 keys=4000 values=4000 memory=1500000; run 2000; pause n1; run 1600; stopWrites; resume n1; settle 60000; compareSurplus n1"
+        ),
+        ReplicationControl(
+            "comparesDigests",
+            NodeRules(.without(\.comparesDigests)),
+            breaks: .equalReplicas,
+            in: "nodes=3 replicas=1 clients=40 keys=4000 values=4000 memory=1500000; run 2000; stopWrites; saveOnStop; "
+                + "stop n1; awaitEnd n1 20000; burst 12 60000; restart n2; awaitSuccessor n2 20000; run 1000; "
+                + "start n1; settle 60000; compareSurplus n1"
         ),
         ReplicationControl(
             "learnersDropSurplus",

@@ -7,7 +7,7 @@ struct DesiredPlacement {
     /// Who should have the slices by the ring; nil where this node has heard of none.
     private var desired: (own: PeerNumber, ownerCount: Int, owners: [PeerNumber])?
     /// The node is about to end, and gives away what it has.
-    private var isStopping = false
+    private(set) var isStopping = false
     private let substitutesOwners: Bool
 
     init(_ configuration: ReplicationConfiguration) {

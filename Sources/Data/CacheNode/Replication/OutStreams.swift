@@ -19,6 +19,8 @@ struct OutStream {
     }
 
     let replica: NodeSlot
+    /// Whether the replica has yet to compare its items.
+    fileprivate(set) var isComparing = false
     let peer: PeerNumber
     let id: UInt64
     fileprivate(set) var state: State
@@ -57,6 +59,8 @@ struct OutStreams {
     var resyncCount: Int { all.reduce(into: 0) { $0 += $1.isResyncing ? 1 : 0 } }
 
     var hasOpenOffer: Bool { all.contains { !$0.isFlowing } }
+
+    var comparingReplicas: SlotList { all.reduce(into: SlotList()) { if $1.isComparing { $0.append($1.replica) } } }
 
     @inline(__always)
     func index(of id: UInt64, to peer: PeerNumber) -> Int? { all.firstIndex { $0.id == id && $0.peer == peer } }
@@ -114,6 +118,8 @@ struct OutStreams {
         case .copying, .finishing, .following: return false
         }
     }
+
+    mutating func setComparing(_ isComparing: Bool, at index: Int) { all[index].isComparing = isComparing }
 
     /// Records that the whole content has been sent.
     mutating func finishResync(at index: Int) { all[index].state = .finishing }

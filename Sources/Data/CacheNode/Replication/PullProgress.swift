@@ -37,12 +37,7 @@ struct PullProgress {
 
     func request(of slice: Int, in store: borrowing Shard, bytesMax: Int, inventoryMax: Int, now: Now) -> PullRequest {
         var request = PullRequest(bytesMax: UInt32(clamping: bytesMax), base: base, cursors: cursor..<PullRequest.end)
-        guard base == nil, store.row(slice).pointee.count > 0 else { return request }
-        let end = store.scan(slice: slice, from: cursor, now: now) { item in
-            if !item.isTombstone { request.inventory.append(InventoryEntry(hash: item.hash, version: item.version)) }
-            return request.inventory.count < inventoryMax
-        }
-        request.cursors = cursor..<(end ?? PullRequest.end)
+        if base == nil { request.takeInventory(of: slice, in: store, countMax: inventoryMax, now: now) }
         return request
     }
 

@@ -21,14 +21,22 @@ struct PullQueue {
         var sentAt: Instant
     }
 
+    /// No comparison starts while a shard has so many requests without a reply.
+    private static let requestsMax = 128
+
     /// Each slice is in at most one of these, once.
     private var waiting: [Resync] = []
     private var urgent: [Resync] = []
     private var requests: [Request] = []
+    /// Those that have not started. After a failover that is thousands of slices at once.
+    private var comparisons = SliceSet(slices: Slice.count)
+    private var comparisonCount = 0
     private var arrivals = Arrivals()
 
-    var isIdle: Bool { waiting.isEmpty && urgent.isEmpty && requests.isEmpty }
-    var waitingCount: Int { waiting.count + urgent.count }
+    var isIdle: Bool { waitingCount == 0 && requests.isEmpty }
+    var waitingCount: Int { resyncCount + comparisonCount }
+    /// How many `takeNext` can return.
+    var resyncCount: Int { waiting.count + urgent.count }
     var requestedBytes: Int { requests.reduce(0) { $0 + $1.bytes } }
 
     /// Queues a resync behind the others, in place of any earlier one of its slice.
@@ -45,8 +53,19 @@ struct PullQueue {
         if isUrgent { urgent.append(resync) } else { waiting.insert(resync, at: 0) }
     }
 
+    mutating func appendComparison(_ slice: Int) {
+        remove(slice)
+        comparisons[slice] = true
+        comparisonCount += 1
+    }
+
+    func nextComparison(from slice: Int) -> Int? {
+        comparisonCount > 0 && requests.count < Self.requestsMax ? comparisons.first(from: slice) : nil
+    }
+
     mutating func remove(_ slice: Int) {
         guard !isIdle else { return }
+        if exchange(&comparisons[slice], with: false) { comparisonCount -= 1 }
         waiting.removeAll { $0.slice == slice }
         urgent.removeAll { $0.slice == slice }
         requests.removeAll { $0.resync.slice == slice }

@@ -128,7 +128,7 @@ extension ShardPlane {
             census.primaries += 1
             if roles.inSyncCount(local) < desiredOwnerCount { census.underReplicated += 1 }
             let isFirst = topology.desired[(slices.lowerBound + local) * topology.ownerCount] == topology.own
-            if resyncs.isResyncing(local) || !isFirst || !roles.isPrimary(local) {
+            if resyncs.isResyncing(local) || roles.isComparing(local) || !isFirst || !roles.isPrimary(local) {
                 census.moving += 1
             } else if roles.inSyncCount(local) >= desiredOwnerCount {
                 census.settled += 1

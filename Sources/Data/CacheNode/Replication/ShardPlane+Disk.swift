@@ -77,6 +77,7 @@ extension ShardPlane {
         case .pull(let slice, let stream, let peer, let request):
             guard let index = states[slice - slices.lowerBound].streams.index(of: stream, to: peer) else { return }
             if batch.isAbandoned {
+                if request.comparison != nil { return endComparison(slice, stream: stream, with: peer, &turn) }
                 // The replica will count as in sync, so the primary must not keep what it cannot send.
                 for item in job.items where batch[item.hash] == nil { discard(unreadable: item, now: now) }
             }

@@ -18,7 +18,8 @@ extension ShardPlane {
         _ turn: inout Turn
     ) {
         let state = states + (slice - slices.lowerBound)
-        guard state.pointee.streams.acceptPull(at: index), request.bytesMax > 0 else { return }
+        let isComparison = request.comparison != nil
+        guard isComparison || state.pointee.streams.acceptPull(at: index), request.bytesMax > 0 else { return }
         var request = request
         request.bytesMax = min(request.bytesMax, UInt32(clamping: configuration.snapshotBytesMax))
         let hashes = request.base.flatMap {
@@ -45,7 +46,12 @@ extension ShardPlane {
         }
         counters.snapshotBytes += UInt64(turn.bytes.count - start)
         peers.recordResync(bytes: turn.bytes.count - start, to: state.pointee.streams.all[index].replica)
-        if result.next == PullRequest.end { sendResyncEnd(slice, stream: index, &turn) }
+        guard result.next == PullRequest.end else { return }
+        if isComparison {
+            noteCompared(slice, stream: index, &turn)
+        } else {
+            sendResyncEnd(slice, stream: index, &turn)
+        }
     }
 
     // MARK: - The replica's side
@@ -64,7 +70,7 @@ extension ShardPlane {
 
     /// Asks for parts while `allowance` is positive, and subtracts their bytes from it.
     mutating func pullParts(allowance: inout Int, _ turn: inout Turn) {
-        for _ in 0..<pulls.waitingCount {
+        for _ in 0..<pulls.resyncCount {
             guard let resync = pulls.takeNext(hasRoom: allowance > 0) else { return }
             guard let source = states[resync.slice - slices.lowerBound].source?.peer, let peer = peers[source] else {
                 continue
@@ -75,6 +81,7 @@ extension ShardPlane {
                 pulls.append(resync)
             }
         }
+        startComparisons(allowance: &allowance, &turn)
     }
 
     /// Frees the window of requests that will get no reply.
@@ -88,18 +95,19 @@ extension ShardPlane {
 
     /// Returns the bytes that were asked for.
     @discardableResult
-    private mutating func pull(_ resync: PullQueue.Resync, target: Turn.Target, _ turn: inout Turn) -> Int {
-        let (slice, state) = (resync.slice, states + (resync.slice - slices.lowerBound))
-        guard state.pointee.source?.id == resync.stream, let progress = state.pointee.source?.resync?.progress else {
-            return 0
-        }
+    mutating func pull(_ resync: PullQueue.Resync, target: Turn.Target, _ turn: inout Turn) -> Int {
+        let (slice, state, now) = (resync.slice, states + (resync.slice - slices.lowerBound), turn.now)
+        guard state.pointee.source?.id == resync.stream else { return 0 }
         // The inventory leaves out what a due flush has taken, so that must never return.
-        store.settle(slice: slice, now: turn.now)
-        let bytes = progress.bytesWanted(atMost: configuration.snapshotBytesMax)
-        let inventoryMax = configuration.inventoryMax
-        let request = progress.request(of: slice, in: store, bytesMax: bytes, inventoryMax: inventoryMax, now: turn.now)
+        if state.pointee.source?.resync != nil { store.settle(slice: slice, now: now) }
+        let next = state.pointee.source?.resync?.progress.map {
+            let bytes = $0.bytesWanted(atMost: configuration.snapshotBytesMax)
+            return $0.request(of: slice, in: store, bytesMax: bytes, inventoryMax: configuration.inventoryMax, now: now)
+        }
+        guard let request = next ?? comparisonRequest(of: slice, &turn) else { return 0 }
+        let bytes = Int(request.bytesMax)
         turn.send(to: target) { SliceMessage.pull(slice: slice, stream: resync.stream, request).append(to: &$0) }
-        pulls.noteRequest(resync, bytes: bytes, now: turn.now.instant)
+        pulls.noteRequest(resync, bytes: bytes, now: now.instant)
         return bytes
     }
 
@@ -107,9 +115,9 @@ extension ShardPlane {
     mutating func applyPart(_ reader: inout ByteReader, _ slice: Int, now: Now) throws(MalformedBytes) {
         let (local, bytes) = (slice - slices.lowerBound, reader.remaining)
         let part = try ResyncPart(&reader)
-        guard let stream = states[local].source?.id, var progress = states[local].source?.resync?.progress else {
-            throw MalformedBytes()
-        }
+        guard let stream = states[local].source?.id,
+            roles.isComplete(local) || states[local].source?.resync?.progress != nil
+        else { throw MalformedBytes() }
         var removals = ByteReader(part.removals)
         while removals.remaining > 0 {
             let hash = try removals.integer(UInt64.self)
@@ -120,15 +128,19 @@ extension ShardPlane {
         defer { store.prefersCompaction = false }
         var items = ByteReader(part.items)
         while items.remaining > 0 { _ = put(try WireItem(&items), slice: slice, now: now) }
+        pulls.noteArrival(bytes: bytes, isCongested: part.isCongested)
+        let resync = PullQueue.Resync(slice: slice, stream: stream)
+        guard var progress = states[local].source?.resync?.progress else {
+            return continueComparison(resync, after: part)
+        }
         progress.advance(part.method, to: part.next)
         states[local].source?.resync?.progress = progress
-        pulls.noteArrival(bytes: bytes, isCongested: part.isCongested)
         if part.method == .unavailable { counters.repairsUnavailable += 1 }
         if progress.isDone {
             pulls.remove(slice)
             if progress.usesChangedKeys { counters.repaired += 1 }
         } else {
-            pulls.resume(PullQueue.Resync(slice: slice, stream: stream), isUrgent: roles.isReplica(local))
+            pulls.resume(resync, isUrgent: roles.isReplica(local))
         }
     }
 }

@@ -78,6 +78,9 @@ extension ShardPlane {
         state.pointee.source?.resync = nil
         state.pointee.keeper.complete(watermark)
         counters.resynced += 1
+        if let source = state.pointee.source, source.comparison != nil {
+            pulls.resume(PullQueue.Resync(slice: slice, stream: source.id), isUrgent: false)
+        }
         invalidateCensus()
         refreshService(slice - slices.lowerBound)
     }

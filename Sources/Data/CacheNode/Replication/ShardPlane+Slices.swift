@@ -171,7 +171,8 @@ extension ShardPlane {
             hasWaited: waited >= configuration.lateDeadlineMilliseconds,
             appliedIndex: applied[slice].index,
             reachable: reachable,
-            stopping: stopping
+            stopping: stopping,
+            comparing: placement.isStopping ? SlotList() : state.pointee.streams.comparingReplicas
         )
     }
 
@@ -241,6 +242,7 @@ extension ShardPlane {
             counters.begun += 1
         case .release(let nextPrimary, let epoch):
             if configuration.rules.sendsHintsBeforeHandoff { sendAccessesNow(&turn) }
+            sendEvictions(&turn)
             if let stream = state.pointee.streams.flowing(to: nextPrimary) {
                 let versions = versions(of: slice)
                 emit(slice, stream: stream, kind: .handOff, &turn) {
@@ -288,6 +290,16 @@ extension ShardPlane {
             state.pointee.streams.setResync(ResyncSender(inventory: inventory), at: index)
             sendSnapshot(slice, stream: index, &turn)
             refreshService(slice - slices.lowerBound)
+        case .pull(_, let stream, let request) where request.comparison != nil:
+            receiveComparison(request, slice, stream: stream, from: peer, &turn)
+        case .comparison(_, let stream, let isOver):
+            if isOver {
+                if state.pointee.source?.id == stream, state.pointee.source?.peer == peer { finishComparison(slice) }
+            } else if let index = state.pointee.streams.index(of: stream, to: peer),
+                !state.pointee.streams.all[index].isFlowing
+            {
+                state.pointee.streams.setComparing(true, at: index)
+            }
         case .pull(_, let stream, let request):
             guard let index = state.pointee.streams.index(of: stream, to: peer) else {
                 turn.send(to: target) { SliceMessage.end(slice: slice, stream: stream).append(to: &$0) }
@@ -336,6 +348,7 @@ extension ShardPlane {
         reordering.replace(&state.pointee.source, with: InStream(peer: offer.peer, id: offer.stream, resync: resync))
         pulls.remove(slice)
         refreshService(slice - slices.lowerBound)
+        announceComparison(offer, slice, target: target, &turn)
         if !isEqual, progress != nil {
             beginPulls(PullQueue.Resync(slice: slice, stream: offer.stream), target: target, &turn)
             return

@@ -65,6 +65,8 @@ package struct ShardPlane: ~Copyable {
     private var hasTentativeEntries: Bool { isPastFirstVersion }
     /// Whether it has handoffs and checkpoints with recent writes.
     private(set) var passesRecentWrites = false
+    /// Whether replicas compare their items when a stream starts.
+    private(set) var comparesDigests = false
     private(set) var areClientsSlow = false
     private(set) var placement: DesiredPlacement
     /// What became of writes that other nodes asked for.
@@ -99,6 +101,9 @@ package struct ShardPlane: ~Copyable {
         /// Of those, slices of which only the changed keys were fetched; and attempts that needed an inventory instead.
         package var repaired: UInt64 = 0
         package var repairsUnavailable: UInt64 = 0
+        /// Comparisons with a primary at the start of a stream.
+        package var comparedEqual: UInt64 = 0
+        package var comparedUnequal: UInt64 = 0
         package var snapshotBytes: UInt64 = 0
         package var refusals: UInt64 = 0
         /// Streams that this node refused since it had applied other writes than the primary had sent.
@@ -234,6 +239,7 @@ package struct ShardPlane: ~Copyable {
     package mutating func adopt(_ version: ClusterVersion) {
         isPastFirstVersion = version > .first
         passesRecentWrites = version >= .third
+        comparesDigests = version >= .fourth && configuration.rules.comparesDigests
         store.disk?.setEnabled(version >= .third)
         if !pullsResyncs { missing = MissingItems() }
         resyncs.totalMax = pullsResyncs ? configuration.pulledResyncsMax : configuration.pushedResyncsMax
@@ -336,7 +342,9 @@ package struct ShardPlane: ~Copyable {
             invalidateCensus()
             lastFlushes.reset(local)
         }
+        let wasComparing = roles.isComparing(local)
         roles.refresh(local, state)
+        if roles.isComparing(local) != wasComparing { invalidateCensus() }
         state.pointee.streams.areEntriesTentative =
             hasTentativeEntries && services.epoch(local) > 0
             && !state.pointee.awaitedReplicas.isSubset(of: state.pointee.view.row.inSync)

@@ -8,6 +8,7 @@ struct SliceRoles: ~Copyable {
     private static let previous: UInt8 = 4
     private static let complete: UInt8 = 8
     private static let primary: UInt8 = 16
+    private static let comparing: UInt8 = 32
 
     private var roles: SliceColumn<UInt8>
     private var inSyncCounts: SliceColumn<UInt8>
@@ -48,6 +49,9 @@ struct SliceRoles: ~Copyable {
     /// Whether the log lists the node, and it follows a stream without a resync.
     func isInSync(_ local: Int) -> Bool { ~roles[local] & (Self.replica | Self.complete) == 0 }
 
+    /// Whether one of this primary's replicas has yet to compare its items.
+    func isComparing(_ local: Int) -> Bool { roles[local] & Self.comparing != 0 }
+
     mutating func refresh(_ local: Int, _ state: UnsafeMutablePointer<SliceState>) {
         let view = state.pointee.view
         let leads = view.isPrimary || view.isPrevious || state.pointee.servingEpoch > 0
@@ -56,6 +60,7 @@ struct SliceRoles: ~Copyable {
         if view.isPrevious { bits |= Self.previous }
         if state.pointee.source != nil, state.pointee.source?.resync == nil { bits |= Self.complete }
         if view.isPrimary { bits |= Self.primary }
+        if !state.pointee.streams.comparingReplicas.isEmpty { bits |= Self.comparing }
         roles[local] = bits
         involved[local] = bits != 0 || state.pointee.source != nil
         if involved[local] { writable[local] = true }

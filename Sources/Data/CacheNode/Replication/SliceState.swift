@@ -10,6 +10,8 @@ struct InStream {
     var applied: UInt64 = 0
     /// Nil once this node has all that the primary had when the stream began.
     var resync: ResyncReceiver?
+    /// It follows the resync. Nil once it is over.
+    var comparison: SliceComparison?
     /// Entries that came before their turn.
     var early = ReorderBuffer.Queue()
 }
