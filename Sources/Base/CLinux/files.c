@@ -7,10 +7,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/aio_abi.h>
+#include <linux/fs.h>
+#include <linux/magic.h>
 #include <stdint.h>
 #include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/vfs.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -38,6 +41,19 @@ int clinux_allocate(int file, long count) { return fallocate(file, 0, 0, count);
 
 // EXT4_IOC_PRECACHE_EXTENTS, which older kernel headers lack.
 void clinux_load_extents(int file) { (void)ioctl(file, _IO('f', 18)); }
+
+int clinux_avoid_copy_on_write(int file) {
+    struct statfs system;
+    if (fstatfs(file, &system) != 0 || system.f_type != BTRFS_SUPER_MAGIC) return 0;
+    int flags = 0;
+    if (ioctl(file, FS_IOC_GETFLAGS, &flags) != 0) return 1;
+    if (flags & FS_NOCOW_FL) return 0;
+    // The directory may have passed on a flag for compression, which must be gone before this one is set.
+    flags &= ~(FS_COMPR_FL | FS_NOCOMP_FL);
+    (void)ioctl(file, FS_IOC_SETFLAGS, &flags);
+    flags |= FS_NOCOW_FL;
+    return ioctl(file, FS_IOC_SETFLAGS, &flags) != 0 || ioctl(file, FS_IOC_GETFLAGS, &flags) != 0 || !(flags & FS_NOCOW_FL);
+}
 
 unsigned long clinux_aio_create(void) {
     aio_context_t context = 0;

@@ -87,6 +87,12 @@ package final class BlockFile: Sendable {
         }
     }
 
+    /// Sets NOCOW on btrfs, where `allocate` would otherwise reserve nothing for overwrites. That needs an empty file.
+    ///
+    /// - Returns: false if overwrites still take new space.
+    @discardableResult
+    package func overwriteInPlace() -> Bool { clinux_avoid_copy_on_write(descriptor) == 0 }
+
     /// Has ext4 load the file's block map. An asynchronous read would otherwise wait for it when it is submitted.
     package func loadExtents() { clinux_load_extents(descriptor) }
 }

@@ -93,7 +93,7 @@ package final class SharedArena: MemorySource {
         }
     }
 
-    /// Maps the start of the arena for the duration of `body`, to save or load it.
+    /// Maps the start of the arena for the duration of `body`, to load it.
     package func withMapping<Result, Failure>(
         byteCount: Int,
         _ body: (UnsafeMutableRawBufferPointer) throws(Failure) -> Result

@@ -1,14 +1,14 @@
-import Dispatch
+import Reactor
 import Synchronization
 
 /// A value that one thread provides once, and another waits for once.
 final class Promise<Value: Sendable>: Sendable {
     private let value = Mutex<Value?>(nil)
-    private let isFulfilled = DispatchSemaphore(value: 0)
+    private let isFulfilled = Latch()
 
     func fulfill(_ value: Value) {
         self.value.withLock { $0 = value }
-        isFulfilled.signal()
+        isFulfilled.open()
     }
 
     /// Blocks the thread until there is a value.
@@ -20,7 +20,7 @@ final class Promise<Value: Sendable>: Sendable {
 
     /// The same; nil if there is none after that time.
     func wait(milliseconds: Int) -> Value? {
-        guard isFulfilled.wait(timeout: .now() + .milliseconds(milliseconds)) == .success else { return nil }
+        isFulfilled.wait(milliseconds: milliseconds)
         return value.withLock { $0.take() }
     }
 }

@@ -114,6 +114,12 @@ unsigned int clinux_direct_alignment(int file);
 int clinux_allocate(int file, long count);
 // Has ext4 read the file's extents into memory. Other file systems ignore it.
 void clinux_load_extents(int file);
+// Has btrfs overwrite the file in place, which it does only for an empty one. Returns whether it still copies on write.
+int clinux_avoid_copy_on_write(int file);
+
+// `word` begins as 0. A negative time is unlimited.
+void clinux_latch_open(int *word);
+void clinux_latch_wait(int *word, long milliseconds);
 
 // The most reads that an AIO context has in flight.
 #define CLINUX_READS_MAX 128
