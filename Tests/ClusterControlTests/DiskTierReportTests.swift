@@ -79,6 +79,7 @@ import Testing
             case .unreadableRecords: sample.unreadable += 1
             case .slowReads: sample.lateReads += 1
             case .exhaustedBudget: sample.budgetRefusals += 1
+            case .fullIndex: sample.fullIndexRegions += 1
             }
             #expect(tracker.note(sample, now: .at(milliseconds)) == [problem])
         }

@@ -56,7 +56,8 @@ import Testing
             clusterMilliseconds: 6
         )
         let store = SavedStore(in: scratch.path)
-        try store.save(StoreCheckpoint(origin: origin, image: image, parts: [[1]]), arena, as: sampleGeneration) {}
+        try store.save(StoreCheckpoint(origin: origin, image: image, parts: [[1]]), arena, as: sampleGeneration) { _ in
+        }
         return try WholeFile.read(store.path) ?? []
     }
 
@@ -159,7 +160,7 @@ import Testing
         #expect(items.count > 100)
         #expect(list(try load(recorded, firstMemoryBytes: 64 << 20, isInPlace: false)) == items)
 
-        try SavedStore(in: directory).save(first.checkpoint, first.arena, as: first.header.nodeGeneration) {}
+        try SavedStore(in: directory).save(first.checkpoint, first.arena, as: first.header.nodeGeneration) { _ in }
         let written = try WholeFile.read(directory + "/store") ?? []
         #expect(list(try load(written, firstMemoryBytes: 64 << 20)) == items)
     }

@@ -344,6 +344,8 @@ package struct TaskReport: Codable, Hashable, Sendable {
     package var step: String?
     /// The node's admin addresses after a restart that changes them, as `AdminPlace` reads them.
     package var adminAddresses: [String]?
+    /// The changes of the settings with which a restart discards items.
+    package var warnings: [String]?
 
     package static let restartKind = "restart"
 

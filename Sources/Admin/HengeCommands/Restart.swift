@@ -38,6 +38,7 @@ struct Restart: ContextCommand {
         let asked = try client.admin(in: context)
         let began = ContinuousClock.now
         var task = try await asked.restart(node: target, all: all, dryRun: dryRun, force: force)
+        warn(of: task, after: nil, in: context)
         if dryRun, output == .table {
             context.output("\(PlainText.safe(task.node)) can restart\n")
             return .done
@@ -48,6 +49,7 @@ struct Restart: ContextCommand {
             try await Task.sleep(for: .milliseconds(min(context.pollMilliseconds, Self.pollMilliseconds)))
             // A node does not answer while its program is replaced.
             if let newer = await Self.news(of: task, from: asked) {
+                warn(of: newer, after: task, in: context)
                 if newer != task { try show(newer, in: context) }
                 (task, lastSeen) = (newer, .now)
             } else if lastSeen.duration(to: .now) > .seconds(Self.silenceSecondsMax) {
@@ -99,6 +101,12 @@ struct Restart: ContextCommand {
             }
         }
         return atOldHost + places.filter { !atOldHost.contains($0) }
+    }
+
+    private func warn(of task: TaskReport, after earlier: TaskReport?, in context: CommandContext) {
+        for warning in (task.warnings ?? []).dropFirst(earlier?.warnings?.count ?? 0) where output == .table {
+            context.complain("henge: warning: \(PlainText.safe(warning))\n")
+        }
     }
 
     private func show(_ task: TaskReport, in context: CommandContext) throws(CommandError) {

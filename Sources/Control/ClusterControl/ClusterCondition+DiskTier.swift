@@ -70,6 +70,11 @@ extension ClusterCondition {
             the disk tier on \(names) is low on its write budget, so items are evicted instead: raise \
             disk.write-budget, add nodes, or write less
             """
+        case .fullIndex:
+            """
+            the index of the disk tier on \(names) is at its limit of half of store.memory, so items are evicted \
+            although the disk has room: raise store.memory, add nodes, or raise disk.min-item
+            """
         }
     }
 
@@ -88,7 +93,7 @@ extension ClusterCondition {
         case .lacksAIO:
             """
             the disk tier on \(names) reads with threads instead of Linux AIO, which takes more CPU: allow the io_setup \
-            system call, or raise fs.aio-max-nr, then restart the node
+            system call, raise fs.aio-max-nr, or use ext4 or XFS, then restart the node
             """
         }
     }

@@ -13,6 +13,9 @@ package struct DiskProblemTracker: Sendable {
         /// Reads that missed because the disk did not answer in time.
         package var lateReads: UInt64 = 0
         package var budgetRefusals: UInt64 = 0
+        /// Regions that were cleaned because the index was full, and whether it still is.
+        package var fullIndexRegions: UInt64 = 0
+        package var isIndexFull = false
 
         package init(state: DiskTierReport.State) { self.state = state }
     }
@@ -45,6 +48,7 @@ package struct DiskProblemTracker: Sendable {
         case .unreadableRecords: sample.unreadable > last.unreadable
         case .slowReads: sample.lateReads > last.lateReads
         case .exhaustedBudget: sample.budgetRefusals > last.budgetRefusals
+        case .fullIndex: sample.isIndexFull || sample.fullIndexRegions > last.fullIndexRegions
         }
     }
 }

@@ -67,6 +67,7 @@ struct DiskTierWatch {
         (sample.writeErrors, sample.budgetRefusals) = (disk.log.writeErrors, disk.log.budgetRefusals)
         sample.unreadable = store.unreadableItems + disk.log.lostRegions + io.readErrors
         sample.lateReads = disk.readTimeouts
+        (sample.fullIndexRegions, sample.isIndexFull) = (disk.log.fullIndexRegions, disk.log.isIndexFull)
         return (report, sample)
     }
 
@@ -96,6 +97,11 @@ struct DiskTierWatch {
             (
                 "the disk tier is low on its write budget, so items are evicted instead: raise disk.write-budget",
                 "the disk tier has been within its write budget for a minute"
+            )
+        case .fullIndex:
+            (
+                "the index of the disk tier is full, so items are evicted although the disk has room: raise store.memory",
+                "the index of the disk tier has room again"
             )
         }
     }

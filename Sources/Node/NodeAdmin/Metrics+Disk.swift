@@ -39,7 +39,7 @@ extension Metrics.Page {
             "1 if the file bypasses the page cache ('O_DIRECT'), otherwise 0.",
             io.isDirect ? 1 : 0
         )
-        gauge("henge_disk_aio", "1 if reads use Linux AIO, 0 if all of them use threads.", io.usesAIO ? 1 : 0)
+        gauge("henge_disk_aio", "1 if reads use Linux AIO, 0 if most recent ones used threads.", io.usesAIO ? 1 : 0)
     }
 
     private mutating func addDiskSpace(_ disk: DiskFacts, _ store: StoreStatistics) {
@@ -53,6 +53,12 @@ extension Metrics.Page {
                 "Memory that refers to the items on disk. Together with the index, it may take half of store.memory.",
                 store.stubBytes
             ),
+            ("henge_disk_index_bytes", "Memory that indexes the items on disk: stubs and their slots.", log.indexBytes),
+            (
+                "henge_disk_index_limit_bytes",
+                "Limit of henge_disk_index_bytes. Beyond it, items are evicted even if the disk has room.",
+                log.indexBytesMax
+            ),
             ("henge_disk_buffered_bytes", "Bytes in the write buffer that wait for the disk.", log.bufferedBytes),
             (
                 "henge_disk_buffer_limit_bytes", "Size of the write buffer. From half of it on, writes are throttled.",
@@ -64,8 +70,13 @@ extension Metrics.Page {
         sample("henge_disk_oldest_region_seconds", [], Metrics.seconds(microseconds: log.oldestMilliseconds &* 1000))
         counter("henge_disk_cleaned_regions_total", "Regions that were compacted or evicted.", log.cleanedRegions)
         counter(
+            "henge_disk_skipped_regions_total",
+            "Regions that eviction passed over because most of their items were read.",
+            log.skippedRegions
+        )
+        counter(
             "henge_disk_lost_regions_total",
-            "Regions whose items were dropped because their summary was unreadable.",
+            "Regions whose items were dropped because their summary was unreadable or their sync failed.",
             log.lostRegions
         )
     }
@@ -120,7 +131,7 @@ extension Metrics.Page {
         for (cause, bytes) in [("demotion", log.demotedBytes), ("resync", log.resyncBytes), ("copy", log.copiedBytes)] {
             sample("henge_disk_appended_bytes_total", [("cause", cause)], bytes)
         }
-        counter("henge_disk_write_errors_total", "Writes to the file that failed. Each is retried.", log.writeErrors)
+        counter("henge_disk_write_errors_total", "Writes and syncs of the file that failed.", log.writeErrors)
         family(
             "henge_disk_budget_left_bytes",
             "gauge",

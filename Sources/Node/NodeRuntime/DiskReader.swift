@@ -56,6 +56,7 @@ final class DiskReader {
             switch read.result {
             case .success(let bytes):
                 statistics.readBytes += UInt64(read.alignedBytes)
+                if statistics.usesAIO { statistics.noteAIORead(isRefused: read.isFromPool) }
                 finish(read.id, bytes)
             case .failure(let error):
                 statistics.readErrors += 1

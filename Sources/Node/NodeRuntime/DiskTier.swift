@@ -1,5 +1,6 @@
 package import CacheStore
 package import ClusterCore
+import Glibc
 package import Reactor
 import Synchronization
 
@@ -60,7 +61,7 @@ package final class DiskTier: Sendable {
         let all = readers.withLock { $0 }.map { $0.statistics.withLock { $0 } }
         var sum = all.reduce(into: DiskIOStatistics()) { $0.add($1) }
         sum.isDirect = file.isDirect
-        sum.usesAIO = sum.isDirect && !all.isEmpty && all.allSatisfy(\.usesAIO)
+        sum.usesAIO = sum.isDirect && !all.isEmpty && all.allSatisfy(\.usesAIO) && !sum.isAIORefused
         return sum
     }
 
@@ -90,12 +91,15 @@ package final class DiskTier: Sendable {
     /// would then be unreadable.
     package func stopWriting() { writer.stop(waitMilliseconds: Self.lastWriteMillisecondsMax) }
 
-    /// Makes the records durable that a checkpoint refers to. If that fails, those that are lost will be misses.
-    package func sync() {
+    /// Makes the records durable that a checkpoint refers to. Returns false if the disk may have lost some. One that is
+    /// merely slow has not.
+    package func sync() -> Bool {
         do throws(SystemError) {
             try file.limitingWait(to: "sync") { [file] () throws(SystemError) in try file.sync() }
+            return true
         } catch {
             report(.writeFailed(error))
+            return error.code == ETIMEDOUT
         }
     }
 }

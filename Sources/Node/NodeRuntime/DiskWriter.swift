@@ -45,12 +45,18 @@ final class DiskWriter: Sendable {
         loop.run { now in
             guard retryAt <= now.instant else { return retryAt }
             while !loop.waker.isStopped, let write = log.takeWrite() {
+                var isSyncing = write.syncsFirst
                 do throws(SystemError) {
-                    if write.syncsFirst { try file.sync() }
+                    if isSyncing { try file.sync() }
+                    isSyncing = false
                     try file.write(write.bytes, at: write.offset)
                     log.finishWrite(isDone: true, now: SystemClock.monotonic())
                 } catch {
-                    log.finishWrite(isDone: false, now: SystemClock.monotonic())
+                    if isSyncing {
+                        log.failSync()
+                    } else {
+                        log.finishWrite(isDone: false, now: SystemClock.monotonic())
+                    }
                     report(.writeFailed(error))
                     retryAt = SystemClock.monotonic().advanced(byMilliseconds: retryMilliseconds)
                     return retryAt

@@ -1,7 +1,7 @@
 import CacheStore
 import Dispatch
 import Glibc
-import Reactor
+package import Reactor
 import Synchronization
 
 /// The lock, the threads and the file that a `DiskLog` relies on.
@@ -28,14 +28,7 @@ final class RuntimeDiskHost: DiskHost {
     func read(at offset: Int, into bytes: UnsafeMutableRawBufferPointer) -> Bool {
         guard !isHung.load(ordering: .relaxed) else { return false }
         do throws(SystemError) {
-            // Into other memory, because the read may outlast this call.
-            let copy = try file.limitingWait(to: "read") { [file, count = bytes.count] () throws(SystemError) in
-                let blocks = UnsafeMutableRawBufferPointer.allocate(byteCount: count, alignment: BlockFile.blockBytes)
-                defer { blocks.deallocate() }
-                try file.read(at: offset, into: blocks)
-                return Array(blocks)
-            }
-            copy.withUnsafeBytes { bytes.copyMemory(from: $0) }
+            try file.readLimitingWait(at: offset, byteCount: bytes.count).withUnsafeBytes { bytes.copyMemory(from: $0) }
             return true
         } catch {
             if error.code == ETIMEDOUT { isHung.store(true, ordering: .relaxed) }
@@ -46,6 +39,16 @@ final class RuntimeDiskHost: DiskHost {
 }
 
 extension BlockFile {
+    /// Reads whole blocks for a start, into memory of its own, because the read may outlast this call.
+    package func readLimitingWait(at offset: Int, byteCount: Int) throws(SystemError) -> [UInt8] {
+        try limitingWait(to: "read") { [self] () throws(SystemError) in
+            let blocks = UnsafeMutableRawBufferPointer.allocate(byteCount: byteCount, alignment: Self.blockBytes)
+            defer { blocks.deallocate() }
+            try read(at: offset, into: blocks)
+            return Array(blocks)
+        }
+    }
+
     /// Runs `body` on another thread, and throws `ETIMEDOUT` if the disk hangs.
     func limitingWait<Value: Sendable>(
         to verb: String,

@@ -90,7 +90,7 @@ final class DiskEventLog: Sendable {
         )
         guard start == .discarded else { return }
         logger.warning(
-            "discarded the items on disk: the file does not match the kept store; it was replaced, damaged or resized",
+            "discarded the items on disk: the file does not match the kept store; it was replaced, damaged or made much smaller",
             metadata: ["path": "\(file.path)"]
         )
     }

@@ -1,6 +1,8 @@
-import ClusterCore
+package import CacheStore
+package import ClusterCore
 import Glibc
 package import HengeCommands
+import NodeRuntime
 import Reactor
 package import Settings
 
@@ -32,6 +34,16 @@ package struct DiskFile: Sendable {
     }
 
     private static func identity(_ status: stat) -> String { "\(status.st_dev):\(status.st_ino)" }
+
+    /// Nil unless the path has a readable file of that node.
+    package static func geometry(at path: String, owner: NodeID) -> DiskGeometry? {
+        var status = stat()
+        guard lstat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG else { return nil }
+        let descriptor = Glibc.open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)
+        guard descriptor >= 0 else { return nil }
+        let header = try? BlockFile(descriptor, path: path).readLimitingWait(at: 0, byteCount: BlockFile.blockBytes)
+        return header?.withUnsafeBytes { DiskGeometry(header: $0, owner: owner) }
+    }
 
     // MARK: - Checks, which change nothing
 
@@ -141,6 +153,7 @@ package struct DiskFile: Sendable {
         guard status.st_mode & 0o7777 == 0o600 || fchmod(descriptor, 0o600) == 0 else {
             throw refusal("make \(path) private", errno)
         }
+        if status.st_size == 0 { file.overwriteInPlace() }
         do throws(SystemError) {
             if status.st_size < byteCount, allocates {
                 try file.allocate(byteCount: byteCount)

@@ -32,6 +32,7 @@ package struct DiskOpener {
         // As a parent of the file's directory, it would be created for everybody to read.
         if file.path.hasPrefix(dataDirectory + "/") { try? WholeFile.makeDirectory(dataDirectory, mode: 0o700) }
         let opened = try file.open(inherited: manifest?.diskFile, allocates: manifest == nil)
+        warnOfLimits(of: opened, disk)
         let events = DiskEventLog(of: opened, disk, logger: logger)
         do throws(SystemError) {
             return try DiskTier(
@@ -44,6 +45,24 @@ package struct DiskOpener {
         } catch {
             throw CommandError(.failed, "\(error)")
         }
+    }
+
+    private func warnOfLimits(of file: BlockFile, _ disk: DiskConfiguration) {
+        let remedy = "stop the node and delete the file, which discards its items"
+        if !file.overwriteInPlace() {
+            logger.warning(
+                "the disk tier's file lacks btrfs's NOCOW attribute, so its writes fail if the file system is nearly full",
+                metadata: ["path": "\(file.path)", "remedy": "\(remedy)"]
+            )
+        }
+        guard disk.recordBytesMax < configuration.itemBytesMax else { return }
+        logger.warning(
+            "the largest items do not fit into the disk tier, and are evicted from memory instead",
+            metadata: [
+                "limit": "\(disk.recordBytesMax >> 10)KiB",
+                "remedy": "make disk.size 64 times and store.memory 8 times store.max-item-size; then \(remedy)",
+            ]
+        )
     }
 
     /// Fills a blank store with what the file has of this node. A primary has to confirm those items before they are served.

@@ -74,6 +74,12 @@ final class LogFile: Sendable {
         guard access(path, W_OK) == 0 || errno == ENOENT else { throw .last(.other("write \(path)")) }
     }
 
+    /// 0 if there is no log.
+    static func byteCount(in directory: String) -> Int {
+        var status = stat()
+        return stat(directory + "/" + name, &status) == 0 ? status.st_size : 0
+    }
+
     /// Keeps a damaged log for diagnosis, in place of an earlier one.
     static func setAside(in directory: String) throws(SystemError) {
         let path = directory + "/" + name

@@ -34,16 +34,23 @@ struct SavedStore {
 
     init(in directory: String) { self.directory = directory }
 
+    /// What the file takes apart from the arena.
+    static func headerBytes(of checkpoint: StoreCheckpoint) -> Int {
+        var buffer = ByteBuffer()
+        checkpoint.append(to: &buffer)
+        return buffer.count + BlockFile.blockBytes
+    }
+
     /// Writes the file whole, or leaves none.
     ///
     /// - Parameters:
     ///   - nodeGeneration: the node, with the generation that its data directory holds.
-    ///   - progress: called after each block.
+    ///   - progress: called after each block, with the length of the file so far.
     func save(
         _ checkpoint: StoreCheckpoint,
-        _ arena: SharedArena,
+        _ arena: any MemorySource,
         as nodeGeneration: NodeGeneration,
-        progress: () -> Void
+        progress: (Int) -> Void
     ) throws(SystemError) {
         let operation = SystemError.Operation.other("write \(path)")
         unlink(partialPath)
@@ -54,6 +61,7 @@ struct SavedStore {
             unlink(partialPath)
         }
         func write(_ bytes: UnsafeRawBufferPointer) throws(SystemError) {
+            defer { progress(lseek(file, 0, SEEK_CUR)) }
             guard WholeFile.write(bytes, to: file) else { throw .last(operation) }
         }
         var buffer = ByteBuffer()
@@ -69,13 +77,12 @@ struct SavedStore {
         buffer.appendInteger(checksum)
         try write(buffer.bytes)
         let ranges = checkpoint.image.usedRanges
-        try arena.withMapping(byteCount: ranges.last?.upperBound ?? 0) { region throws(SystemError) in
-            for block in ranges.flatMap(Self.blocks) {
-                let bytes = UnsafeRawBufferPointer(rebasing: region[block])
-                checksum = KeyHash.hash(bytes, seed: checksum)
-                try write(bytes)
-                progress()
-            }
+        let region = arena.allocate(byteCount: ranges.last?.upperBound ?? 1)
+        defer { arena.release(region) }
+        for block in ranges.flatMap(Self.blocks) {
+            let bytes = UnsafeRawBufferPointer(rebasing: region[block])
+            checksum = KeyHash.hash(bytes, seed: checksum)
+            try write(bytes)
         }
         buffer.removeAll()
         buffer.appendInteger(checksum)
@@ -99,6 +106,12 @@ struct SavedStore {
             unlink(path)
             throw Refusal(description: "\(error)")
         }
+    }
+
+    /// The length of the file that was taken; 0 if there is none.
+    var takenBytes: Int {
+        var status = stat()
+        return stat(partialPath, &status) == 0 ? status.st_size : 0
     }
 
     /// Removes the file that was taken.

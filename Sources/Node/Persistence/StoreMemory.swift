@@ -16,6 +16,7 @@ package final class StoreMemory: Sendable {
     /// Nil without a disk tier.
     package let disk: DiskTier?
     private let file: SavedStore
+    private let saver: StoreSaver
     /// Of the saved store, as long as its file is kept.
     private let loaded: Mutex<SavedStore.Header?>
     private let fileQueue = DispatchQueue(label: "henge.saved-store")
@@ -23,13 +24,21 @@ package final class StoreMemory: Sendable {
     private let checkpoint = Mutex<StoreCheckpoint?>(nil)
     private let passed = Mutex<RestartManifest.Store?>(nil)
 
-    package init(_ opened: StoreOpener.Opened, disk: DiskTier? = nil, _ settings: NodeSettings, logger: Logger) {
+    package init(
+        _ opened: StoreOpener.Opened,
+        disk: DiskTier? = nil,
+        _ settings: NodeSettings,
+        _ configuration: StoreConfiguration,
+        logger: Logger
+    ) {
         self.disk = disk
         layout = opened.layout
         arena = opened.arena
         file = SavedStore(in: settings.dataDirectory)
         loaded = Mutex(opened.header)
         self.logger = logger
+        saver = StoreSaver(directory: settings.dataDirectory, configuration: configuration, logger: logger)
+        if settings.savesOnStop, !settings.isWitness { saver.warnIfShortOfSpace(loadedBytes: file.takenBytes) }
     }
 
     /// The node is in its cluster, so the file of the saved store is outdated. Returns at once.
@@ -77,25 +86,13 @@ package final class StoreMemory: Sendable {
 
     /// Writes the saved store, if there is a checkpoint. A failure is only logged.
     package func save(as nodeGeneration: NodeGeneration, progress: () -> Void) {
-        guard let arena, let checkpoint = checkpoint.withLock({ $0 }) else { return }
+        guard let arena, var checkpoint = checkpoint.withLock({ $0 }) else { return }
         // It may still be removing the file that was loaded.
         fileQueue.sync {}
-        let began = SystemClock.monotonic()
         if let disk {
             progress()
-            disk.sync()
+            if !disk.sync() { checkpoint.image.loseUnsyncedRegions() }
         }
-        do throws(SystemError) {
-            try file.save(checkpoint, arena, as: nodeGeneration, progress: progress)
-            logger.notice(
-                "saved the store",
-                metadata: [
-                    "bytes": "\(checkpoint.image.usedRanges.reduce(0) { $0 + $1.count })",
-                    "milliseconds": "\(SystemClock.monotonic().milliseconds(since: began))",
-                ]
-            )
-        } catch {
-            logger.error("cannot save the store; the node will start empty", metadata: ["reason": "\(error)"])
-        }
+        saver.save(checkpoint, arena, as: nodeGeneration, progress: progress)
     }
 }

@@ -43,7 +43,8 @@ package final class OwnRestarts: Sendable {
     package func start(_ request: RestartRequest) async throws(AdministrationError) -> TaskReport {
         if request.isDryRun {
             var task = TaskReport.restart(of: name, total: 1, by: request.caller)
-            (task.adminAddresses, task.state) = (try await check(isForced: request.isForced), .done)
+            let reply = try await check(isForced: request.isForced)
+            (task.adminAddresses, task.warnings, task.state) = (reply.adminAddresses, reply.warnings, .done)
             return task
         }
         var task = begin(request)
@@ -71,10 +72,10 @@ package final class OwnRestarts: Sendable {
         for id in inherited { end(id, failure: nil) }
     }
 
-    /// Runs the preflight only. Returns the next process's admin addresses, if they differ.
-    func check(isForced: Bool) async throws(AdministrationError) -> [String]? {
+    /// Runs the preflight only.
+    func check(isForced: Bool) async throws(AdministrationError) -> Preflight.Reply {
         do throws(CommandError) {
-            return try await restart.check(process, mayLoseItems: isForced).adminAddresses
+            return try await restart.check(process, mayLoseItems: isForced)
         } catch {
             throw .refused(check: "restart", detail: error.description)
         }
@@ -91,7 +92,14 @@ package final class OwnRestarts: Sendable {
         Task { [id = task.id] in
             do throws(CommandError) {
                 let reply = try await restart.check(process, mayLoseItems: request.isForced)
-                update(id) { ($0.step, $0.adminAddresses) = (restart.firstStep, reply.adminAddresses) }
+                update(id) {
+                    ($0.step, $0.adminAddresses, $0.warnings) = (
+                        restart.firstStep, reply.adminAddresses, reply.warnings
+                    )
+                }
+                for warning in reply.warnings ?? [] {
+                    logger.warning("the restart discards items", metadata: ["reason": "\(warning)"])
+                }
                 // A handoff leaves time for the response.
                 if !isBySystemd, await process.restartFacts()?.willHandOff != true {
                     try? await Task.sleep(for: Self.responseDelay)

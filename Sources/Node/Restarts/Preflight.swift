@@ -29,6 +29,8 @@ package struct Preflight: Sendable {
         var requiredSettings: String?
         /// `DiskFile.identity` of the file that the node has locked.
         var diskFile: String?
+        /// `store.memory`. Nil from release 0.4, and from a gateway.
+        var memoryBytes: Int?
 
         /// Only the format of its store shows that, and only if the memory is unchanged.
         func isFromRelease03(memoryBytes: Int) -> Bool {
@@ -43,6 +45,8 @@ package struct Preflight: Sendable {
         var flags: String?
         /// `StartPlan.adminAddresses`. `run` returns them only if they change.
         var adminAddresses: [String]?
+        /// The changes that discard items; nil if there are none.
+        var warnings: [String]?
     }
 
     package static let flag = "--preflight="
@@ -56,6 +60,7 @@ package struct Preflight: Sendable {
     private let fixed: [String: String]
     private let clusterSettings: String
     private let adminAddresses: [String]
+    private let memoryBytes: Int
 
     /// - Parameter plan: what the running process started with.
     package init(image: ProcessImage, plan: StartPlan, listeners: Listeners) {
@@ -63,6 +68,7 @@ package struct Preflight: Sendable {
         fixed = Self.fixedSettings(of: plan)
         clusterSettings = plan.configuration.membership.settings
         adminAddresses = plan.adminAddresses
+        memoryBytes = plan.settings.memoryBytes
     }
 
     /// With these, the next process would be another node, or could not reach the cluster at once.
@@ -95,7 +101,8 @@ package struct Preflight: Sendable {
             sockets: Array(listeners.inUse.keys),
             fixed: fixed,
             requiredSettings: needsEqualSettings ? clusterSettings : nil,
-            diskFile: memory?.disk.flatMap { DiskFile.identity(of: $0.file.descriptor) }
+            diskFile: memory?.disk.flatMap { DiskFile.identity(of: $0.file.descriptor) },
+            memoryBytes: memory == nil ? nil : memoryBytes
         )
         let others = request.sockets.count + Self.otherDescriptorCount + (memory?.disk == nil ? 0 : 1)
         try Self.requireRoom(for: connections, beside: others)
@@ -204,12 +211,14 @@ package struct Preflight: Sendable {
         }
         if let file = plan.diskFile, file.identity != request.diskFile { try file.requireUnused() }
         try probe(plan, beside: request.sockets)
+        let warnings = request.losses(under: plan)
         return Reply(
             // A node that would take a new id discards its items.
             keepsStore: directory?.lastGeneration != nil
                 && StoreOpener.canRead(format: request.storeFormat, shardCount: request.shardCount, plan.settings),
             flags: (try? JSONEncoder().encode(resolved.flags)).map { String(decoding: $0, as: UTF8.self) },
-            adminAddresses: plan.adminAddresses
+            adminAddresses: plan.adminAddresses,
+            warnings: warnings.isEmpty ? nil : warnings
         )
     }
 

@@ -131,7 +131,7 @@ package final class RestartTasks: Sendable {
         let others = await node.members().filter { !$0.isOwn && $0.record.isLiving }.map(\.record.name)
         var task = TaskReport.restart(of: "all", total: others.count + 1, by: request.caller)
         // The caller must know by this node's turn where to follow the task. A refusal is reported in that turn.
-        task.adminAddresses = try? await own.check(isForced: true)
+        task.adminAddresses = try? await own.check(isForced: true).adminAddresses
         guard own.add(task, isExclusive: true) else {
             throw .refused(check: "restart", detail: "a restart is already running")
         }
@@ -182,7 +182,11 @@ package final class RestartTasks: Sendable {
     private func restartAndFollow(_ member: String, _ request: RestartRequest, of id: String) async -> String? {
         do throws(AdministrationError) {
             let task = await follow(try await begin(at: member, request)) { task in
-                own.update(id) { $0.step = "\(member): \(task.step ?? "")" }
+                own.update(id) { all in
+                    all.step = "\(member): \(task.step ?? "")"
+                    let new = (task.warnings ?? []).filter { all.warnings?.contains($0) != true }
+                    if !new.isEmpty { all.warnings = (all.warnings ?? []) + new }
+                }
                 return false
             }
             return task.state == .done ? nil : task.blocked ?? task.state.rawValue

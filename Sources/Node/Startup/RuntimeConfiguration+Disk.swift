@@ -2,19 +2,26 @@ import CacheNode
 import CacheStore
 import Glibc
 import HengeCommands
+import Membership
 import NodeRuntime
+import Persistence
 import Settings
 
 extension RuntimeConfiguration {
     /// Adds the disk tier, if the settings have one.
     mutating func addDisk(_ settings: NodeSettings) throws(CommandError) {
-        guard settings.disk.file != nil else { return }
+        guard let path = settings.disk.file else { return }
         let memoryBytes = settings.memoryBytes - settings.withheldBytes
         var disk = DiskConfiguration(
             sizeBytes: settings.disk.sizeBytes,
             memoryBytes: memoryBytes,
             itemBytesMax: settings.itemBytesMax
         )
+        if let geometry = DiskFile.geometry(at: path, owner: own.id),
+            let kept = disk.keeping(geometry, sizeBytes: settings.disk.sizeBytes), kept.memoryBytes <= memoryBytes / 2
+        {
+            disk = kept
+        }
         guard disk.memoryBytes <= memoryBytes / 2 else {
             throw CommandError(
                 .usage,

@@ -109,7 +109,7 @@ enum Server {
         let opener = StoreOpener(settings, configuration.store, after: directory.lastGeneration, logger: logger)
         var opened = opener.open(manifest) { service.extendTimeout("loading the saved store") }
         diskOpener.recover(&opened, from: disk) { service.extendTimeout("reading the disk tier") }
-        let memory = StoreMemory(opened, disk: disk, settings, logger: logger)
+        let memory = StoreMemory(opened, disk: disk, settings, configuration.store, logger: logger)
         configuration.shards = opened.layout.shardCount
         var inheritance = Inheritance()
         (inheritance.arena, inheritance.store, inheritance.routes) = (opened.arena, opened.kept, manifest?.routes)

@@ -17,6 +17,7 @@ package struct DiskTierReport: Hashable, Sendable {
         case unreadableRecords = 4
         case slowReads = 8
         case exhaustedBudget = 16
+        case fullIndex = 32
     }
 
     /// What makes the tier slower than it could be. The raw value is a bit on the wire.

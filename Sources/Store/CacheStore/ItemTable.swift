@@ -7,6 +7,9 @@ struct StubCounts: Sendable {
     /// Of the stubs in the segments, and of their records in the file.
     var bytes = 0
     var diskBytes = 0
+
+    /// What the stubs take together with their slots, in an index that is three quarters full.
+    var indexBytes: Int { bytes + count * 11 }
 }
 
 /// What a shard holds: its records, the index that finds them, and the sums of both. It keeps the three consistent, and
@@ -60,7 +63,10 @@ struct ItemTable: ~Copyable {
         countsStubs = pool.disk?.rules.countsStubsInSlices ?? true
         if !countsStubs { itemCount += stubs.count }
         for segment in 0..<(pool.hasLostDisk ? segments.rowCount : 0) {
-            StubSweep.walk(UInt32(segment), &self) { $1.unlink($1.slot(ofStub: $0), Stub($1.segments.record($0)).hash) }
+            StubSweep.walk(UInt32(segment), &self) { location, items in
+                let stub = Stub(items.segments.record(location))
+                if stub.range.upperBound > pool.keptDiskBytes { items.unlink(items.slot(ofStub: location), stub.hash) }
+            }
         }
         disk = pool.disk
     }
@@ -270,7 +276,7 @@ struct ItemTable: ~Copyable {
         else { return false }
         guard let location = place(stub, now: now) else { preconditionFailure("no room for a stub, though there was") }
         count(hash, record.key, items: -1, bytes: -bytes(of: record))
-        slot.pointee = Slot.moved(before, kind: .stub, frequency: 0, location: location)
+        slot.pointee = Slot.moved(before, kind: .stub, frequency: min(1, item.frequency), location: location)
         release(Slot.location(before), withChunks: true)
         counters.demotions &+= 1
         return true

@@ -15,7 +15,7 @@ extension Shard {
         while !cleaner.makeFree(count, &items, now: now) {
             guard
                 items.index.shrinkAll(segments: &items.segments) || tombstones.dropOldestSegment(&items, now: now)
-                    || evictOldestStubs(now: now)
+                    || dropUnconfirmedSlice() || evictOldestStubs(now: now)
             else {
                 return false
             }
@@ -28,7 +28,7 @@ extension Shard {
     }
 
     /// The last resort. The `DiskCleaner` normally keeps the stubs to half of the memory. False if there are none.
-    private mutating func evictOldestStubs(now: Now) -> Bool {
+    mutating func evictOldestStubs(now: Now) -> Bool {
         let (segment, before) = (items.segments.stubs.oldest, (items.stubs.count, items.segments.freeCount))
         guard segment != SegmentTable.none else { return false }
         if items.segments.rows[Int(segment)].isOpen { items.open.close(segment, &items.segments) }

@@ -53,6 +53,7 @@ extension Shard {
         let bytes = draft.byteCount
         var old = old
         if let stub = old, Slot.isStub(stub.pointee) {
+            if Slot.frequency(stub.pointee) > 0 { return write(content, overRead: stub, now: now) }
             items.unlink(stub, content.hash)
             old = nil
         }

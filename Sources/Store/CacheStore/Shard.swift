@@ -52,6 +52,7 @@ public struct Shard: ~Copyable {
     var cleaner: Cleaner
     var tombstones: TombstoneLog
     var stubSweep = StubSweep()
+    var kept = KeptSlices()
     var accesses = AccessLog()
     /// Bytes that the last operation took out and that live on in its outcome.
     var limbo: UnsafeMutableRawBufferPointer?

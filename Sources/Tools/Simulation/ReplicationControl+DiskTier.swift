@@ -74,6 +74,14 @@ extension ReplicationControl {
             breaks: .nothingStale,
             in: "nodes=3 replicas=2 partition=available \(quietDisks); diskRace forkedVersions"
         ),
+        // From cluster version 4 on, the comparison at the start of a stream fetches the items a little later.
+        ReplicationControl(
+            "resyncsPartlySavedSlices",
+            NodeRules(cluster: .without(\.resyncsPartlySavedSlices)),
+            breaks: .nothingLost,
+            in: "nodes=3 program=3 \(smallMemory); saveOnStop; burst 400 8000; stop n2; awaitEnd n2 20000;"
+                + " limitSavedStore n2 30; start n2; settle 60000; checkBursts"
+        ),
         ReplicationControl(
             "throttlesForDisk",
             NodeRules(.without(\.throttlesForDisk)),

@@ -102,6 +102,13 @@ extension Scenario {
             $0.load.disk?.bufferBytes = 512 << 10
             $0.load.disk?.delayMillisecondsMax = 120
         },
+        onDisk(
+            "stores that were saved in part",
+            [.run(300)] + saved([1]) + [.limitSavedStore(1, percent: 60), .flushAll, .run(300), .start(1), settled]
+                + saved([0, 1, 2]) + (0..<3).map { Step.limitSavedStore($0, percent: 30 * ($0 + 1)) } + [
+                    .startAll, settled,
+                ]
+        ),
         onDisk("a stalled disk stops nobody", [.diskRace(.stall), .expectFenced([])]),
         beyondMemory(
             "a crashed node reuses its disk",

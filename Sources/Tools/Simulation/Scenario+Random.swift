@@ -7,7 +7,9 @@ extension Scenario {
     /// with the usual clients and nodes; else those are drawn too.
     package static func random(seed: UInt64, links: Bool = false, isPlain: Bool = false, size: Int? = nil) -> Scenario {
         guard !isPlain, var scenario = opening(seed: seed) else {
-            return drawn(seed: seed, links: links, isPlain: isPlain, size: size, faults: 2...6)
+            return drawn(seed: seed, links: links, isPlain: isPlain, size: size, faults: 2...6).withPartialSaves(
+                seed: seed
+            )
         }
         let rest = drawn(seed: seed, links: links, isPlain: true, size: scenario.nodes, faults: 1...1, isTimed: false)
         scenario.name = rest.name

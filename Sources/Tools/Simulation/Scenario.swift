@@ -81,6 +81,8 @@ package struct Scenario: Sendable {
         /// From now on all machines save their store when they stop.
         case saveOnStop
         case loseSavedStore(Int)
+        /// The stopped node had room for only so many hundredths of its saved store.
+        case limitSavedStore(Int, percent: Int)
 
         /// Starts every member that is not running.
         case startAll
@@ -392,6 +394,7 @@ extension Scenario {
         case .awaitSuccessor(let index, let limit): world.awaitSuccessor(index, within: limit)
         case .saveOnStop: world.saveOnStop()
         case .loseSavedStore(let index): world.loseSavedStore(index)
+        case .limitSavedStore(let index, let percent): world.limitSavedStore(index, percent: percent)
         case .startAll: world.startAll()
         case .wipe(let index): world.wipe(index)
         case .backUp(let index): world.backUp(index)

@@ -11,6 +11,7 @@ extension Scenario.Step {
         case late, beginStrict, endStrict, flushLater, beginTimes, endTimes, endReadTimes, stopWrites, visit
         case checkVisits, compareSurplus, restartGateways, pauseGateways, stopGateways, hotRestartGateways
         case setGatewaySeeds, delayFeeds, addCluster, restart, awaitSuccessor, saveOnStop, loseSavedStore, startAll
+        case limitSavedStore
         case removeClones, allowSecondCluster, wipe, backUp, restore, clone, replaceMachine, freeze, expectNoLease
         case expectFenced, expectContinued, finalize, holdUpgrade, resumeUpgrade, cloneApart, setSeeds, moveClients
         case awaitService, keepLeases, bearLoad, watchResync, compareReplicas, compareReadItems, compareFrequencies
@@ -71,6 +72,7 @@ extension Scenario.Step {
         case .awaitSuccessor(let node, let limit): "awaitSuccessor \(name(node)) \(limit)"
         case .saveOnStop: "saveOnStop"
         case .loseSavedStore(let node): "loseSavedStore \(name(node))"
+        case .limitSavedStore(let node, let percent): "limitSavedStore \(name(node)) \(percent)"
         case .startAll: "startAll"
         case .removeClones: "removeClones"
         case .allowSecondCluster: "allowSecondCluster"
@@ -172,6 +174,8 @@ extension Scenario.Step {
         case .awaitSuccessor: self = .awaitSuccessor(try words.node(), try words.number("a time"))
         case .saveOnStop: self = .saveOnStop
         case .loseSavedStore: self = .loseSavedStore(try words.node())
+        case .limitSavedStore:
+            self = .limitSavedStore(try words.node(), percent: Int(try words.number("a percentage", in: 0...100)))
         case .startAll: self = .startAll
         case .removeClones: self = .removeClones
         case .allowSecondCluster: self = .allowSecondCluster
@@ -252,6 +256,7 @@ extension Scenario.Step {
             .setReplicas(_, let nodes), .setPartition(_, let nodes), .setFenceDelay(_, let nodes),
             .expectFenced(let nodes), .setGatewaySeeds(let nodes), .breakDisk(_, _, let nodes):
             nodes
+        case .limitSavedStore(let node, _): [node]
         case .cut(let left, let right), .reset(let left, let right), .forget(let left, let right),
             .copyDisk(let left, let right):
             [left, right]

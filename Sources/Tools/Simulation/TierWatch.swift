@@ -28,6 +28,8 @@ extension World {
     /// - Parameter kept: a store of which not all items have fitted into this one.
     func observeEvictions(at process: Process, leftOutOf kept: KeptMemory?) {
         for hash in kept?.hashes.subtracting(itemHashes(at: process)) ?? [] {
+            // What was not saved must come back from the primary, if there is one.
+            if kept?.bytesMax != nil, isServed(Slice.index(of: hash), besides: process) { continue }
             losses.noteEviction(of: hash, .evicted, at: time)
         }
         process.shards.withEach { shard in

@@ -11,6 +11,8 @@ struct KeptMemory {
     var contents: [UInt8]
     /// Those of its items, if the next store may be too small for them.
     var hashes: Set<UInt64> = []
+    /// If only a part of it was saved.
+    var bytesMax: Int?
 }
 
 /// What a hot restart passes to the next process, apart from the memory.

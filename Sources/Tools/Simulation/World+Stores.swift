@@ -39,9 +39,18 @@ extension World {
         if disk != nil { store.disk = options.load.disk?.configuration }
         let now = node.instant(at: time)
         var used = kept
-        if let kept, options.load.hasLightNodes, !kept.checkpoint.image.layout.suits(store) {
+        if let kept, kept.bytesMax != nil || options.load.hasLightNodes && !kept.checkpoint.image.layout.suits(store) {
             let memory = SimulatedArena()
-            guard let copy = try? kept.checkpoint.copy(from: kept, to: memory, store, shardCount: count, now: now)
+            guard
+                let copy = try? kept.checkpoint.copy(
+                    from: kept,
+                    to: memory,
+                    store,
+                    shardCount: count,
+                    bytesMax: kept.bytesMax,
+                    rules: replication.clusterRules,
+                    now: now
+                )
             else {
                 preconditionFailure("the store of \(node.name) cannot be copied")
             }

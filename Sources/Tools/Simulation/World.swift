@@ -387,7 +387,9 @@ package final class World {
         case .command(let command):
             thread.turn.context = context(process, at: time)
             if case .checkpoint = command {
-                if options.load.hasLightNodes { process.checkpointHashes = itemHashes(at: process) }
+                if options.load.hasLightNodes || process.node.savesOnStop {
+                    process.checkpointHashes = itemHashes(at: process)
+                }
                 watchTier(of: process)
             }
             process.replication.carryOut(command, &thread.turn)

@@ -140,7 +140,8 @@ struct AccessReports: ~Copyable {
         if !hashes.isEmpty { Self.tell(peer, hashes, peers, &counters, &turn) }
     }
 
-    private static func tell(
+    /// Sends hints, unless the peer is unreachable or congested.
+    static func tell(
         _ peer: PeerNumber,
         _ hashes: [UInt64],
         _ peers: PeerDirectory,

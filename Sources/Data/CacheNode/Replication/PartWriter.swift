@@ -19,7 +19,8 @@ struct PartWriter {
     /// The items on disk that the part will have.
     func diskItems(in store: borrowing Shard) -> [DiskItem] {
         var items: [DiskItem] = []
-        _ = walk(store) { item in
+        var reads: [UInt64] = []
+        _ = walk(store, &reads) { item in
             if item.isOnDisk, let found = store.diskItem(hash: item.hash, now: now) { items.append(found) }
             return max(item.value.count, item.isOnDisk ? Self.recordBytesMin : 0) + item.key.count
         }
@@ -27,8 +28,15 @@ struct PartWriter {
     }
 
     /// Appends the part's items. It ends before the first one on disk whose record is lacking.
-    func append(from store: borrowing Shard, records: DiskBatch?, to buffer: inout ByteBuffer) -> Result {
-        walk(store) { item in
+    ///
+    /// - Parameter reads: gets the access hints for the items that the replica has already, one for each step of their frequency.
+    func append(
+        from store: borrowing Shard,
+        records: DiskBatch?,
+        to buffer: inout ByteBuffer,
+        reads: inout [UInt64]
+    ) -> Result {
+        walk(store, &reads) { item in
             let start = buffer.count
             if !item.isOnDisk {
                 item.append(to: &buffer)
@@ -42,12 +50,12 @@ struct PartWriter {
     }
 
     /// - Parameter send: takes an item that the replica lacks, and returns its bytes; nil to end the part before it.
-    private func walk(_ store: borrowing Shard, _ send: (ItemView) -> Int?) -> Result {
-        if let changed { replace(changed, store, send) } else { compare(store, send) }
+    private func walk(_ store: borrowing Shard, _ reads: inout [UInt64], _ send: (ItemView) -> Int?) -> Result {
+        if let changed { replace(changed, store, send) } else { compare(store, &reads, send) }
     }
 
     /// Compares the requested range with the replica's inventory, and sends only the differences.
-    private func compare(_ store: borrowing Shard, _ send: (ItemView) -> Int?) -> Result {
+    private func compare(_ store: borrowing Shard, _ reads: inout [UInt64], _ send: (ItemView) -> Int?) -> Result {
         var (bytesLeft, limit) = (Int(request.bytesMax), request.cursors.upperBound)
         var known = request.inventory[...]
         var removals: [UInt64] = []
@@ -57,7 +65,10 @@ struct PartWriter {
             // Keys with one hash cannot be told apart, so they are all replaced.
             let same = known.prefix { $0.hash == item.hash }
             known = known.dropFirst(same.count)
-            if same.count == 1, same.first?.version == item.version, !item.isTombstone { return true }
+            if same.count == 1, same.first?.version == item.version, !item.isTombstone {
+                reads += repeatElement(item.hash, count: Int(item.frequency))
+                return true
+            }
             guard let bytes = send(item) else {
                 limit = PullRequest.cursor(of: item.hash)
                 return false

@@ -33,6 +33,18 @@ extension ShardPlane {
         return (image, buffer.array())
     }
 
+    /// Gives a slice in a part of a checkpoint a watermark that equals no other.
+    static func spoilWatermark(_ local: Int, in part: inout [UInt8], as nodeGeneration: NodeGeneration) {
+        let start = local * (2 * MemoryLayout<UInt64>.size + MemoryLayout<UInt32>.size)
+        part.withUnsafeMutableBytes { bytes in
+            let position = bytes.loadUnaligned(fromByteOffset: start, as: UInt64.self)
+            let sum = bytes.loadUnaligned(fromByteOffset: start + 8, as: UInt64.self)
+            var keeper = SliceKeeper(watermark: StreamWatermark(position: position, sum: sum), emptyEpoch: 0)
+            keeper.stopCounting(as: nodeGeneration)
+            bytes.storeBytes(of: keeper.watermark.sum, toByteOffset: start + 8, as: UInt64.self)
+        }
+    }
+
     /// Continues from one part of a checkpoint. The shard has no role in any slice until the log gives it one.
     ///
     /// - Parameter part: the slices of that part. Those of other shards are skipped.

@@ -84,7 +84,10 @@ extension ShardPlane {
             answer(request, slice, stream: index, records: batch, &turn)
             refreshService(slice - slices.lowerBound)
         case .restore(let peer):
-            for item in job.items { restore(item.hash, at: peer, records: batch, &turn) }
+            for item in job.items {
+                restore(item.hash, at: peer, records: batch, &turn)
+                if let record = batch[item.hash] { store.renew(overruling: record, now: now) }
+            }
         case .listing:
             for item in job.items {
                 var bytes = batch.isAbandoned ? [UInt8]() : nil

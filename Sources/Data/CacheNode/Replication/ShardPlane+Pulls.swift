@@ -36,13 +36,20 @@ extension ShardPlane {
         }
         let start = turn.bytes.count
         var result: PartWriter.Result = ([], 0)
+        var reads: [UInt64] = []
         // An empty replica gets all that it asks for, so growing the buffer by steps would copy the part again.
         if request.base == nil, request.inventory.isEmpty { _ = turn.bytes.reserve(Int(request.bytesMax) / 8 * 9) }
         emit(slice, stream: index, kind: .part, &turn) { buffer in
             ResyncPart.append(method, isCongested: areClientsSlow, to: &buffer) { buffer in
-                if method != .unavailable { result = writer.append(from: store, records: records, to: &buffer) }
+                if method != .unavailable {
+                    result = writer.append(from: store, records: records, to: &buffer, reads: &reads)
+                }
                 return result
             }
+        }
+        // Stubs that the replica has recovered from its disk count as unread.
+        if hasDisk, !isComparison {
+            AccessReports.tell(state.pointee.streams.all[index].peer, reads, peers, &counters, &turn)
         }
         counters.snapshotBytes += UInt64(turn.bytes.count - start)
         peers.recordResync(bytes: turn.bytes.count - start, to: state.pointee.streams.all[index].replica)
@@ -98,6 +105,7 @@ extension ShardPlane {
     mutating func pull(_ resync: PullQueue.Resync, target: Turn.Target, _ turn: inout Turn) -> Int {
         let (slice, state, now) = (resync.slice, states + (resync.slice - slices.lowerBound), turn.now)
         guard state.pointee.source?.id == resync.stream else { return 0 }
+        store.beginFollowing(slice: slice)
         // The inventory leaves out what a due flush has taken, so that must never return.
         if state.pointee.source?.resync != nil { store.settle(slice: slice, now: now) }
         let next = state.pointee.source?.resync?.progress.map {

@@ -232,6 +232,7 @@ extension ShardPlane {
             pulls.remove(slice)
             keepItems(of: slice)
             _ = takeMissing(of: slice)
+            store.beginServing(slice: slice)
             // What a delayed flush has taken at an earlier primary is not to be seen again.
             store.settle(slice: slice, now: turn.now)
             state.pointee.servingSince = turn.now.instant
@@ -353,6 +354,7 @@ extension ShardPlane {
             beginPulls(PullQueue.Resync(slice: slice, stream: offer.stream), target: target, &turn)
             return
         }
+        store.beginFollowing(slice: slice)
         turn.send(to: target) { buffer in
             if isEqual {
                 AcknowledgementFrame(

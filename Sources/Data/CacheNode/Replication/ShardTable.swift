@@ -93,6 +93,10 @@ package final class ShardTable: @unchecked Sendable {
         guard let (checkpoint, now) = kept else { return }
         let origin = checkpoint.origin
         if !origin.isRecovered { restore(checkpoint.parts, now: now) }
+        for index in 0..<count where origin.isRecovered { shard(index).pointee.store.markUnconfirmed() }
+        for (slice, count) in checkpoint.unsavedCounts.enumerated() where count > 0 {
+            shard(index(of: slice)).pointee.store.noteUnsaved(count, of: slice)
+        }
         for slice in 0..<Slice.count {
             let state = shard(index(of: slice)).pointee.states + slice % size
             if origin.isRecovered {

@@ -39,9 +39,11 @@ package struct StoreCheckpoint: Sendable {
     package static var format: UInt64 { KeyHash.mix(StoreImage.format ^ partVersion) }
 
     package let origin: Origin
-    package let image: StoreImage
+    package var image: StoreImage
     /// The state of replication, in parts of equally many slices. There was one for each shard. None if `isRecovered`.
-    let parts: [[UInt8]]
+    private(set) var parts: [[UInt8]]
+    /// By slice, how many items a partial save has left out. Empty otherwise.
+    private(set) var unsavedCounts: [UInt32] = []
 
     init(origin: Origin, image: StoreImage, parts: [[UInt8]]) {
         self.origin = origin
@@ -55,6 +57,7 @@ package struct StoreCheckpoint: Sendable {
         var parts: [[UInt8]] = []
         for _ in 0..<(try reader.integer(UInt32.self)) { parts.append(Array(try reader.block())) }
         self.parts = parts
+        for _ in 0..<(reader.remaining > 0 ? Slice.count : 0) { unsavedCounts.append(try reader.integer()) }
     }
 
     package func append(to buffer: inout ByteBuffer) {
@@ -62,6 +65,8 @@ package struct StoreCheckpoint: Sendable {
         image.append(to: &buffer)
         buffer.appendInteger(UInt32(parts.count))
         for part in parts { buffer.appendBlock { $0.append(part) } }
+        // Release 0.4 ignores these.
+        for count in unsavedCounts { buffer.appendInteger(count) }
     }
 
     /// See `StoreImage.recover`.
@@ -85,24 +90,39 @@ package struct StoreCheckpoint: Sendable {
     }
 
     /// Copies the items into a new arena, and returns the checkpoint of that; see `StoreImage.copy`.
+    ///
+    /// - Parameter bytesMax: for a partial save. A slice that loses items gets a watermark that equals no other, or it would
+    ///   count as in sync without a resync.
     package func copy(
         from arena: some ArenaReader,
         to memory: any MemorySource,
         _ configuration: StoreConfiguration,
         shardCount: Int,
+        bytesMax: Int? = nil,
+        rules: ClusterRules = .all,
         now: Instant,
         progress: () -> Void = {}
     ) throws(MalformedBytes) -> StoreCheckpoint {
         // The present cluster time is not known yet.
         let now = Now(instant: now, unixMilliseconds: origin.clusterMilliseconds)
-        let image = try image.copy(
+        var copy = self
+        copy.image = try image.copy(
             from: arena,
             to: memory,
             configuration,
             shardCount: shardCount,
+            bytesMax: bytesMax,
             now: now,
             progress: progress
         )
-        return StoreCheckpoint(origin: origin, image: image, parts: parts)
+        guard bytesMax != nil else { return copy }
+        if unsavedCounts.isEmpty { copy.unsavedCounts = Array(repeating: 0, count: Slice.count) }
+        for (slice, (before, after)) in zip(image.itemCounts, copy.image.itemCounts).enumerated() where after < before {
+            copy.unsavedCounts[slice] += before - after
+            guard rules.resyncsPartlySavedSlices else { continue }
+            let (part, local) = slice.quotientAndRemainder(dividingBy: Slice.count / parts.count)
+            ShardPlane.spoilWatermark(local, in: &copy.parts[part], as: origin.nodeGeneration)
+        }
+        return copy
     }
 }

@@ -3,7 +3,8 @@ public import ClusterCore
 /// Keeps regions of the file free, one after another.
 ///
 /// It compacts a sparse or nearly empty region if there is one. Otherwise it empties the oldest, and keeps only the items that
-/// were read. The region's summary says which stubs to look at, so records are read only to be copied.
+/// were read, or skips it if those are most. The region's summary says which stubs to look at, so records are read only to
+/// be copied.
 public struct DiskCleaner {
     public typealias ShardVisitor = (Int, (inout Shard) -> Void) -> Void
 
@@ -16,6 +17,8 @@ public struct DiskCleaner {
 
     private enum Step {
         case readingSummary(DiskBatch)
+        /// With the entries that are still to be counted.
+        case surveying(RegionSurvey, ArraySlice<Stub.Fields>)
         case reviewing
         /// The items that are still to be copied, the next one last.
         case copying(DiskBatch, [DiskItem])
@@ -26,22 +29,19 @@ public struct DiskCleaner {
         var step: Step
         /// The entries of the summary that are still to be reviewed.
         var stubs: ArraySlice<Stub.Fields> = []
-        /// What may still be copied. An old region must free some space even if all of it was read.
-        var copyBytes: Int
+        var treatment = RegionTreatment.keepAll
+        /// What may still be copied.
+        var copyBytes = Int.max
     }
 
     /// The entries that one step reviews, and the stubs that one step of a search for lost regions looks at.
     private static let stepEntries = 1024
     private static let stepStubs = 16_384
-    /// Stubs and their slots may take one part in this many of the memory.
-    private static let memoryShare = 2
-    /// What a slot takes in an index that is three quarters full.
-    private static let slotBytes = 11
     private static let measureMilliseconds: UInt64 = 10
 
     private let log: DiskLog
     private let shardCount: Int
-    private let stubBytesMax: Int
+    private let indexBytesMax: Int
     private var work: Work?
     private var measuredAt = Instant(nanoseconds: 0)
 
@@ -49,7 +49,7 @@ public struct DiskCleaner {
     public init?(_ pool: SegmentPool) {
         guard let log = pool.disk else { return nil }
         (self.log, shardCount) = (log, pool.layout.shardCount)
-        stubBytesMax = pool.capacity * pool.layout.segmentBytes / Self.memoryShare
+        indexBytesMax = pool.diskIndexBytesMax
     }
 
     /// Takes one step.
@@ -66,7 +66,11 @@ public struct DiskCleaner {
             for shard in 0..<shardCount { withShard(shard) { $0.sweepStubs(limit: Self.stepStubs, now: now) } }
             urgency = .soon
         }
-        if work == nil { begin(&reads, now, withShard) }
+        if work == nil {
+            let isIndexFull = measureIndex(now, withShard)
+            if isIndexFull, dropUnconfirmedSlices(withShard) { return .now }
+            begin(&reads, isIndexFull: isIndexFull, now)
+        }
         guard var current = work.take() else { return urgency }
         guard log.isInUse(current.victim) else { return end(current) }
         switch current.step {
@@ -74,14 +78,16 @@ public struct DiskCleaner {
             guard batch.isComplete else { return wait(current) }
             if batch.isAbandoned { return .soon }
             guard let stubs = stubs(of: current.victim, in: batch) else { return end(current) }
-            (current.stubs, current.step) = (stubs[...], .reviewing)
+            current.stubs = stubs[...]
+            current.step = current.victim.keepsAll ? .reviewing : .surveying(RegionSurvey(), current.stubs)
+        case .surveying(let counted, let stubs): survey(stubs, after: counted, &current, now, withShard)
         case .reviewing:
             if current.stubs.isEmpty { return end(current) }
             review(&current, &reads, now, withShard)
         case .copying(let batch, var items):
             guard batch.isComplete else { return wait(current) }
             if batch.isAbandoned { return .soon }
-            copy(&items, from: batch, isAged: !current.victim.keepsAll, now, withShard)
+            copy(&items, from: batch, isAged: current.treatment == .keepRead, now, withShard)
             current.step = items.isEmpty ? .reviewing : .copying(batch, items)
             if !items.isEmpty { return wait(current) }
         }
@@ -95,24 +101,58 @@ public struct DiskCleaner {
     }
 
     private mutating func end(_ current: Work) -> Urgency {
-        log.finish(current.victim)
+        if current.treatment == .skip { log.skip(current.victim) } else { log.finish(current.victim) }
         measuredAt = Instant(nanoseconds: 0)
         return .now
     }
 
-    private mutating func begin(_ reads: inout DiskBatchQueue, _ now: Now, _ withShard: ShardVisitor) {
-        var stubBytes = 0
-        if now.instant.milliseconds(since: measuredAt) >= Self.measureMilliseconds {
-            measuredAt = now.instant
-            for shard in 0..<shardCount {
-                withShard(shard) { stubBytes += $0.items.stubs.bytes + $0.items.stubs.count * Self.slotBytes }
-            }
-        }
-        guard let victim = log.chooseVictim(isShortOfMemory: stubBytes > stubBytesMax, now: now) else { return }
+    /// Returns whether the stubs take too much memory. False between two measurements.
+    private mutating func measureIndex(_ now: Now, _ withShard: ShardVisitor) -> Bool {
+        guard now.instant.milliseconds(since: measuredAt) >= Self.measureMilliseconds else { return false }
+        measuredAt = now.instant
+        var bytes = 0
+        for shard in 0..<shardCount { withShard(shard) { bytes += $0.items.stubs.indexBytes } }
+        log.noteIndex(bytes: bytes, limit: indexBytesMax)
+        return bytes > indexBytesMax
+    }
+
+    /// One of each shard. False if there are none.
+    private mutating func dropUnconfirmedSlices(_ withShard: ShardVisitor) -> Bool {
+        var hasDropped = false
+        for shard in 0..<shardCount { withShard(shard) { if $0.dropUnconfirmedSlice() { hasDropped = true } } }
+        if hasDropped { measuredAt = Instant(nanoseconds: 0) }
+        return hasDropped
+    }
+
+    private mutating func begin(_ reads: inout DiskBatchQueue, isIndexFull: Bool, _ now: Now) {
+        guard let victim = log.chooseVictim(isIndexFull: isIndexFull, now: now) else { return }
         let batch = DiskBatch(victim.summary)
         reads.add(batch, isUrgent: true)
-        let copyBytes = victim.keepsAll ? .max : log.mayCopy ? log.configuration.regionBytes / 2 : 0
-        work = Work(victim: victim, step: .readingSummary(batch), copyBytes: copyBytes)
+        work = Work(victim: victim, step: .readingSummary(batch))
+    }
+
+    /// Counts the next entries, and chooses the treatment after the last.
+    private func survey(
+        _ stubs: ArraySlice<Stub.Fields>,
+        after counted: RegionSurvey,
+        _ work: inout Work,
+        _ now: Now,
+        _ withShard: ShardVisitor
+    ) {
+        var survey = counted
+        for stub in stubs.prefix(Self.stepEntries) {
+            withShard(shard(of: stub.hash)) { $0.count(stub, in: &survey, now: now) }
+        }
+        guard stubs.count <= Self.stepEntries else {
+            work.step = .surveying(survey, stubs.dropFirst(Self.stepEntries))
+            return
+        }
+        work.step = .reviewing
+        (work.treatment, work.copyBytes) = survey.treatment(
+            regionBytes: log.configuration.regionBytes,
+            mayCopy: log.mayCopy,
+            mustFree: log.isAboutToStall(now: now.instant)
+        )
     }
 
     private func stubs(of victim: DiskLog.Victim, in batch: DiskBatch) -> [Stub.Fields]? {
@@ -129,9 +169,9 @@ public struct DiskCleaner {
         var (items, bytes) = ([DiskItem](), 0)
         for _ in 0..<Self.stepEntries where bytes < min(log.configuration.bufferBytes / 4, 2 << 20) {
             guard let stub = work.stubs.popFirst() else { break }
-            let frequencyMin = work.victim.keepsAll ? 0 : stub.range.count <= work.copyBytes - bytes ? 1 : UInt8.max
+            let treatment = stub.range.count <= work.copyBytes - bytes ? work.treatment : .keepNone
             withShard(shard(of: stub.hash)) { shard in
-                guard let item = shard.review(stub, keepsFrom: frequencyMin, now: now) else { return }
+                guard let item = shard.review(stub, treatment, now: now) else { return }
                 items.append(item)
                 bytes += item.range.count
             }
@@ -162,4 +202,9 @@ public struct DiskCleaner {
             items.removeLast()
         }
     }
+}
+
+extension SegmentPool {
+    /// Stubs and their slots may take half of the memory.
+    var diskIndexBytesMax: Int { capacity * layout.segmentBytes / 2 }
 }

@@ -1,3 +1,5 @@
+package import ClusterCore
+
 /// The limits of a node's disk tier. Its file is one block with a header, followed by equal regions.
 public struct DiskConfiguration: Hashable, Sendable {
     /// Writes begin and end at multiples of this, in the file and in memory.
@@ -5,9 +7,11 @@ public struct DiskConfiguration: Hashable, Sendable {
     public static let sizeBytesMin = 64 << 20 + blockBytes
     /// A stub cannot point further.
     public static let sizeBytesMax = 1 << 44
+    /// The cleaner needs many regions to choose from.
+    private static let regionCountMin = 16
 
-    public let regionCount: Int
-    public let regionBytes: Int
+    public private(set) var regionCount: Int
+    public private(set) var regionBytes: Int
     /// Records wait in this much memory until they are written.
     public let bufferBytes: Int
     /// Items with shorter values are evicted: their stubs would save little memory.
@@ -20,9 +24,9 @@ public struct DiskConfiguration: Hashable, Sendable {
     /// - Parameter sizeBytes: from `sizeBytesMin` to `sizeBytesMax`.
     public init(sizeBytes: Int, memoryBytes: Int, itemBytesMax: Int) {
         let usable = sizeBytes - Self.blockBytes
-        // The cleaner needs many regions to choose from, and a large item may leave the end of one unused.
+        // A large item may leave the end of a region unused.
         let wanted = max(min(max(sizeBytes / 128, 4 << 20), 16 << 20), min(8 * itemBytesMax - 1, 128 << 20))
-        let regionBytes = StoreLayout.powerOfTwo(notAbove: min(wanted, usable / 16))
+        let regionBytes = StoreLayout.powerOfTwo(notAbove: min(wanted, usable / Self.regionCountMin))
         let bufferBytes = max(min(memoryBytes / 16, 64 << 20), min(8 * itemBytesMax, memoryBytes / 4, 256 << 20))
         self.init(
             regionCount: usable / regionBytes,
@@ -40,6 +44,13 @@ public struct DiskConfiguration: Hashable, Sendable {
         (self.regionCount, self.regionBytes, self.bufferBytes) = (regionCount, regionBytes, bufferBytes)
     }
 
+    /// The limits for a file that exists, whose regions cannot change. Nil if `sizeBytes` has too few of them.
+    package func keeping(_ file: DiskGeometry, sizeBytes: Int) -> DiskConfiguration? {
+        var kept = self
+        (kept.regionCount, kept.regionBytes) = ((sizeBytes - Self.blockBytes) / file.regionBytes, file.regionBytes)
+        return kept.regionCount >= Self.regionCountMin ? kept : nil
+    }
+
     public var fileBytes: Int { offset(ofRegion: regionCount) }
 
     /// Items that take more on the disk are evicted.
@@ -53,4 +64,16 @@ public struct DiskConfiguration: Hashable, Sendable {
     func region(at offset: Int) -> Int { (offset - Self.blockBytes) / regionBytes }
 
     static func wholeBlocks(_ bytes: Int) -> Int { (bytes + blockBytes - 1) / blockBytes * blockBytes }
+}
+
+/// How an existing file is divided.
+package struct DiskGeometry: Hashable, Sendable {
+    package let regionCount: Int
+    package let regionBytes: Int
+
+    /// Reads the file's first block. Nil unless that node has written it.
+    package init?(header block: UnsafeRawBufferPointer, owner: NodeID) {
+        guard let header = DiskHeader(block, owner: owner) else { return nil }
+        (regionCount, regionBytes) = (header.regionCount, header.regionBytes)
+    }
 }

@@ -17,12 +17,22 @@ struct DiskHeader: Equatable {
         (regionCount, regionBytes) = (configuration.regionCount, configuration.regionBytes)
     }
 
-    /// The id of a file that this node has made with these settings; nil for any other.
-    static func readFileID(_ configuration: DiskConfiguration, owner: NodeID, from host: any DiskHost) -> UInt64? {
-        host.withBlocks(0..<DiskConfiguration.blockBytes) { block in
-            let fileID = block.loadUnaligned(fromByteOffset: magic.count + 16, as: UInt64.self)
-            return block.elementsEqual(DiskHeader(configuration, owner: owner, fileID: fileID).block) ? fileID : nil
+    /// Nil unless that node has written the block.
+    init?(_ bytes: UnsafeRawBufferPointer, owner: NodeID) {
+        func number(_ index: Int) -> UInt64 {
+            bytes.loadUnaligned(fromByteOffset: Self.magic.count + 16 + 8 * index, as: UInt64.self)
         }
+        (self.owner, fileID) = (owner, number(0))
+        (regionCount, regionBytes) = (Int(clamping: number(1)), Int(clamping: number(2)))
+        guard bytes.elementsEqual(block), regionBytes >= 4 * DiskConfiguration.blockBytes,
+            regionBytes <= UInt32.max, regionBytes.isMultiple(of: DiskConfiguration.blockBytes)
+        else { return nil }
+    }
+
+    /// The header of a file that this node has made with regions of that size; nil for any other.
+    static func read(_ configuration: DiskConfiguration, owner: NodeID, from host: any DiskHost) -> DiskHeader? {
+        let header = host.withBlocks(0..<DiskConfiguration.blockBytes) { DiskHeader($0, owner: owner) }
+        return header?.regionBytes == configuration.regionBytes ? header : nil
     }
 
     var block: [UInt8] {

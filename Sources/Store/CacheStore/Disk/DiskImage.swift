@@ -13,6 +13,20 @@ struct DiskImage: Sendable {
     /// It was made from the file's summaries. Such an image is never stored.
     var isRecovered = false
 
+    /// The image for a file that has grown, or has lost its end.
+    func resized(to configuration: DiskConfiguration) -> DiskImage {
+        var image = self
+        image.regions = (0..<configuration.regionCount).map { $0 < regions.count ? regions[$0] : Region() }
+        image.writes.removeAll { $0.offset >= configuration.fileBytes }
+        return image
+    }
+
+    /// Gives up the regions whose records were waiting for a sync that has failed.
+    mutating func loseUnsyncedRegions() {
+        for region in writes.compactMap(\.summaryOf) { regions[region].state = .lost }
+        writes.removeAll { $0.offset != 0 }
+    }
+
     func append(to buffer: inout ByteBuffer) {
         for number in [regionBytes, regions.count, writes.count, budget.spentBytes] { buffer.appendInteger(number) }
         for number in [fileID, sequence, budget.creditedAt] { buffer.appendInteger(number) }

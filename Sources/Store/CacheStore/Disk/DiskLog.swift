@@ -43,7 +43,7 @@ public final class DiskLog: @unchecked Sendable {
         let region: Int
         let position: UInt64
         let summary: Range<Int>
-        /// Whether all its items are to be copied, or only those that were read.
+        /// Whether all its items are to be copied. Otherwise a `RegionSurvey` decides.
         let keepsAll: Bool
     }
 
@@ -70,6 +70,7 @@ public final class DiskLog: @unchecked Sendable {
     private var wiping: Int?
     private var label: DiskLabel?
     private var budget: WriteBudget
+    private var credit: CopyCredit
     /// From `begin` until `freeze`.
     private var isRunning = false
     private var isEnabled = false
@@ -93,6 +94,7 @@ public final class DiskLog: @unchecked Sendable {
         random = Xoshiro256(seed: seed)
         queue = WriteQueue(bytes: configuration.bufferBytes)
         budget = WriteBudget(bytesPerDay: configuration.writeBudgetBytes)
+        credit = CopyCredit(configuration)
         zeros = .allocate(byteCount: DiskConfiguration.blockBytes, alignment: DiskConfiguration.blockBytes)
         zeros.initializeMemory(as: UInt8.self, repeating: 0)
     }
@@ -115,7 +117,7 @@ public final class DiskLog: @unchecked Sendable {
 
     /// Continues from an image if the file matches it, and returns whether it does. Otherwise the file counts as empty.
     func begin(from image: DiskImage?) -> Bool {
-        let kept = image.flatMap { matchesFile($0) ? $0 : nil }
+        let kept = image.map { $0.resized(to: configuration) }.flatMap { matchesFile($0) ? $0 : nil }
         return locked {
             isRunning = true
             guard let kept else {
@@ -130,15 +132,16 @@ public final class DiskLog: @unchecked Sendable {
             for write in kept.writes {
                 write.bytes.withUnsafeBytes { queue.add($0, at: write.offset, summaryOf: write.summaryOf) }
             }
+            if image?.regions.count != configuration.regionCount { writeHeader() }
             counters.start = kept.isRecovered ? .recovered : .continued
             return true
         }
     }
 
     private func matchesFile(_ image: DiskImage) -> Bool {
-        guard image.regions.count == configuration.regionCount, image.regionBytes == configuration.regionBytes,
+        guard image.regionBytes == configuration.regionBytes,
             image.writes.contains(where: { $0.offset == 0 })
-                || DiskHeader.readFileID(configuration, owner: owner, from: host) == image.fileID
+                || DiskHeader.read(configuration, owner: owner, from: host)?.fileID == image.fileID
         else { return false }
         // An old copy of the file has the same header.
         guard let newest = RegionTable(image.regions).newest else { return true }
@@ -185,6 +188,10 @@ public final class DiskLog: @unchecked Sendable {
 
     private func drawFileID() {
         fileID = random.next()
+        writeHeader()
+    }
+
+    private func writeHeader() {
         DiskHeader(configuration, owner: owner, fileID: fileID).block.withUnsafeBytes { queue.add($0, at: 0) }
     }
 
@@ -216,6 +223,7 @@ public final class DiskLog: @unchecked Sendable {
             RegionSummary.append(stub, start: configuration.offset(ofRegion: region), to: &entries)
             regions.addRecord(bytes: bytes, to: region)
             if cause != .resync { budget.spend(bytes) }
+            if cause == .copy { credit.spend(bytes) } else { credit.earn(bytes) }
             switch cause {
             case .write: counters.demotedBytes += UInt64(bytes)
             case .resync: counters.resyncBytes += UInt64(bytes)
@@ -328,25 +336,61 @@ public final class DiskLog: @unchecked Sendable {
         }
     }
 
+    /// In place of `finishWrite`, if the sync before a write has failed. The kernel may have dropped what was written since the
+    /// last one, and a second sync would not say so. The region of those records is therefore given up.
+    public func failSync() {
+        locked {
+            guard let region = queue.finish().summaryOf else { preconditionFailure("only a summary follows a sync") }
+            isFailing = true
+            counters.writeErrors += 1
+            counters.lostRegions += 1
+            regions.lose(region)
+            writeHeader()
+            host.wakeReplication()
+        }
+    }
+
     // MARK: The cleaner
 
     /// The region to clean next, if too few are free.
     ///
-    /// - Parameter isShortOfMemory: the stubs take too much, so items have to go even if the file has room.
-    func chooseVictim(isShortOfMemory: Bool, now: Now) -> Victim? {
+    /// - Parameter isIndexFull: the stubs take too much, so items have to go even if the file has room.
+    func chooseVictim(isIndexFull: Bool, now: Now) -> Victim? {
         locked {
             unixMilliseconds = now.unixMilliseconds
             budget.advance(to: now.unixMilliseconds)
             progressAt = backlog == .none ? now.instant : min(progressAt, now.instant)
-            guard isRunning, isEnabled, label != nil, !isFailing, isShortOfMemory || regions.spareCount < spareRegions
+            guard isRunning, isEnabled, label != nil, !isFailing, isIndexFull || regions.spareCount < spareRegions
             else { return nil }
-            let sparse =
-                isShortOfMemory || budget.isLow
-                ? nil : regions.sparsest ?? regions.nearlyEmpty(regionBytes: configuration.regionBytes)
+            let sparse = isIndexFull || budget.isLow ? nil : regionToCompact
             guard let region = sparse ?? regions.oldest else { return nil }
+            if isIndexFull { counters.fullIndexRegions += 1 }
             let row = regions.rows[region]
             let summary = RegionSummary.range(ofRegion: region, recordCount: Int(row.recordCount), configuration)
             return Victim(region: region, position: row.position, summary: summary, keepsAll: sparse != nil)
+        }
+    }
+
+    private var regionToCompact: Int? {
+        if let region = regions.sparsest, credit.allowsCompacting(liveBytes: Int(regions.rows[region].liveBytes)) {
+            return region
+        }
+        return regions.nearlyEmpty(regionBytes: configuration.regionBytes)
+    }
+
+    func noteIndex(bytes: Int, limit: Int) { locked { (counters.indexBytes, counters.indexBytesMax) = (bytes, limit) } }
+
+    /// Whether writers have waited for a free region for half the time after which their items would be evicted.
+    func isAboutToStall(now: Instant) -> Bool {
+        locked {
+            queue.isEmpty && backlog != .none && now.milliseconds(since: progressAt) >= Self.stallMilliseconds / 2
+        }
+    }
+
+    func skip(_ victim: Victim) {
+        locked {
+            counters.skippedRegions += 1
+            if isFull(victim) { regions.requeue(victim.region, sequence: &sequence) }
         }
     }
 

@@ -4,6 +4,7 @@ extension StoreImage {
     /// Makes a store of the stubs that the summaries of a file name, after a crash.
     ///
     /// Deletes are not logged, so any of these items may be stale. None may be served before a primary has confirmed it.
+    /// If the memory cannot index them all, the oldest are left out.
     ///
     /// - Parameters:
     ///   - log: only says where the file is; it has not begun.
@@ -19,9 +20,10 @@ extension StoreImage {
         progress: () -> Void = {}
     ) -> (image: StoreImage, owner: NodeID, label: DiskLabel)? {
         let (disk, host, isStrict) = (log.configuration, log.host, log.rules.recoversOwnBranchOnly)
-        guard let fileID = DiskHeader.readFileID(disk, owner: log.owner, from: host) else { return nil }
+        guard let header = DiskHeader.read(disk, owner: log.owner, from: host) else { return nil }
+        let fileID = header.fileID
         var found: [(region: Int, summary: RegionSummary)] = []
-        for region in 0..<disk.regionCount {
+        for region in 0..<min(header.regionCount, disk.regionCount) {
             progress()
             guard let summary = RegionSummary.read(ofRegion: region, disk, from: host), summary.fileID == fileID else {
                 continue
@@ -33,7 +35,7 @@ extension StoreImage {
 
         let rows = Array(repeating: SliceRow(), count: Slice.count)
         let store = StoreBuilder(slices: rows, in: memory, configuration, shardCount: shardCount, hash: hash)
-        var regions = Array(repeating: Region(), count: disk.regionCount)
+        var regions = Array(repeating: Region(), count: header.regionCount)
         // The cluster time is not known yet.
         let now = Now(instant: Instant(nanoseconds: 0), unixMilliseconds: 0)
         for (region, summary) in found {
@@ -57,6 +59,7 @@ extension StoreImage {
                 store.shard(of: stub.hash).pointee.items.countsStubs = log.rules.countsStubsInSlices
                 store.shard(of: stub.hash).pointee.insert(stub, now: now)
             }
+            store.limitStubs(now: now)
         }
         let sequence = found.last?.summary.sequence ?? 0
         var image = DiskImage(regionBytes: disk.regionBytes, fileID: fileID, sequence: sequence, regions: regions)

@@ -35,9 +35,15 @@ public struct DiskStatistics: Hashable, Sendable {
     public var resyncBytes: UInt64 = 0
     public var copiedBytes: UInt64 = 0
     public var writeErrors: UInt64 = 0
-    /// Regions that the cleaner has emptied, and those whose items it gave up because their summary was unreadable.
+    /// Regions that the cleaner has emptied, and those whose items it gave up after an unreadable summary or a failed sync.
     public var cleanedRegions: UInt64 = 0
     public var lostRegions: UInt64 = 0
+    /// Regions that the cleaner has passed over, because most of their items were read.
+    public var skippedRegions: UInt64 = 0
+    /// The memory that stubs and their slots take, what they may take, and the regions that were cleaned for that limit.
+    public var indexBytes = 0
+    public var indexBytesMax = 0
+    public var fullIndexRegions: UInt64 = 0
     /// Items that were evicted because of the write budget, because the buffer or the file had no room, or for their size.
     public var budgetRefusals: UInt64 = 0
     public var fullRefusals: UInt64 = 0
@@ -48,4 +54,7 @@ public struct DiskStatistics: Hashable, Sendable {
     public var oldestMilliseconds: UInt64 = 0
 
     public init() {}
+
+    /// Whether the index has reached its limit, and is still near it.
+    public var isIndexFull: Bool { fullIndexRegions > 0 && indexBytes >= indexBytesMax / 4 * 3 }
 }

@@ -16,7 +16,7 @@ struct Region: Sendable {
 
     /// See `DiskRecord`.
     var position: UInt64 = 0
-    /// Rises with each region that is opened.
+    /// Rises with each region that is opened or skipped. The lowest is cleaned first.
     var sequence: UInt64 = 0
     /// Unix milliseconds.
     var openedAt: UInt64 = 0
@@ -86,6 +86,18 @@ struct RegionTable {
     mutating func lose(_ region: Int) {
         rows[region].state = .lost
         lost.append(region)
+        noteIfEmpty(region)
+    }
+
+    /// Moves a full region to the end of the cleaner's queue. Those that were written last stay behind it, because the next
+    /// process recognizes the file by `newest`.
+    mutating func requeue(_ region: Int, sequence: inout UInt64) {
+        let last = rows[newest ?? region].sequence
+        let later = rows.indices.filter { rows[$0].sequence >= last }.sorted { rows[$0].sequence < rows[$1].sequence }
+        for moved in [region] + later {
+            sequence += 1
+            rows[moved].sequence = sequence
+        }
     }
 
     mutating func noteWiped(_ region: Int) {

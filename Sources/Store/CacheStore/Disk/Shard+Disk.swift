@@ -82,6 +82,17 @@ extension Shard {
         }
         (items.counters.totalItems, items.counters.promotions) = (totalItems, items.counters.promotions &+ 1)
         if !isRead { items.record(slot.pointee).noteAccess(item.lastAccess, isRead: false) }
+        // Without a read on its account, it would follow a replica's eviction.
+        if item.frequency > 0, Slot.frequency(slot.pointee) == 0 { slot.pointee &+= 1 &<< Slot.frequencyShift }
+    }
+
+    /// Overwrites an item on disk that was read. As in memory, the key keeps its standing.
+    @inline(never)
+    mutating func write(_ content: Content, overRead stub: SlotPointer, now: Now) -> Bool {
+        var content = content
+        content.pool = .main
+        items.unlink(stub, content.hash)
+        return write(content, over: nil, now: now)
     }
 
     // MARK: Changes without the record
@@ -115,10 +126,18 @@ extension Shard {
 
     // MARK: For the `DiskCleaner`
 
-    /// Returns the item of a summary's entry if it is to be copied. Otherwise it is gone afterwards.
-    ///
-    /// - Parameter frequencyMin: items that were read less often are evicted.
-    mutating func review(_ entry: Stub.Fields, keepsFrom frequencyMin: UInt8, now: Now) -> DiskItem? {
+    /// Adds a summary's entry to the survey of its region.
+    func count(_ entry: Stub.Fields, in survey: inout RegionSurvey, now: Now) {
+        guard let slot = liveStub(entry.hash, now), items.stub(slot.pointee).range == entry.range else { return }
+        if kept.isUnconfirmed(Slice.index(of: entry.hash)) {
+            survey.unconfirmedBytes += entry.range.count
+        } else if Slot.frequency(slot.pointee) > 0 {
+            survey.readBytes += entry.range.count
+        }
+    }
+
+    /// Treats the item of a summary's entry, and returns it if it is to be copied.
+    mutating func review(_ entry: Stub.Fields, _ treatment: RegionTreatment, now: Now) -> DiskItem? {
         guard let disk = items.disk else { return nil }
         guard let slot = items.locateStub(entry.hash, at: entry.range) else {
             return disk.rules.copiesOnlyLiveRecords ? nil : disk.item(entry)
@@ -126,7 +145,11 @@ extension Shard {
         releaseLimbo()
         if items.isDead(items.record(slot.pointee), entry.hash, now) {
             items.reap(slot, entry.hash, now)
-        } else if Slot.frequency(slot.pointee) < frequencyMin {
+        } else if treatment == .skip {
+            age(slot)
+        } else if treatment != .keepAll, kept.isUnconfirmed(Slice.index(of: entry.hash)) {
+            items.unlink(slot, entry.hash)
+        } else if treatment == .keepNone || treatment == .keepRead && Slot.frequency(slot.pointee) == 0 {
             cleaner.evict(slot, entry.hash, &items, now: now)
         } else {
             return disk.item(items.stub(slot.pointee).fields)
@@ -143,16 +166,36 @@ extension Shard {
             if !disk.rules.copiesOnlyLiveRecords { _ = put(Self.item(asReadIn: record), now: now) }
             return true
         }
+        switch move(record, at: slot, in: disk, now) {
+        case nil: if isAged { age(slot) }
+        case .busy: return false
+        case .other: cleaner.evict(slot, record.item.hash, &items, now: now)
+        }
+        return true
+    }
+
+    /// Moves an item to the end of the log if it has spent its last read on overruling a replica's eviction. Left in place,
+    /// it would be evicted next, because the nodes of a slice reach an item at about the same time.
+    public mutating func renew(overruling record: DiskRecord, now: Now) {
+        guard let disk = items.disk, let slot = locateStub(of: record.item), Slot.frequency(slot.pointee) == 0,
+            disk.mayCopy, disk.pressure(now: now.instant) != .severe
+        else { return }
+        _ = move(record, at: slot, in: disk, now)
+    }
+
+    private func move(_ record: DiskRecord, at slot: SlotPointer, in disk: DiskLog, _ now: Now) -> DiskLog.Refusal? {
         switch disk.append(view(record, slot), .copy, now: now) {
         case .success(let copy):
             var stub = items.stub(slot.pointee).fields
             disk.release(exchange(&stub.range, with: copy.range))
             items.stub(slot.pointee).write(stub)
-            if isAged, Slot.frequency(slot.pointee) > 0 { slot.pointee &-= 1 &<< Slot.frequencyShift }
-        case .failure(.busy): return false
-        case .failure(.other): cleaner.evict(slot, record.item.hash, &items, now: now)
+            return nil
+        case .failure(let refusal): return refusal
         }
-        return true
+    }
+
+    private func age(_ slot: SlotPointer) {
+        if Slot.frequency(slot.pointee) > 0 { slot.pointee &-= 1 &<< Slot.frequencyShift }
     }
 
     mutating func sweepStubs(limit: Int, now: Now) { stubSweep.advance(limit: limit, &items, &cleaner, now: now) }

@@ -34,6 +34,38 @@ struct StoreBuilder: ~Copyable {
         shards + Slice.index(of: hash) * pool.layout.shardCount / Slice.count
     }
 
+    var usedBlockCount: Int {
+        (0..<pool.layout.shardCount).reduce(0) {
+            $0 + shards[$1].items.segments.count - shards[$1].items.segments.freeCount
+        }
+    }
+
+    /// Drops the oldest stubs while they take more memory than a running store allows them.
+    func limitStubs(now: Now) {
+        while true {
+            let bytes = (0..<pool.layout.shardCount).map { shards[$0].items.stubs.indexBytes }
+            guard bytes.reduce(0, +) > pool.diskIndexBytesMax,
+                let largest = bytes.indices.max(by: { bytes[$0] < bytes[$1] }),
+                shards[largest].evictOldestStubs(now: now)
+            else { return }
+        }
+    }
+
+    /// Moves the segments of its image to the start of the arena, without gaps. The store cannot be used afterwards.
+    func pack(_ image: inout StoreImage) {
+        let bytes = pool.layout.segmentBytes
+        var moves: [UInt32: UInt32] = [:]
+        for (new, old) in image.blocks.enumerated() where new != old {
+            (pool.firstBlock + new * bytes).copyMemory(from: pool.firstBlock + Int(old) * bytes, byteCount: bytes)
+            moves[old] = UInt32(new)
+        }
+        for shard in image.shards.indices {
+            for (index, segment) in image.shards[shard].segments.enumerated() {
+                if let new = moves[segment.row.block] { image.shards[shard].segments[index].row.block = new }
+            }
+        }
+    }
+
     /// - Parameter disk: what the stubs point into. Its live bytes are counted anew.
     func image(disk: DiskImage?) -> StoreImage {
         var image = StoreImage(of: pool, shards: (0..<pool.layout.shardCount).map { shards[$0].image })

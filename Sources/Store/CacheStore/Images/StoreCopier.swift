@@ -1,12 +1,13 @@
 public import ClusterCore
 
 extension StoreImage {
-    /// Copies the items and tombstones into a new store, for settings that the layout does not suit.
+    /// Copies the items and tombstones into a new store, for settings that the layout does not suit, or to save a part.
     ///
     /// If not all items fit, those are left out that would have been evicted first.
     ///
     /// - Parameters:
     ///   - memory: returns the new arena, and must keep its content when that is released.
+    ///   - bytesMax: limits the `usedRanges` of the result. The stubs have the first claim to it.
     ///   - hash: as the shards have it.
     ///   - progress: called after each segment.
     /// - Returns: the image of the new arena.
@@ -15,11 +16,17 @@ extension StoreImage {
         to memory: any MemorySource,
         _ configuration: StoreConfiguration,
         shardCount: Int,
+        bytesMax: Int? = nil,
         now: Now,
         hash: @escaping @Sendable (UnsafeRawBufferPointer) -> UInt64 = { KeyHash.hash($0) },
         progress: () -> Void = {}
     ) throws(MalformedBytes) -> StoreImage {
         var copier = StoreCopier(self, arena, to: memory, configuration, shardCount: shardCount, hash: hash)
+        copier.limit = bytesMax.map { ArenaLimit(bytes: $0) }
+        // The new store builds its own index.
+        for segment in shards.flatMap(\.segments) where segment.row.role == .index {
+            arena.discard(layout.offset(of: Int(segment.row.block))..<layout.offset(of: Int(segment.row.block) + 1))
+        }
         for (shard, segment) in copier.plan() {
             try copier.copy(segment, of: shard, now: now)
             progress()
@@ -30,6 +37,7 @@ extension StoreImage {
 
 /// Reads an old store segment by segment, and writes its records into a new one.
 private struct StoreCopier<Arena: ArenaReader>: ~Copyable {
+    var limit: ArenaLimit?
     private let old: StoreImage
     private let arena: Arena
     /// The rows of the old shards, by segment number. `live` counts what is still to be read.
@@ -66,9 +74,13 @@ private struct StoreCopier<Arena: ArenaReader>: ~Copyable {
 
     deinit { segment.deallocate() }
 
-    var result: StoreImage { store.image(disk: old.disk) }
+    var result: StoreImage {
+        var image = store.image(disk: old.disk)
+        if limit != nil { store.pack(&image) }
+        return image
+    }
 
-    /// The segments to copy: the tombstones, the stubs, the main pools, and then the small pools. The shards take turns, oldest
+    /// The segments to copy: the stubs, the tombstones, the main pools, and then the small pools. The shards take turns, oldest
     /// first.
     func plan() -> [(shard: Int, segment: Int)] {
         func segments(_ role: SegmentRow.Role) -> [(shard: Int, segment: Int)] {
@@ -82,16 +94,19 @@ private struct StoreCopier<Arena: ArenaReader>: ~Copyable {
         }
         let (pool, stubs) = (store.pool, segments(.stubs))
         var (main, small) = (segments(.main)[...], segments(.small)[...])
+        let room = min(pool.capacity * pool.layout.segmentBytes, limit?.bytes ?? .max)
         // Slightly more is copied than fits, and the new store evicts the rest.
-        var excess = bytes(stubs) + bytes(main) + bytes(small) - pool.capacity * pool.layout.segmentBytes
-        let smallMin = pool.capacity * pool.layout.segmentBytes / 10
+        var excess = bytes(stubs) + bytes(main) + bytes(small) - room
+        let smallMin = room / 10
         var smallBytes = bytes(small)
         while excess > 0, let next = smallBytes > smallMin || main.isEmpty ? small.popFirst() : main.popFirst() {
             let row = rows[next.shard][next.segment]
             excess -= Int(row.live)
             if row.role == .small { smallBytes -= Int(row.live) }
         }
-        return segments(.tombstones) + stubs + main + small
+        // A limit leaves out what comes last.
+        let first = limit != nil && old.diskIndexBytes > room ? Array(stubs.reversed()) : stubs
+        return first + segments(.tombstones) + main + small
     }
 
     mutating func copy(_ number: Int, of shard: Int, now: Now) throws(MalformedBytes) {
@@ -105,8 +120,11 @@ private struct StoreCopier<Arena: ArenaReader>: ~Copyable {
             guard record.byteCount > 0, offset + record.byteCount <= Int(row.used) else { throw MalformedBytes() }
             offset += record.byteCount
             guard record.kind == .item || record.kind == .tombstone else { continue }
-            if record.isStub {
-                store.shard(of: Stub(record).hash).pointee.insert(Stub(record).fields, now: now)
+            if limit?.admits(record, to: store) == false {
+                leaveOut(record)
+            } else if record.isStub {
+                let (stub, shard) = (Stub(record).fields, store.shard(of: Stub(record).hash))
+                if !shard.pointee.items.isDead(record, stub.hash, now) { shard.pointee.insert(stub, now: now) }
             } else if record.isChunked {
                 let value = UnsafeMutableRawBufferPointer.allocate(byteCount: record.chunkedBytes, alignment: 8)
                 defer { value.deallocate() }
@@ -117,6 +135,12 @@ private struct StoreCopier<Arena: ArenaReader>: ~Copyable {
             }
             noteRead(bytes: record.byteCount, of: number, shard)
         }
+    }
+
+    private func leaveOut(_ record: Record) {
+        guard record.kind == .tombstone else { return }
+        let hash = hash(record.key)
+        TombstoneLog.raiseFloor(of: hash, to: record.version, &store.shard(of: hash).pointee.items)
     }
 
     private mutating func readChunks(

@@ -3,7 +3,7 @@ public import ClusterCore
 /// A segment in use. It is closed, and no cleaning is under way in it.
 struct SegmentImage: Sendable {
     let number: UInt32
-    let row: SegmentRow
+    var row: SegmentRow
 
     /// Nil if nothing in the segment is in use.
     init?(number: UInt32, _ row: SegmentRow) {
@@ -81,7 +81,7 @@ public struct StoreImage: Sendable {
     /// The store's `StoreConfiguration.memoryBytes`, and the blocks that it was allowed.
     public let memoryBytes: Int
     let capacity: Int
-    let shards: [ShardImage]
+    var shards: [ShardImage]
     /// What the stubs point into.
     var disk: DiskImage?
 

@@ -32,7 +32,9 @@ public final class SegmentPool: @unchecked Sendable {
     let tableBytes: Int
     /// Where the shards demote their items to.
     let disk: DiskLog?
-    /// Whether the stubs of the image point to no file, so that the shards discard them.
+    /// The offset up to which the file has the image's records. The shards discard the stubs that point further.
+    let keptDiskBytes: Int
+    /// Whether there are such stubs.
     public let hasLostDisk: Bool
 
     private let source: any MemorySource
@@ -99,7 +101,9 @@ public final class SegmentPool: @unchecked Sendable {
         )
         (self.lent, self.lock, source) = (lent, lock, memory)
         self.disk = disk
-        hasLostDisk = disk?.begin(from: image?.disk) != true && image?.shards.contains { $0.stubs.count > 0 } == true
+        let continued = disk?.begin(from: image?.disk) == true ? disk?.configuration : nil
+        keptDiskBytes = continued?.fileBytes ?? 0
+        hasLostDisk = image?.disk?.regions.dropFirst(continued?.regionCount ?? 0).contains { $0.liveBytes > 0 } == true
         evenShare = capacity / shardCount
         tableBytes = configuration.tableBytes(layout, sliceCount: sliceCount) / shardCount
         spare = capacity - lent.reduce(0) { $0 + max($1, guaranteed) }
