@@ -223,6 +223,7 @@ extension TieredStore {
             most = max(most, tier.store.statistics.stubBytes + 11 * tier.store.statistics.diskItems)
         }
         #expect((half * 9 / 10...half * 21 / 20).contains(most))
+        #expect(tier.diskStatistics.isIndexFull && tier.diskStatistics.indexBytesMax == half)
         #expect(tier.diskStatistics.usedBytes < tier.diskStatistics.sizeBytes / 2)
         #expect(tier.intact(4800..<6000, bytes: 200).count == 1200 && tier.store.faults() == [])
     }
@@ -340,7 +341,7 @@ extension TieredStore {
     // MARK: Starts
 
     enum Change: CaseIterable {
-        case oldCopy, truncated, resized, turnedOff
+        case oldCopy, truncated, otherRegions, turnedOff
     }
 
     @Test(arguments: Change.allCases)
@@ -351,8 +352,8 @@ extension TieredStore {
         tier.fill(300..<500)
         let inMemory = (0..<500).filter { tier.diskItem(hash($0)) == nil }
         var next = tier.configuration
-        if change == .resized {
-            next.disk = DiskConfiguration(regionCount: 31, regionBytes: 32 << 10, bufferBytes: 64 << 10)
+        if change == .otherRegions {
+            next.disk = DiskConfiguration(regionCount: 16, regionBytes: 64 << 10, bufferBytes: 64 << 10)
         }
         if change == .turnedOff { next.disk = nil }
         try tier.restart(next) {

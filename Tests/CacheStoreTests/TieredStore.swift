@@ -126,14 +126,29 @@ final class TieredStore {
     ///
     /// - Parameters:
     ///   - shards: copies the items into a store of so many shards.
+    ///   - bytesMax: limits that copy, of which only so much is kept.
     ///   - between: runs while no process has the file.
-    func restart(_ next: StoreConfiguration? = nil, copyingTo shards: Int? = nil, between: () -> Void = {}) throws {
+    func restart(
+        _ next: StoreConfiguration? = nil,
+        copyingTo shards: Int? = nil,
+        bytesMax: Int? = nil,
+        between: () -> Void = {}
+    ) throws {
         var (image, memory, next) = (try store.image.encodedAndDecoded(), store.memory, next ?? configuration)
         disk.stopWriter()
         between()
         if let shards {
             memory = KeptMemory()
-            image = try image.copy(from: store.memory, to: memory, next, shardCount: shards, now: now, hash: store.hash)
+            image = try image.copy(
+                from: store.memory,
+                to: memory,
+                next,
+                shardCount: shards,
+                bytesMax: bytesMax,
+                now: now,
+                hash: store.hash
+            )
+            if let bytesMax { memory.discard(min(bytesMax, memory.byteCount)..<memory.byteCount) }
         }
         log = nextLog(next.disk ?? log.configuration)
         start(next, shards: image.layout.shardCount, memory, image)

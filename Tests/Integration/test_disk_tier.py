@@ -98,12 +98,12 @@ class SingleNodeTest(DiskTierTest):
         items.write(items.keys[:500])
         restart_with(SMALL_DISK)
         self.assert_all_right(cluster, items)
-        for size in ("100M", None):
-            items.write()
-            self.assert_read_from_disk(cluster, items, share=0.2)
-            on_disk = self.items_on_disk(cluster)
-            restart_with(size)
-            self.assertIn(self.assert_none_wrong(items), range(on_disk, len(items.keys) - 500))
+        items.write()
+        restart_with("100M")
+        self.assert_read_from_disk(cluster, items, share=0.2)
+        on_disk = self.items_on_disk(cluster)
+        restart_with(None)
+        self.assertIn(self.assert_none_wrong(items), range(on_disk, len(items.keys) - 500))
         self.assertNotIn("extstore_objects_used", disk.statistics(node.client))
         # The file still has their old values.
         items.delete(items.keys[::2])

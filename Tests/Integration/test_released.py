@@ -4,17 +4,19 @@ from __future__ import annotations
 
 import os
 import pathlib
+import shutil
 import subprocess
 import time
 from collections.abc import Callable
 
 import support
-from harness import disk, nodes
+from harness import clocks, disk, nodes
 from harness.gateways import Gateway
 from recipes import ClockCluster
 from released import directories, disk_file, interfaces, saved_store
 from released.saved_store import Client
 from support import ClusterTest
+from test_disks import SmallDisks
 from test_upgrade import NAMES, NEWEST, PATIENCE_SECONDS, RECORDED_VERSIONS, VersionTest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -182,6 +184,29 @@ class RecordedStoreTest(ClusterTest):
             request = " ".join(["ms", key, "3", f"C{unique}", *binary])
             self.assertEqual([clients[item.user].ask(request, b"new") for _ in range(2)], ["HD", "EX"], item.key)
         return cluster, len(present)
+
+
+class FullVolume(SmallDisks):
+    """A node with a clock, whose files move to one volume that has only 128 KiB left when it starts."""
+
+    def __init__(self, henge: str, count: int, **options) -> None:
+        super().__init__(henge, count, mount="-t tmpfs -o size=128m", place=lambda node: node.data.parent, **options)
+        self.clocks = {"n1": clocks.Clock(clocks.build(self.directory), self.directory / "n1.clock")}
+
+    def launcher(self, node: nodes.Node) -> list[str]:
+        return super().launcher(node) + self.clocks["n1"].launcher()
+
+    def start_all(self) -> None:
+        volume = self.inside("n1")
+        shutil.copytree(self.node("n1").data.parent, volume, dirs_exist_ok=True)
+        with open(volume / "filler", "wb") as filler:
+            os.posix_fallocate(filler.fileno(), 0, shutil.disk_usage(volume).free - (128 << 10))
+        super().start_all()
+
+
+class RecordedStoreOnFullVolumeTest(RecordedStoreTest):
+    def make(self, count: int, **options) -> nodes.Cluster:
+        return FullVolume(support.henge, count, **options)
 
 
 class InterfaceTest(ClusterTest):

@@ -156,9 +156,8 @@ class SavedStoreTest(ClusterTest):
         cluster = self.cluster(1, arguments=SAVING)
         node = cluster.node("n1")
         self.filled(cluster, 5_000)
-        # The values alone exceed the limit.
-        self.ask(cluster, *(f"ms large:{number} 500000\r\n{'x' * 500_000}" for number in range(5)))
-        resource.prlimit(node.process.pid, resource.RLIMIT_FSIZE, (2 << 20, 2 << 20))
+        # The state of the slices alone exceeds the limit.
+        resource.prlimit(node.process.pid, resource.RLIMIT_FSIZE, (1 << 20, 1 << 20))
         self.assertEqual(cluster.stop("n1"), 0)
         self.assertIn("cannot save the store", node.log.read_text())
         self.assertEqual(list(node.data.glob("store*")), [])
